@@ -177,7 +177,8 @@ class Dispatcher(Session):
                 break
 
     def _refuses_oversized(self, argvs: list[Argv]) -> bool:
-        refusal = size_refusal(argvs[0]) if len(argvs) == 1 else b""  # a large call has its own run
+        # A large call has its own run.
+        refusal = size_refusal(unwrapped(argvs[0])) if len(argvs) == 1 else b""
         if refusal:
             self._dispatch_checked(argvs[0], refusal)
         return bool(refusal)

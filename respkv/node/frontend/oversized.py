@@ -5,7 +5,6 @@ from typing import Final
 from respkv.errors import CommandError
 from respkv.json.declarations import JSON_WRITES
 from respkv.json.paths import PATH_BYTES_MAX, compile_paths
-from respkv.keyspace.positions.requests import unwrapped
 from respkv.keyspace.types.document import check_size
 from respkv.scripts.lua_state import SOURCE_BYTES_MAX, check_source_size
 from respkv.wire.run import Argv
@@ -13,10 +12,10 @@ from respkv.wire.run import Argv
 CHECKED_BYTES_MIN: Final = SOURCE_BYTES_MAX  # a smaller command fails cheaply when it runs
 
 
-def size_refusal(sent: Argv) -> bytes:
+def size_refusal(argv: Argv) -> bytes:
     """Return the error that a command is certain to get for a large argument, or b""."""
     try:
-        _check(unwrapped(sent))
+        _check(argv)
     except CommandError as error:
         return error.text
     return b""
