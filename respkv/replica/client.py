@@ -26,11 +26,14 @@ class BlockedCallHandle(Protocol):
 class SubmittedCall:
     """A blocking command from its submission until its batch is applied."""
 
-    def __init__(self, argvs: list[Argv], raw: bytes, serial: int, token: bytes) -> None:
+    def __init__(
+        self, argvs: list[Argv], raw: bytes, serial: int, token: bytes, began_ms: int
+    ) -> None:
         self.argvs = argvs  # the same objects as in the batch, which finds them by identity
         self.raw = raw
         self.serial = serial  # of the batch
         self.token = token  # names the call in RESPKV.CANCEL; empty before `CALLER_SEMANTICS`
+        self.began_ms = began_ms  # by the monotonic clock
         self.cancelled_for = b""  # a reason of `BlockedCallHandle.end`; empty if not cancelled
 
 

@@ -28,13 +28,13 @@ class BlockedClientCall:
         timeout_ms: int,
         request_end: Callable[["BlockedClientCall"], None],
         argv: Argv,
-        now_ms: int,
+        began_ms: int,
     ) -> None:
         self.client = client
         self.timeout_ms = timeout_ms
         self.argv = argv
         self.is_over = self.was_served = False
-        self.deadline_ms = now_ms + timeout_ms if timeout_ms else 0  # by the monotonic clock
+        self.deadline_ms = began_ms + timeout_ms if timeout_ms else 0  # by the monotonic clock
         self.call_id: BlockedCallId | None = call_id  # None while it is being blocked again
         self.reason = b""  # why it is to end; a new leader may drop it before that is applied
         self._request_end = request_end

@@ -148,7 +148,8 @@ class BlockedClients:
             self._token_count += 1
             token = b"%x.%x.%x" % (replica.raft.node_id, self.node_starts, self._token_count)
             replica.log_internal(self._caller_command, token, b"%d" % left_ms)
-        client.submitted_call = SubmittedCall(argvs, raw, self._proposals.current.serial, token)
+        serial, now_ms = self._proposals.current.serial, replica.runtime.monotonic_ms()
+        client.submitted_call = SubmittedCall(argvs, raw, serial, token, now_ms)
 
     def client_closed(self, replica: ReplicaBase, client: Client) -> None:
         """Cancel the client's blocking command if it is not applied yet, and refuse later ones."""
@@ -176,7 +177,7 @@ class BlockedClients:
             replica.log_internal(self._cancel_command, call.token, reason)
 
     def withdraw_cancelled(self, replica: ReplicaBase, batch: Batch) -> None:
-        """Withdraw the calls that were cancelled while the batch had its now lost entry."""
+        """Withdraw the cancelled calls of a batch whose entry or forwarded copy was lost."""
         for client, *_ in batch.items:
             call = None if client is None else client.submitted_call
             if client is not None and call is not None and call.cancelled_for:
@@ -218,9 +219,10 @@ class BlockedClients:
             return
         blocked_call = replica.keyspace.blocked.by_id.get(call_id)
         argv = [] if blocked_call is None else blocked_call.argv
-        now_ms = replica.runtime.monotonic_ms()
+        submitted = client.submitted_call  # a node that lags applies the call much later
+        began_ms = replica.runtime.monotonic_ms() if submitted is None else submitted.began_ms
         call = BlockedClientCall(
-            client, call_id, blocked.timeout_ms, partial(self._request_end, replica), argv, now_ms
+            client, call_id, blocked.timeout_ms, partial(self._request_end, replica), argv, began_ms
         )
         self._calls[call_id] = call
         client.is_blocked = True

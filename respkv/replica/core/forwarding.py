@@ -134,6 +134,7 @@ class Forwarder:
             self._slack_ms = min(2 * self._slack_ms + DELAYED_MS // 2, SLACK_MAX_MS)
         drop_late_writes(replica, batches)
         for batch in batches:
+            self._blocked.withdraw_cancelled(replica, batch)
             if batch.is_abandoned:
                 self._blocked.save_unblock_commands(batch)
                 batch.items, batch.payload, batch.is_speculative = [], [], False

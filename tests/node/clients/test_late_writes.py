@@ -145,6 +145,37 @@ def test_a_pause_drops_the_write_of_a_closed_client_and_refuses_no_other():
         assert node.call("INCR", "n") == 2
 
 
+def test_a_call_that_ends_while_it_is_forwarded_again_pops_nothing():
+    with SimulatedReplicatedCluster() as group:
+        leader, node = group.leader(), group.followers()[0]
+        gone, timed = connect(node), connect(node)
+        gone.send_all("BLPOP gone 0")
+        timed.send_all("BLPOP timed 2")
+        group.advance(0.1)
+        group.cut(node, inbound=False)
+        group.advance(1.8)
+        gone.close()
+        group.advance(0.7)
+        assert leader.pipeline("RPUSH gone job", "RPUSH timed job") == [1, 1]
+        group.heal()
+        assert timed.reply() is None
+        assert node.call("EXISTS", "gone", "timed") == 2
+
+
+def test_a_timeout_runs_before_a_frozen_node_has_learned_that_the_call_blocks():
+    with SimulatedReplicatedCluster() as group:
+        leader, node = group.leader(), group.followers()[0]
+        client = connect(node)
+        group.delay(leader, node, 0.05)
+        client.send_all("BLPOP jobs 1")
+        group.advance(0.02)
+        node.pause()
+        group.advance(2)
+        assert leader.call("RPUSH", "jobs", "job") == 1
+        node.resume()
+        assert client.reply() is None
+
+
 def test_a_suspended_standalone_server_refuses_nothing():
     with SimulatedServer() as server:
         node = server.leader()
