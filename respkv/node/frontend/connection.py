@@ -338,6 +338,8 @@ class Connection(Dispatcher):
             self._state = state
 
     def block_when_answered(self, call: Callable[[], None]) -> None:
+        if self.node.cluster is not None:
+            self._count_wait()
         self._suspend(BLOCKED)
         self._when_answered = call
         self._check_answered()
@@ -719,6 +721,10 @@ class Connection(Dispatcher):
         call = self._when_answered
         if call is not None and self.node.router.is_idle(self):
             self._when_answered = None
+            if self._state == BLOCKED and self._deferred_ms:
+                if self.blocked is None:
+                    self._end_wait()
+                self._deferred_ms = 0  # the client has asked for any other wait
             call()
 
     def close_unknown(self) -> None:

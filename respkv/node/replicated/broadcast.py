@@ -195,7 +195,7 @@ class Broadcaster:
             self._call(self._view.reachable_peers(), argv, kill_locally)
         else:
             self._call([self._view.own_number, *self._view.reachable_peers()], argv, answer_all)
-        client.wait()
+        client.wait_with([])  # which counts as a delay of the writes behind this command
         return True
 
     def _pause(self, argv: Argv, began_ms: int, answer: Callable[[list[Reply]], None]) -> None:

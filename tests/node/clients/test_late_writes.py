@@ -176,6 +176,20 @@ def test_a_timeout_runs_before_a_frozen_node_has_learned_that_the_call_blocks():
         assert client.reply() is None
 
 
+def test_a_write_behind_a_command_that_waits_for_peers_does_not_come_back():
+    first = {"load": [["SCRIPT", "LOAD", SCRIPT]], "wait": ["SET other 1", "WAIT 1 10"]}
+    with SimulatedReplicatedCluster() as group:
+        leader, node = group.leader(), group.followers()[0]
+        group.delay(leader, node, 0.6)
+        for key, commands in first.items():
+            with connect(node) as client:
+                client.send_all(*commands, f"SET {key} old")
+        group.advance(0.4)
+        assert leader.call("MSET", "load", "new", "wait", "new") == b"OK"
+        group.advance(2)
+        assert leader.call("MGET", *first) == [b"new", b"new"]
+
+
 def test_a_suspended_standalone_server_refuses_nothing():
     with SimulatedServer() as server:
         node = server.leader()
