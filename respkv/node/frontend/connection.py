@@ -14,6 +14,7 @@ from respkv.network.addresses import is_loopback_client, keep_alive, local_addre
 from respkv.network.socket_state import socket_state
 from respkv.network.socket_writer import SocketWriter
 from respkv.node.clients.session import UNKNOWN
+from respkv.node.clients.stalls import FULL_SOCKET_BYTES_MIN
 from respkv.node.frontend.dispatch import Dispatcher
 from respkv.node.frontend.lookahead import asks_peers, uses_keyspace
 from respkv.node.frontend.prefetch import probe_requests
@@ -97,6 +98,7 @@ class Connection(Dispatcher):
         # `waited_ms` holds for the requests that begin within so many more bytes of input,
         self._delayed_bytes = 0
         self._delayed_unread = 0  # and for at most so many that are still in the socket.
+        self._reading_ahead: list[Run] | None = None  # `_waiting`, during `Stalls.reading_ahead`
 
     # --- asyncio -----------------------------------------------------------------------------
 
@@ -498,8 +500,30 @@ class Connection(Dispatcher):
     def _read_delayed(self, size: int) -> None:
         """Count bytes that have waited in the socket. Once that is empty, further input is new."""
         self._delayed_bytes += size
-        has_more = size < self._delayed_unread and socket_state(self._transport)[0]
-        self._delayed_unread = self._delayed_unread - size if has_more else 0
+        if self._reading_ahead is not None:
+            if not self.node.stalls.count_read_ahead(size):
+                self._end_read_ahead(self._reading_ahead)
+        elif size >= FULL_SOCKET_BYTES_MIN and self._delayed_unread == SOCKET_BYTES_MAX:
+            self._read_ahead()
+        has_more = self._reading_ahead is not None or socket_state(self._transport)[0]
+        self._delayed_unread = max(self._delayed_unread - size, 0) if has_more else 0
+        if not self._delayed_unread:
+            self._end_read_ahead(self._reading_ahead)
+
+    def _read_ahead(self) -> None:
+        node = self.node
+        if node.cluster is not None and self._waiting is None and not self._read_pause_reasons:
+            self.wait()
+            self._reading_ahead = self._waiting
+            end = partial(self._end_read_ahead, self._waiting)
+            node.runtime.run_waits(node.stalls.reading_ahead(self, end))
+
+    def _end_read_ahead(self, runs: list[Run] | None) -> None:
+        if runs is not None and runs is self._reading_ahead:
+            self._reading_ahead = None
+            self._read_delayed(0)
+            if runs is self._waiting:
+                self.resume()
 
     def _end_delay(self) -> None:
         has_unparsed = self._delayed_bytes + self._parser.buffered_bytes > 0

@@ -225,11 +225,12 @@ def test_an_abandoned_flush_spares_later_writes_in_cluster_mode(waits_in):
 def test_a_real_process_drops_what_closed_clients_have_left_in_its_sockets(tmp_path):
     with LocalReplicated(tmp_path) as group:
         node, others = group.leader(), group.followers()
-        clients = {"small": connect(node), "large": connect(node)}
+        clients = {"small": connect(node), "large": connect(node), "long": connect(node)}
         node.pause()
         clients["unaccepted"] = node.raw_client()
         for key, client in clients.items():
-            client.send("SET", key, "old" * (10_000 if key == "large" else 1))
+            write = "SET", key, "old" * (10_000 if key in ("large", "long") else 1)
+            client.send_all(*[write] * (40 if key == "long" else 1))  # more than the socket takes
             client.close()
         wait_until(lambda: any(each.call("ROLE")[0] == b"master" for each in others))
         group.resume(node)
