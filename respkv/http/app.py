@@ -23,6 +23,7 @@ from respkv.http.backend.users import Users
 from respkv.http.credentials import Credentials
 from respkv.http.middleware.idempotency import Idempotency, with_header
 from respkv.http.middleware.kv_fast_path import KvFastPath
+from respkv.http.middleware.late_writes import LateWrites
 from respkv.http.middleware.limits import Limits
 from respkv.http.middleware.security import AccessGuard
 from respkv.http.middleware.semantics import HeadAndPreconditions, has_route
@@ -115,6 +116,7 @@ def create_app(
     app.add_middleware(Idempotency)
     app.add_middleware(PrefixedLocation)
     app.add_middleware(AccessGuard, protected=protected)
+    app.add_middleware(LateWrites)
     app.add_middleware(Limits)
     app.add_middleware(Shutdown)
     describe = app.openapi

@@ -10,6 +10,7 @@ from tests.cluster.split.splits import partitions_at, split
 from tests.harness.dev_cluster import DevCluster
 from tests.harness.http_server import HttpServer, value_of
 from tests.harness.local_cluster import LocalCluster
+from tests.harness.local_replicated import LocalReplicated
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.http.test_kv import pages
 
@@ -149,3 +150,21 @@ def test_replicated_mode_is_served_by_another_node_while_the_own_one_is_down() -
         cluster.control("kill", "1")
         wait_until(lambda: http.ask("/command", "POST", ["SET", "key", "1"])[0] == 200)
         wait_until(lambda: http.ask("/browse")[1].get("keys") == ["key"])
+
+
+def test_writes_that_waited_for_a_frozen_node_do_not_come_back(tmp_path):
+    with LocalReplicated(tmp_path) as group:
+        node = group.followers()[0]
+        with HttpServer(node.port) as process, process.client() as http:
+
+            def abandon(key):
+                with pytest.raises(httpx.ReadTimeout):
+                    http.post("/command", json=["SET", key, "old"], timeout=1)
+
+            assert http.post("/command", json=["SET", "ready", "1"]).status_code == 200
+            node.pause()
+            abandon("sent")
+            abandon("unsent")  # it waits for a new connection
+            group.resume(node)
+            assert http.post("/command", json=["SET", "ready", "1"]).status_code == 200
+            assert node.call("EXISTS", "sent", "unsent") == 0

@@ -231,7 +231,8 @@ class Nodes:
     ) -> list[Any]:
         """Do the work of `_send`. `sent` has the commands with their tickets, and any EXEC."""
         topology = self.topology
-        deadline = time.monotonic() + RETRY_SECONDS
+        began = time.monotonic()
+        deadline = began + RETRY_SECONDS
         answered: list[Any] = []
         slot = None
         try:
@@ -243,8 +244,9 @@ class Nodes:
                     if slot is None and topology.is_cluster:
                         slot = _slot_of(commands)
                     address, is_sent = topology.node_for(slot), True
+                    write_began = began if topology.has_peers and _may_write(commands) else None
                     replies = await self.pool.exchange(
-                        address, sent, is_atomic, self._is_linearizable
+                        address, sent, is_atomic, self._is_linearizable, write_began
                     )
                 except OSError as error:
                     topology.avoid(address)

@@ -6,14 +6,17 @@ codes of others, so its caller cannot tell whether a command has run.
 
 import asyncio
 import ssl
+import time
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from typing import Any, Final, NamedTuple, cast
 
 import hiredis
 from redis.exceptions import ResponseError
 
 from respkv.cluster.client_ids import HTTP_CLIENT_NAME
+from respkv.http.backend.caller import current_caller
 from respkv.http.problems import Unauthorized
 from respkv.remote.linearizable import READWRITE, is_harmless
 from respkv.remote.slot_map import Address
@@ -209,13 +212,17 @@ class Pool:
         commands: Sequence[Sequence[Word]],
         is_atomic: bool = False,
         is_linearizable: bool = False,
+        write_began: float | None = None,
     ) -> list[Any]:
         """Send commands once, and return their replies; if `is_atomic`, only that of the last, EXEC.
 
+        `write_began` is the time of the first attempt of a write that must not run late.
+
         Raises:
             OutcomeUnknown: the commands may have run.
-            Unauthorized, OSError: nothing was sent.
+            Problem, OSError: nothing was sent.
         """
+        caller, began = current_caller.get(), time.monotonic()
         capacity = self._capacity[address]
         if capacity.locked():
             await asyncio.wait_for(capacity.acquire(), REPLY_TIMEOUT_SECONDS)
@@ -226,17 +233,23 @@ class Pool:
         try:
             connection = self._take_idle(idle) or await self.connect(address, is_linearizable)
             self._open.add(connection)
+            guard: AbstractContextManager[None] = nullcontext()
+            if caller is not None and write_began is not None:
+                guard = caller.writing(write_began, connection.close)
             if is_atomic:
-                replies = [await _transaction(connection, commands)]
+                replies = [await _transaction(connection, commands, guard)]
             else:
-                await connection.send(commands)
-                replies = await connection.receive(len(commands))
+                with guard:
+                    await connection.send(commands)
+                    replies = await connection.receive(len(commands))
         except BaseException:
             if connection is not None:
                 self._discard(connection)
             raise
         finally:
             capacity.release()
+            if caller is not None and write_began is None:
+                caller.note_wait(began)
         self._put_back(idle, connection)
         return replies
 
@@ -284,7 +297,9 @@ async def _read_linearizably(connection: Connection) -> None:
         raise ConnectionError(str(reply))
 
 
-async def _transaction(connection: Connection, commands: Sequence[Sequence[Word]]) -> Any:
+async def _transaction(
+    connection: Connection, commands: Sequence[Sequence[Word]], guard: AbstractContextManager[None]
+) -> Any:
     """Return the reply to EXEC, or the first error that kept the transaction from running."""
     try:  # on its own: behind a refused MULTI, the commands would run one by one
         begun = await connection.call("MULTI")
@@ -292,8 +307,9 @@ async def _transaction(connection: Connection, commands: Sequence[Sequence[Word]
         raise ConnectionError(str(error)) from None
     if isinstance(begun, ResponseError):
         return begun
-    await connection.send(commands)
-    replies = await connection.receive(len(commands))
+    with guard:
+        await connection.send(commands)
+        replies = await connection.receive(len(commands))
     if isinstance(replies[-1], ResponseError):
         return next(reply for reply in replies if isinstance(reply, ResponseError))
     return replies[-1]

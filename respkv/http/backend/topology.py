@@ -31,6 +31,7 @@ class Topology:
         self.layout = Layout(1)
         self._partition_of_slot = self.layout.partition_of_slot()
         self.is_cluster = False
+        self.has_peers = False  # so a client may repeat a write at another node
         self.refresh_due = 0.0  # by the monotonic clock
         self.reload_due = 0.0  # until then, the map is exact enough for a command without MOVED
         self._slots = SlotMap(self.own_node)
@@ -100,6 +101,7 @@ class Topology:
 
     async def _discover(self, pool: Pool) -> None:
         fields = await self.monitor.probe()
+        self.has_peers = fields.get("has_peers") == "1"
         async with self._discovering:
             is_cluster = fields.get("cluster_enabled") == "1"
             is_loading = fields.get("loading") == "1"  # a joining node does not know the number yet

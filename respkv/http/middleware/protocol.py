@@ -2,7 +2,7 @@
 
 import asyncio
 from http import HTTPStatus
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
@@ -10,6 +10,7 @@ from respkv.http.problems import Problem
 
 HEADER_BYTES_MAX: Final = 64 << 10  # with the request line; also applies to trailers
 HEADER_SECONDS: Final = 20.0
+CLOSED: Final = "respkv.closed"  # in a scope: a future that is done once the client has closed
 
 
 class BoundedProtocol(HttpToolsProtocol):
@@ -22,12 +23,14 @@ class BoundedProtocol(HttpToolsProtocol):
     def connection_made(self, transport: Any) -> None:
         """Give the client as long to begin its first request as any later one."""
         super().connection_made(transport)
+        self._closed: asyncio.Future[None] = self.loop.create_future()
         self.timeout_keep_alive_task = self.loop.call_later(
             self.timeout_keep_alive, self.timeout_keep_alive_handler
         )
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Release the timer."""
+        """Release the timer, and tell the request in flight."""
+        self._closed.set_result(None)
         self._stop_timer()
         super().connection_lost(exc)
 
@@ -47,6 +50,7 @@ class BoundedProtocol(HttpToolsProtocol):
         """Start the request."""
         self._header_bytes = 0
         self._stop_timer()
+        cast(dict[str, Any], self.scope)[CLOSED] = self._closed
         super().on_headers_complete()
 
     def on_body(self, body: bytes) -> None:

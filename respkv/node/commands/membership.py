@@ -74,6 +74,7 @@ def probe(session: Connection, argv: Argv) -> Reply:
         f"cluster_enabled:{node.in_cluster_mode:d}\r\n"
         f"cluster_partitions:{1 if node.cluster is None else node.cluster.view.partitions}\r\n"
         f"cluster_initial_partitions:{node.cluster.view.layout.initial if node.cluster else 1}\r\n"
+        f"has_peers:{node.cluster is not None:d}\r\n"
         f"default_user_enabled:{default is not None and default.is_on:d}\r\n"
     ).encode()
 
