@@ -392,8 +392,11 @@ class Node:
         """
         if self.loading and not command.flags & LOADING:
             raise CommandError(self.readiness.loading_error)
+        pipeline = client.pipeline  # a transfer must not separate its reads from its writes
+        will_write = pipeline is not None and pipeline.is_short and pipeline.reads_before_write
         for pause in self.pauses:
-            if pause.hold_if_paused(client, command, writes):
+            is_held = writes or (will_write and pause is self.transfer_pause)
+            if pause.hold_if_paused(client, command, is_held):
                 return True
         return writes and self.throttles_indexed and self.search.holds_write(client, command, argv)
 
