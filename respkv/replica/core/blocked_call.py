@@ -28,7 +28,7 @@ class BlockedClientCall:
         timeout_ms: int,
         request_end: Callable[["BlockedClientCall"], None],
         argv: Argv,
-        now_ms: int,
+        began_ms: int,
     ) -> None:
         self.client = client
         self.timeout_ms = timeout_ms
@@ -36,7 +36,7 @@ class BlockedClientCall:
         self.argv = argv
         self.deferred_keys: list[bytes] = []  # its keys, if it began without an entry
         self.is_over = self.was_served = self.has_timed_out = False
-        self.deadline_ms = now_ms + timeout_ms if timeout_ms else 0  # by the monotonic clock
+        self.deadline_ms = began_ms + timeout_ms if timeout_ms else 0  # by the monotonic clock
         self.call_id = call_id  # None while it is not blocked in the keyspace
         self.reason = b""  # why it is to end; a new leader may drop it before that is applied
         self._request_end = request_end

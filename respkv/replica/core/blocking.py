@@ -252,7 +252,8 @@ class BlockedClients:
             self._token_count += 1
             token = b"%x.%x.%x" % (replica.raft.node_id, self.node_starts, self._token_count)
             replica.log_internal(self._caller_command, token, b"%d" % left_ms)
-        client.submitted_call = SubmittedCall(argvs, raw, self._proposals.current.serial, token)
+        serial, now_ms = self._proposals.current.serial, replica.runtime.monotonic_ms()
+        client.submitted_call = SubmittedCall(argvs, raw, serial, token, now_ms)
 
     def client_closed(self, replica: ReplicaBase, client: Client) -> None:
         """Cancel the client's blocking command if it is not applied yet, and refuse later ones."""
@@ -280,7 +281,7 @@ class BlockedClients:
             replica.log_internal(self._cancel_command, call.token, reason)
 
     def withdraw_cancelled(self, replica: ReplicaBase, batch: Batch) -> None:
-        """Withdraw the calls that were cancelled while the batch had its now lost entry."""
+        """Withdraw the cancelled calls of a batch whose entry or forwarded copy was lost."""
         for client, *_ in batch.items:
             call = None if client is None else client.submitted_call
             if client is not None and call is not None and call.cancelled_for:
@@ -347,7 +348,10 @@ class BlockedClients:
         argv: Argv,
     ) -> BlockedClientCall:
         end, runtime = partial(self._request_end, replica), replica.runtime
-        call = BlockedClientCall(client, call_id, timeout_ms, end, argv, runtime.monotonic_ms())
+        # A node that lags applies a call long after it has submitted it.
+        submitted = None if call_id is None else client.submitted_call
+        began_ms = runtime.monotonic_ms() if submitted is None else submitted.began_ms
+        call = BlockedClientCall(client, call_id, timeout_ms, end, argv, began_ms)
         if timeout_ms >= ALIGNED_TIMEOUT_MS_MIN and not is_standalone(replica):
             call.timer_ms += -(runtime.now_ms() + timeout_ms) % TIMEOUT_STEP_MS
         return call

@@ -145,6 +145,51 @@ def test_a_pause_drops_the_write_of_a_closed_client_and_refuses_no_other():
         assert node.call("INCR", "n") == 2
 
 
+def test_a_call_that_ends_while_it_is_forwarded_again_pops_nothing():
+    with SimulatedReplicatedCluster() as group:
+        leader, node = group.leader(), group.followers()[0]
+        gone, timed = connect(node), connect(node)
+        gone.send_all("BLPOP gone 0")
+        timed.send_all("BLPOP timed 2")
+        group.advance(0.1)
+        group.cut(node, inbound=False)
+        group.advance(1.8)
+        gone.close()
+        group.advance(0.7)
+        assert leader.pipeline("RPUSH gone job", "RPUSH timed job") == [1, 1]
+        group.heal()
+        assert timed.reply() is None
+        assert node.call("EXISTS", "gone", "timed") == 2
+
+
+def test_a_timeout_runs_before_a_frozen_node_has_learned_that_the_call_blocks():
+    with SimulatedReplicatedCluster() as group:
+        leader, node = group.leader(), group.followers()[0]
+        client = connect(node)
+        group.delay(leader, node, 0.05)
+        client.send_all("BLPOP jobs 1")
+        group.advance(0.02)
+        node.pause()
+        group.advance(2)
+        assert leader.call("RPUSH", "jobs", "job") == 1
+        node.resume()
+        assert client.reply() is None
+
+
+def test_a_write_behind_a_command_that_waits_for_peers_does_not_come_back():
+    first = {"load": [["SCRIPT", "LOAD", SCRIPT]], "wait": ["SET other 1", "WAIT 1 10"]}
+    with SimulatedReplicatedCluster() as group:
+        leader, node = group.leader(), group.followers()[0]
+        group.delay(leader, node, 0.6)
+        for key, commands in first.items():
+            with connect(node) as client:
+                client.send_all(*commands, f"SET {key} old")
+        group.advance(0.4)
+        assert leader.call("MSET", "load", "new", "wait", "new") == b"OK"
+        group.advance(2)
+        assert leader.call("MGET", *first) == [b"new", b"new"]
+
+
 def test_a_suspended_standalone_server_refuses_nothing():
     with SimulatedServer() as server:
         node = server.leader()
@@ -180,11 +225,12 @@ def test_an_abandoned_flush_spares_later_writes_in_cluster_mode(waits_in):
 def test_a_real_process_drops_what_closed_clients_have_left_in_its_sockets(tmp_path):
     with LocalReplicated(tmp_path) as group:
         node, others = group.leader(), group.followers()
-        clients = {"small": connect(node), "large": connect(node)}
+        clients = {"small": connect(node), "large": connect(node), "long": connect(node)}
         node.pause()
         clients["unaccepted"] = node.raw_client()
         for key, client in clients.items():
-            client.send("SET", key, "old" * (10_000 if key == "large" else 1))
+            write = "SET", key, "old" * (10_000 if key in ("large", "long") else 1)
+            client.send_all(*[write] * (40 if key == "long" else 1))  # more than the socket takes
             client.close()
         wait_until(lambda: any(each.call("ROLE")[0] == b"master" for each in others))
         group.resume(node)
