@@ -22,6 +22,7 @@ GROUPS = {
         "many-nodes": "tests.cluster.placement.many_nodes",
         "replacement": "tests.simulation.replacement",
         "retries": "tests.simulation.retries",
+        "resending": "tests.simulation.resending.seeds",
         "feed": "tests.feed.simulation",
         "listings": "tests.cluster.routing.listings",
         "waves": "tests.latency.waves",

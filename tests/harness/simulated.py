@@ -108,10 +108,13 @@ class _Network(Machines[_Machine]):
         self.current: _Machine | None = None  # the machine whose code is running
         self.failure: Exception | None = None  # the first exception in any node
         self.delays: dict[tuple[int, int], int] = {}  # of the links that are slower than usual
+        self.stalled_until: dict[tuple[int, int], int] = {}
         self._sockets: list[VirtualSocket] = []
 
     def latency(self, sender: int, recipient: int) -> int:
-        return self.delays.get((sender, recipient), MILLISECOND)
+        link = sender, recipient
+        stall = self.stalled_until.get(link, 0) - self.world.now
+        return max(self.delays.get(link, MILLISECOND), stall)
 
     def connect(self, port: int, seconds: float | None) -> VirtualSocket:
         machine = self.nodes[port - PORT_BASE]
@@ -310,6 +313,11 @@ class SimulatedCluster(Cluster[SimulatedNode]):
         """Make the link from one node to another take this long."""
         link = sender.machine.id, recipient.machine.id
         self._network.delays[link] = round(seconds * 1000) * MILLISECOND
+
+    def stall(self, sender: SimulatedNode, recipient: SimulatedNode, seconds: float) -> None:
+        """Hold a link's messages for this long and then deliver them, as TCP does in an outage."""
+        link = sender.machine.id, recipient.machine.id
+        self._network.stalled_until[link] = self.world.now + round(seconds * 1000) * MILLISECOND
 
     def heal(self, settle: bool = True) -> None:
         """End all cuts, and by default wait until the cluster has settled."""

@@ -15,16 +15,32 @@ from contextlib import closing, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
+from typing import Protocol
 
+from respkv.commands.table import Argv
+from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.apply import transaction
 from respkv.simulation.faulty_disk import SimulatedCrash
+from respkv.simulation.world import World
 from tests.harness.reports import commit, write_report
-from tests.simulation.model.cluster import HEAL_SECONDS, Cluster
+from tests.simulation.model.cluster import HEAL_SECONDS
 from tests.simulation.model.commands import observed_writes
 from tests.simulation.model.faults import profile_of
 from tests.simulation.report import Totals
 
 IGNORE_INTERRUPT = (signal.SIGINT, signal.SIG_IGN)  # in the worker processes
+
+
+class Simulation(Protocol):
+    """The nodes, clients and checks of one seed."""
+
+    world: World
+
+    def run(self, seconds: int) -> None:
+        """Run for about this much virtual time; raise an AssertionError at a violation."""
+
+    def before_write(self, keyspace: Keyspace, argv: Argv) -> None:
+        """See a write at the beginning of its handler."""
 
 
 @dataclass
@@ -37,7 +53,7 @@ class Result:
     failure: str
 
 
-def run_seed(simulation: Callable[[int], Cluster], seed: int, seconds: int) -> Result:
+def run_seed(simulation: Callable[[int], Simulation], seed: int, seconds: int) -> Result:
     """Run one seed in this process."""
     if not gc.get_freeze_count():
         gc.collect()
@@ -52,7 +68,7 @@ def run_seed(simulation: Callable[[int], Cluster], seed: int, seconds: int) -> R
         logging.disable(logging.NOTSET)  # other tests may run in this process next
 
 
-def _run_in_worker(simulation: Callable[[int], Cluster], seed: int, seconds: int) -> Result:
+def _run_in_worker(simulation: Callable[[int], Simulation], seed: int, seconds: int) -> Result:
     """Run one seed in a fork, whose exit frees its objects faster than the garbage collector."""
     if not gc.get_freeze_count():  # the first seed fills the caches that the forks inherit
         return run_seed(simulation, seed, seconds)
@@ -75,7 +91,7 @@ def _run_in_worker(simulation: Callable[[int], Cluster], seed: int, seconds: int
     return Result(seed, {}, 0, f"the process exited with {code}") if code else pickle.loads(pickled)
 
 
-def _result_of(simulation: Callable[[int], Cluster], seed: int, seconds: int) -> Result:
+def _result_of(simulation: Callable[[int], Simulation], seed: int, seconds: int) -> Result:
     cluster = simulation(seed)
     internal_errors = transaction.internal_errors
     failure = ""
@@ -136,7 +152,7 @@ def _results(
 
 
 def add_up(
-    simulation: Callable[[int], Cluster],
+    simulation: Callable[[int], Simulation],
     seeds: list[int],
     arguments: argparse.Namespace,
     kind_of: Callable[[int], str] = profile_of,
@@ -173,7 +189,7 @@ def show(lines: list[str], arguments: argparse.Namespace) -> None:
 
 
 def run_seeds(
-    name: str, simulation: Callable[[int], Cluster], seconds: int, shown: Sequence[str] = ()
+    name: str, simulation: Callable[[int], Simulation], seconds: int, shown: Sequence[str] = ()
 ) -> int:
     """Run the selected seeds and print the counters in `shown`, or all; return the exit code."""
     arguments = parser_of(name, seconds).parse_args()

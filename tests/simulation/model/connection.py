@@ -60,6 +60,8 @@ class SimulatedConnection:
         self._session: Connection | None = None
         self._half_closed: Connection | None = None  # until the node closes its end too
         self._input: list[bytes] = []
+        self._unread = 0  # chunks that have reached the socket of a paused node
+        self._has_left = False
         self._reply_kinds: deque[int] = deque()
         self._reader = hiredis.Reader()
         self._db = 0
@@ -126,6 +128,16 @@ class SimulatedConnection:
         here = self.node.alive and self.node.incarnation == self._incarnation
         return self._session.id if self._session is not None and here else 0
 
+    def reach_socket(self, read: Callable[[], None]) -> None:
+        """Let requests reach the node's socket; `read` submits them once the node runs."""
+
+        def run() -> None:
+            self._unread -= 1
+            read()
+
+        self._unread += 1
+        self.node.handle(run)
+
     def end_of_input(self) -> None:
         """Deliver the buffered requests to the node in one read."""
         data = b"".join(self._input)
@@ -140,7 +152,9 @@ class SimulatedConnection:
     # --- the asyncio transport of the server side ----------------------------------------------
 
     def get_extra_info(self, name: str) -> Any:
-        """Return fixed addresses, and None for the socket."""
+        """Return fixed addresses, and instead of a socket what the kernel would know of it."""
+        if name == "socket_state":
+            return self._unread > 0, self._has_left
         return {"peername": ("127.0.0.1", 1), "sockname": ("127.0.0.1", 1)}.get(name)
 
     def write(self, data: bytes) -> None:
@@ -188,7 +202,7 @@ class SimulatedConnection:
 
     def leave(self, gracefully: bool = False) -> None:
         """Disconnect the client: the node sees end of input if `gracefully`, otherwise a reset."""
-        self.open = False
+        self.open, self._has_left = False, True
         session, self._session = self._session, None
         node = self.node
 

@@ -49,7 +49,7 @@ class Sender:
 
         def arrive() -> None:
             if connection.open and connection.node.booted:
-                connection.node.handle(lambda: submit(connection))
+                connection.reach_socket(lambda: submit(connection))
             else:
                 connection.break_off()
 

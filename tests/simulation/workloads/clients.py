@@ -178,7 +178,7 @@ class SimulatedClient:
 
         def reach() -> None:
             if node.booted:
-                node.handle(arrive)
+                connection.reach_socket(arrive)
             else:
                 connection.break_off()
 

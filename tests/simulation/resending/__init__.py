@@ -1,0 +1,1 @@
+"""Clients that time out, close and resend, as the common client libraries do."""
