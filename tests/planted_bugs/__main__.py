@@ -23,6 +23,7 @@ from tests.planted_bugs.bug import GRAY, ROOT, InvalidBug, PlantedBug
 from tests.simulation.gray import scenarios
 from tests.simulation.model.cluster import Cluster
 from tests.simulation.model.faults import profile_of, share_of
+from tests.simulation.resending.scenarios import kind_of
 
 CI_SEEDS = 200
 # Bugs that a test or many seeds catch, so that they stay cheap when traces change.
@@ -116,6 +117,7 @@ def seeds_tried(bug: PlantedBug, last: int) -> int:
         and (not bug.scenario or scenarios.scenario_of(seed) == bug.scenario)
         and ("--splits" not in bug.simulation or Cluster(seed).with_splits)
         and ("--repairs" not in bug.simulation or Cluster(seed).with_repairs)
+        and bug.simulation.partition("--only ")[2] in kind_of(seed)
         for seed in range(1, last + 1)
     )
 

@@ -31,7 +31,8 @@ class Scenario(ABC):
     def __init__(self, seed: int, mode: str) -> None:
         self.mode = mode
         count = 5 if seed % 7 == 0 else 3
-        options = "--cluster-hold-ms", "20000" if seed % 3 == 0 else "1500"
+        hold_ms = "20000" if seed % 3 == 0 else "1500"
+        options = "--cluster-hold-ms", hold_ms, "--cache-memory", "64mb"  # eviction only costs time
         self.cluster: SimulatedCluster
         if mode == "standalone":
             self.cluster = SimulatedServer(seed=seed)
