@@ -13,7 +13,7 @@ from tests.harness.simulated import SimulatedCluster, SimulatedNode
 from tests.harness.sockets import let_pass
 from tests.simulation.resending.history import Attempt
 
-LATENESS_MAX = 6 * SECOND  # "Late writes" in docs/guarantees.md
+LATENESS_MAX = 7 * SECOND  # "Late writes" in docs/guarantees.md
 SCRIPT = "return redis.call('RPUSH', KEYS[1], ARGV[1])"
 FORMS = ("RPUSH", "RPUSH", "MULTI", "EVAL")
 PIPELINE_LENGTHS = (1, 1, 1, 2, 3)

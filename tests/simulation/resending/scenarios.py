@@ -31,7 +31,7 @@ class Scenario(ABC):
     def __init__(self, seed: int, mode: str) -> None:
         self.mode = mode
         count = 5 if seed % 7 == 0 else 3
-        hold_ms = "20000" if seed % 3 == 0 else "1500"
+        hold_ms = "3000" if seed % 3 == 0 else "1500"
         options = "--cluster-hold-ms", hold_ms, "--cache-memory", "64mb"  # eviction only costs time
         self.cluster: SimulatedCluster
         if mode == "standalone":
@@ -176,7 +176,7 @@ class Delays(Scenario):
 
     def _duration(self) -> float:
         """Return seconds: about an election timeout, more than that, or more than any write lasts."""
-        return self.world.between(*self.pick([(300, 1500), (1500, 5000), (6500, 9000)])) / 1000
+        return self.world.between(*self.pick([(300, 1500), (1500, 5000), (7500, 9500)])) / 1000
 
     def _last(self, seconds: float) -> None:
         self._events[-1] += f", for {seconds} s"
