@@ -7,6 +7,48 @@ _PLANNED = "tests resending --only planned"
 
 BUGS = [
     PlantedBug(
+        "late: a closed client's write runs",
+        "replica/delays.py",
+        [("client.has_given_up = True", "pass")],
+        simulation=_DELAYS,
+    ),
+    PlantedBug(
+        "late: no limit without a close",
+        "replica/delays.py",
+        [(" or 0 < limit_ms <= waited_ms", "")],
+        simulation=_DELAYS,
+    ),
+    PlantedBug(
+        "late: input of a frozen node counts as new",
+        "node/clients/stalls.py",
+        [("client.note_stall(stall_ms)", "pass")],
+        simulation=_DELAYS,
+    ),
+    PlantedBug(
+        "late: the listen queue counts as new",
+        "node/clients/stalls.py",
+        [("runtime.run_waits(self._accepting(stall_ms))", "pass")],
+        simulation=_DELAYS,
+    ),
+    PlantedBug(
+        "late: a forwarded batch has no deadline",
+        "replica/core/forwarding.py",
+        [("replica.runtime.monotonic_ms() <= message.deadline_ms", "message.deadline_ms != PROBE")],
+        simulation=_DELAYS,
+    ),
+    PlantedBug(
+        "late: a batch is sent again unfiltered",
+        "replica/core/forwarding.py",
+        [("drop_late_writes(replica, batches)", "pass")],
+        simulation=_DELAYS,
+    ),
+    PlantedBug(
+        "late: a refused write stays in its entry",
+        "replica/core/late_writes.py",
+        [("if are_kept[write]:", "if True:")],
+        simulation=_DELAYS,
+    ),
+    PlantedBug(
         "planned: transfer with writes in flight",
         "node/replicated/write_hold.py",
         [("return self._is_drained", "return True")],

@@ -15,7 +15,7 @@ from tests.simulation.resending.history import Attempt
 
 LATENESS_MAX = 7 * SECOND  # "Late writes" in docs/guarantees.md
 SCRIPT = "return redis.call('RPUSH', KEYS[1], ARGV[1])"
-FORMS = ("RPUSH", "RPUSH", "MULTI", "EVAL")
+FORMS = ("RPUSH", "RPUSH", "LLEN and RPUSH", "MULTI", "WATCH and MULTI", "EVAL")
 PIPELINE_LENGTHS = (1, 1, 1, 2, 3)
 PAUSE = 900 * MILLISECOND  # at most, between two pipelines
 BUSY_PAUSE = 20 * MILLISECOND
@@ -100,17 +100,21 @@ class ResendingClient:
         form, number = FORMS[self._world.rng.below(len(FORMS))], f"{len(self.attempts)}"
         description = f"{form} {self.key} {number} to node {self._node.machine.id}"
         self.attempts.append(Attempt(write, pipeline, self._world.now, description))
-        if form == "EVAL":
-            return [["EVAL", SCRIPT, "1", self.key, number]]
         push = ["RPUSH", self.key, number]
-        return [["MULTI"], push, ["EXEC"]] if form == "MULTI" else [push]
+        return {
+            "RPUSH": [push],
+            "LLEN and RPUSH": [["LLEN", self.key], push],
+            "MULTI": [["MULTI"], push, ["EXEC"]],
+            "WATCH and MULTI": [["WATCH", f"{{{self.key}}}unused"], ["MULTI"], push, ["EXEC"]],
+            "EVAL": [["EVAL", SCRIPT, "1", self.key, number]],
+        }[form]
 
     def _record(self, attempt: Attempt, replies: list[Any]) -> None:
         errors = [str(reply) for reply in replies if isinstance(reply, hiredis.ReplyError)]
         match replies[-1]:
             case "closed":
                 pass
-            case int() | [int()] if not errors:
+            case int() | [int()]:
                 attempt.is_acknowledged = True
                 self._world.count("writes acknowledged")
             case hiredis.ReplyError() if any(code in errors[0] for code in NOT_RUN):

@@ -125,7 +125,7 @@ class Delays(Scenario):
 
     def events(self) -> list[Callable[[SimulatedNode], None]]:
         return [
-            *(self.freeze, self.freeze, self.freeze_twice, self.hang_disk),
+            *(self.freeze, self.freeze, self.freeze_twice, self.freeze_and_crash, self.hang_disk),
             *(self.cut_links, self.stall_links, self.stall_links, self.slow_links),
         ]
 
@@ -140,6 +140,15 @@ class Delays(Scenario):
         self.world.run_until(self.world.now + self.world.between(0, 5 * MILLISECOND))
         self.freeze(node)
 
+    def freeze_and_crash(self, node: SimulatedNode) -> None:
+        """Kill the leader as the node wakes, so that the node may lead with old writes queued."""
+        self.freeze(node)
+        leader = max(self.peers_of(node), key=lambda peer: len(peer.machine.led))
+        self.world.run_until(self.world.now + self.world.between(0, 10 * MILLISECOND))
+        leader.kill()
+        self._last(1)
+        leader.launch()
+
     def hang_disk(self, node: SimulatedNode) -> None:
         seconds = self._duration()
         node.hang_disk(seconds)
@@ -151,7 +160,10 @@ class Delays(Scenario):
         self.cluster.heal(settle=False)
 
     def stall_links(self, node: SimulatedNode) -> None:
+        """Hold messages. After an earlier event the link may count as late, and get more time."""
         seconds = self._duration()
+        for client in self.clients:
+            client.close_margin = FORWARDING_MAX if len(self._events) > 1 else 0
         for link in self._links_of(node):
             self.cluster.stall(*link, seconds)
         self._last(seconds)
