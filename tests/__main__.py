@@ -23,6 +23,7 @@ GROUPS = {
         "replacement": "tests.simulation.replacement",
         "retries": "tests.simulation.retries",
         "resending": "tests.simulation.resending.seeds",
+        "overload": "tests.simulation.resending.overload",
         "feed": "tests.feed.simulation",
         "listings": "tests.cluster.routing.listings",
         "waves": "tests.latency.waves",

@@ -4,6 +4,7 @@ Each bug is a text replacement in a copy of the source. `python -m tests.planted
 """
 
 from tests.planted_bugs import (
+    admission,
     backup,
     blocking,
     clocks,
@@ -40,6 +41,7 @@ BUGS = [
     *backup.BUGS,
     *settings.BUGS,
     *resending.BUGS,
+    *admission.BUGS,
     *retries.BUGS,
     *feed.BUGS,
     *search.BUGS,

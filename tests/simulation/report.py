@@ -23,6 +23,7 @@ MUST_HAPPEN = (
     "seeds with appendfsync no",
     "unsynced entries lost",
     "memory limits",
+    "waits for admission",
     "bootstrap requests",
     "bootstraps refused",
     "crashes during bootstrap",

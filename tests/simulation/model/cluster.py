@@ -234,6 +234,8 @@ class Cluster(Machines[SimulatedNode]):
                 raise Violation(
                     f"after healing node {node.id} is {'lost but up' if node.booted else 'down'}"
                 )
+            if node.booted and len(node.node.admission):
+                raise Violation(f"after healing a writer still awaits admission at node {node.id}")
         for partition, numbers in voters_of.items():
             voters = [self.machine_of[number] for number in numbers]
             replicas = self.replicas(partition)

@@ -81,6 +81,8 @@ class Faults:
         self.cluster.workload.shares_counters = not calm and self.world.seed % 17 < 12
         if not calm and self.world.seed % 17 in (10, 11):  # it overflows, which may abort
             self.limits.changes_kept, self.cluster.workload.exact_watch_from = 8, NEVER
+        if not calm and self.world.seed % 19 < 5:  # overload: a round admits about one client
+            self.slow_writes, self.limits.round_ms, self.limits.first_round = 800, 1, 1
         share = "" if calm else share_of(self.world.seed)
         self.with_blocking = share == "waiting"
         self.with_scripts = share == "scripts"

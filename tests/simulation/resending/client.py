@@ -52,6 +52,10 @@ class ResendingClient:
                 let_pass(world, world.between(1, 100) / 1000)
             self._pause()
 
+    def timeout_seconds(self) -> float:
+        """Return how long the next attempt waits for each reply."""
+        return self._timeout_seconds
+
     def switch_master(self, master: SimulatedNode) -> None:
         """Handle +switch-master: close the connection to another node, whatever it still awaits."""
         self.master = master
@@ -74,16 +78,19 @@ class ResendingClient:
         if self._connection is None:
             self._node = self.master or self._node
             try:
-                self._connection = Client(self._node.connect(self._timeout_seconds))
+                self._connection = Client(self._node.connect())
             except ConnectionRefusedError:
                 self._leave()
                 return writes
         requests = [self._new_request(pipeline, write) for write in writes]
         attempts = self.attempts[-len(writes) :]
         self._connection.send_all(*[command for request in requests for command in request])
+        self._connection.socket.settimeout(self.timeout_seconds())
         with suppress(TimeoutError):
             for attempt, request in zip(attempts, requests, strict=True):
                 self._record(attempt, self._connection.replies(len(request)))
+        for attempt in attempts:
+            attempt.ended = world.now
         failed = [attempt for attempt in attempts if not attempt.is_acknowledged]
         for attempt in failed:
             if not attempt.refusal:

@@ -6,6 +6,7 @@ a register would have had, and every step of a counter, also those that no read 
 
 from collections import Counter
 from dataclasses import dataclass
+from itertools import accumulate
 
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import SECOND
@@ -21,6 +22,7 @@ class Attempt:
     description: str
     is_acknowledged: bool = False
     refusal: str = ""
+    ended: int = 0  # when the client had its replies, or gave up
     deadline: int = 0  # if unanswered: it must not follow a newer write that is sent after this
 
     def __str__(self) -> str:
@@ -47,6 +49,14 @@ def check_no_late_write(attempts: list[Attempt], applied: list[int]) -> None:
         old, new = attempts[number], attempts[newest]
         if new.pipeline > old.pipeline and new.sent >= old.deadline:
             raise Violation(f"an abandoned write came back: {old} ran after {new}")
+
+
+def check_not_overtaken(attempts: list[Attempt], applied: list[int]) -> None:
+    """Like `check_no_late_write`, but not even the write's own repeat may precede it."""
+    for number, newest in zip(applied, accumulate(applied, max), strict=True):
+        old, new = attempts[number], attempts[newest]
+        if newest > number and new.sent > old.deadline:
+            raise Violation(f"an abandoned write was overtaken: {old} ran after {new}")
 
 
 def check_counted_once(attempts: list[Attempt], applied: list[int]) -> None:
