@@ -56,6 +56,7 @@ class AdmissionQueue:
         self._cleanup = CleanupLag(replicas, memory)
         self._waiting: OrderedDict[Session, Waiter] = OrderedDict()
         self._input_ms: dict[Session, int] = {}  # of the waiters that have sent more since
+        self._closes: deque[tuple[int, Callable[[], bool]]] = deque()  # see `keep_place`
         self._polls_ms: deque[int] = deque([0], 2)
         self._needed_ms = 0  # when a client last waited for longer than a round
         self._newest_first_until_ms = 0
@@ -117,7 +118,8 @@ class AdmissionQueue:
         """Return whether requests with a write must wait. If so, `client.admit` follows."""
         if replica is not None and _fails_commands(replica):
             return False
-        if (self._room > 0 and replica not in self._overdue) or client.poll_closed():
+        has_room = self._room > 0 and replica not in self._overdue and not self._closes
+        if has_room or client.poll_closed():
             self._count(commands)
             return False
         now_ms = self._runtime.monotonic_ms()
@@ -140,6 +142,14 @@ class AdmissionQueue:
             self._count(waiter.commands)
         self.forget(client)
         client.admit(0)
+
+    def keep_place(self, has_unsubmitted: Callable[[], bool]) -> None:
+        """Hold the writers that arrive from now on, until a closed client's writes are submitted.
+
+        A pipeline may advance in steps. One that takes `DELAYED_MS` is dropped as late.
+        """
+        if has_unsubmitted():
+            self._closes.append((self._runtime.monotonic_ms(), has_unsubmitted))
 
     def forget(self, client: Session) -> None:
         """Remove a client, whether or not it waits."""
@@ -172,6 +182,7 @@ class AdmissionQueue:
         elif now_ms - self._needed_ms >= LINGER_MS and not (self._waiting or self._serials):
             self.is_active = False
             self._measured, self._overdue = {}, {}
+            self._closes.clear()
             return
         self._runtime.call_later(POLL_SECONDS, self._poll)
         if self._is_paused():  # the pause decides about them
@@ -188,6 +199,9 @@ class AdmissionQueue:
     def advance(self) -> None:
         """Fill the current round. Once it is full and answered, begin the next one."""
         now_ms = self._runtime.monotonic_ms()
+        closes = self._closes
+        while closes and (now_ms - closes[0][0] >= DELAYED_MS or not closes[0][1]()):
+            closes.popleft()
         if self._overdue:
             self._overdue = _unanswered(self._overdue)
         if self._is_full:
@@ -244,6 +258,8 @@ class AdmissionQueue:
             if taken >= room:
                 break
             waiter = self._waiting[client]
+            if self._closes and waiter.since_ms >= self._closes[0][0]:
+                continue
             if client not in chosen and waiter.replica not in self._overdue:
                 chosen[client] = waiter.commands
                 taken += waiter.commands

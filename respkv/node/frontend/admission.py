@@ -1,11 +1,13 @@
 """Decides whether a client's requests wait in the admission queue, and what they count as."""
 
+from collections.abc import Iterable
 from typing import Final
 
 from respkv.node.clients.session import Session
 from respkv.node.frontend.lookahead import first_write, written_slots
 from respkv.node.node import Node
 from respkv.node.routing.router import UNROUTED, ClusterRouter
+from respkv.replica.client import Client
 from respkv.wire.run import Run
 
 COMMAND_BYTES: Final = 1_024  # a longer command counts as several
@@ -24,4 +26,12 @@ def awaits_admission(node: Node, client: Session, runs: list[Run]) -> bool:
         return node.admission.holds(client, commands, router)
     slot = (written_slots([([write], b"")]) or [UNROUTED])[0]
     replica = None if slot == UNROUTED else router.replica_of(slot)
+    if replica is None and slot != UNROUTED:
+        return False  # it is due a redirect
     return node.admission.holds(client, commands, replica)
+
+
+def submitters_of(node: Node, client: Session) -> Iterable[Client]:
+    """Return a live view of what stands for a client at the replicas."""
+    router = node.router
+    return router.partition_clients(client) if isinstance(router, ClusterRouter) else [client]

@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any, Final
 
@@ -14,13 +14,14 @@ from respkv.network.addresses import is_loopback_client, keep_alive, local_addre
 from respkv.network.socket_state import socket_state
 from respkv.network.socket_writer import SocketWriter
 from respkv.node.clients.session import UNKNOWN
-from respkv.node.frontend.admission import awaits_admission
+from respkv.node.frontend.admission import awaits_admission, submitters_of
 from respkv.node.frontend.dispatch import Dispatcher
 from respkv.node.frontend.lookahead import asks_peers, uses_keyspace
 from respkv.node.frontend.prefetch import probe_requests
 from respkv.node.frontend.query_buffer import CHUNK_BYTES, QueryBuffer
 from respkv.node.frontend.streamed_output import StreamedOutput
 from respkv.node.node import Node
+from respkv.replica.client import Client
 from respkv.replica.delays import DELAYED_MS
 from respkv.replica.pipeline import COMMANDS_MAX
 from respkv.wire.reply import (
@@ -437,6 +438,7 @@ class Connection(Dispatcher):
             self.node.admission.client_closed(self)
         self.send_replies()
         self.node.end_blocking(self)
+        self._keep_place()
         if self._has_requests_left():
             self._has_eof = True
             self.last_input = self.node.turn_time
@@ -445,6 +447,20 @@ class Connection(Dispatcher):
             return False
         self._close_when_answered()
         return True
+
+    def _keep_place(self) -> None:
+        """After a close, keep the admission queue from letting later writes overtake the client's."""
+        node = self.node
+        if node.admission.is_active and not self.has_given_up and self.id in node.clients:
+            submitters = submitters_of(node, self)
+            if not self._has_input():
+                submitters = list(submitters)  # the router may forget them next
+            node.admission.keep_place(partial(self._has_unsubmitted, submitters))
+
+    def _has_unsubmitted(self, submitters: Iterable[Client]) -> bool:
+        if self._has_input() and self._has_requests_left() and not self.closing:
+            return True
+        return any([len(each.held) > 0 for each in submitters])
 
     def _has_input(self) -> bool:
         return bool(self._waiting) or self._backlog.size > 0
@@ -463,6 +479,7 @@ class Connection(Dispatcher):
         self._withheld.clear()
         self._streamed.discard()
         if self.closing or not (self._has_input() and self._has_requests_left()):
+            self._keep_place()
             self._release()
             return
         if not self.eof_received():

@@ -5,7 +5,7 @@
 connection's `ReplyOrder` merges their replies back into request order.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any, Final
 
@@ -103,6 +103,10 @@ class ClusterRouter:
         """Return whether every command of the client has been answered."""
         reply_order = self._reply_orders.get(connection.id)
         return reply_order is None or not (reply_order.awaited or reply_order.in_fan_out)
+
+    def partition_clients(self, connection: Session) -> Iterable[PartitionClient]:
+        """Return a live view of a connection's partition clients."""
+        return self._reply_order(connection).partition_clients.values()
 
     def answer(self, connection: Session, reply: Reply) -> None:
         """Queue a ready reply behind the client's outstanding ones."""

@@ -66,3 +66,13 @@ def test_waiting_writers_get_busy_behind_a_long_script():
         assert node.call("SCRIPT", "KILL") == b"OK"
         script.reply()
         assert writer.call("INCR", "n") == 1
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_a_pipeline_that_advances_in_steps_keeps_its_place_after_a_close(mode):
+    with faulty(MODES[mode]) as (cluster, _):
+        node = cluster.leader()
+        fall_behind(cluster, node, 0.1)
+        enqueue(cluster, node, *["WATCH other", "MULTI", "INCR n", "EXEC"] * 4).close()
+        cluster.advance(0.003)
+        assert node.call("INCR", "n") == 5

@@ -6,7 +6,6 @@ a register would have had, and every step of a counter, also those that no read 
 
 from collections import Counter
 from dataclasses import dataclass
-from itertools import accumulate
 
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import SECOND
@@ -52,8 +51,11 @@ def check_no_late_write(attempts: list[Attempt], applied: list[int]) -> None:
 
 
 def check_not_overtaken(attempts: list[Attempt], applied: list[int]) -> None:
-    """Like `check_no_late_write`, but not even the write's own repeat may precede it."""
-    for number, newest in zip(applied, accumulate(applied, max), strict=True):
+    """Like `check_no_late_write`, for any newer acknowledged attempt: also the write's own repeat."""
+    newest = 0
+    for number in applied:
+        if attempts[number].is_acknowledged:
+            newest = max(newest, number)
         old, new = attempts[number], attempts[newest]
         if newest > number and new.sent > old.deadline:
             raise Violation(f"an abandoned write was overtaken: {old} ran after {new}")

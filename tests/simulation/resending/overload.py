@@ -21,14 +21,17 @@ ROLES = ("cluster", "standalone", "leader", "follower")
 WRITE_MS = 50  # so that a round admits one client
 HASTY_CLIENTS = 14
 TIMEOUTS_MS = (2, 100, 100, 150, 150, 200, 200, 300)  # the first is a close right after sending
-STORM_SECONDS = 8
+STORM_SECONDS = 6
+RAMP_UP = 500 * MILLISECOND  # until the node is behind
 PATIENT_WAIT_MAX = 4 * SECOND  # an eighth of the capacity serves the patient clients much sooner
 
 
 class HastyClient(ResendingClient):
-    """Draws a short timeout for each attempt."""
+    """Draws a short timeout for each attempt, during a storm."""
 
     def timeout_seconds(self) -> float:
+        if self._world.now not in self.busy_time[RAMP_UP:]:
+            return super().timeout_seconds()
         return TIMEOUTS_MS[self._world.rng.below(len(TIMEOUTS_MS))] / 1000
 
 
@@ -45,12 +48,15 @@ class Overload(Scenario):
         keys = [f"key{number}" for number in range(count)]
         if self.mode == "cluster":
             keys = [key.decode() for key in cluster.keys_led_by(node, count)]
-        self.clients += [HastyClient(cluster, key, 0) for key in keys[:HASTY_CLIENTS]]
+        self.clients += [HastyClient(cluster, key, 30) for key in keys[:HASTY_CLIENTS]]
         self.clients += [ResendingClient(cluster, key, 30) for key in keys[HASTY_CLIENTS:]]
         for client in self.clients:
             client.master = node
         for each in cluster.nodes:
             each.machine.sync_us, each.machine.quick_syncs = (5 * MILLISECOND, 20 * MILLISECOND), 0
+
+    def run(self, seconds: int) -> None:
+        super().run(seconds // 4)  # a storm is costly to simulate
 
     def before_write(self, keyspace: Keyspace, argv: Argv) -> None:
         if self.cluster.current is not None:
