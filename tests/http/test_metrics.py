@@ -94,6 +94,8 @@ def test_metrics_match_the_nodes_state(server: ServerProcess) -> None:
         found = samples_of(http)
     assert found["redis_up"][0].value == 1
     assert found["redis_slowlog_length"][0].value >= 0
+    for name in ("wait_seconds_total", "waiting_clients", "longest_wait_seconds"):
+        assert found[f"respkv_admission_{name}"][0].value >= 0
     waits = {
         sample.labels["quantile"]: sample.value
         for sample in found["redis_latency_percentiles_usec"]

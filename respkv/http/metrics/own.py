@@ -30,6 +30,22 @@ OWN: Final = {
     ),
     "reads_waited": ("counter", "reads_waited_total", "Reads that waited for a quorum"),
     "read_wait_seconds": ("counter", "read_wait_seconds_total", "Total latency of quorum reads"),
+    "admissions_waited": ("counter", "admissions_waited_total", "Commands admitted after a wait"),
+    "admission_wait_seconds": (
+        "counter",
+        "admission_wait_seconds_total",
+        "Total wait for admission",
+    ),
+    "admission_waiting_clients": (
+        "gauge",
+        "admission_waiting_clients",
+        "Clients that wait for admission",
+    ),
+    "admissions_abandoned": (
+        "counter",
+        "admissions_abandoned_total",
+        "Clients that gave up waiting for admission",
+    ),
     "ready": ("gauge", "ready", "1 while the node serves clients"),
     "alarms": ("gauge", "alarms", "Active alarms that need an operator"),
     "cluster_partitions": ("gauge", "cluster_partitions", "Partitions of the whole cluster"),
@@ -132,6 +148,9 @@ def add_own(page: Page, fields: dict[str, str], info: str) -> None:
     for field, (kind, name, help_text) in OWN.items():
         if field in fields:
             page.add(kind, f"respkv_{name}", fields[field], help_text)
+    if wait_ms := fields.get("admission_longest_wait_ms"):
+        help_text = "Current wait of the oldest client in the admission queue"
+        page.add("gauge", "respkv_admission_longest_wait_seconds", int(wait_ms) / 1000, help_text)
     for field, help_text in BACKUP_AGES.items():
         if float(fields.get(field, -1)) >= 0:
             page.add("gauge", field, fields[field], help_text)

@@ -15,6 +15,7 @@ COMMAND_KINDS: Final = ("read", "write", "other")
 _TIMERS: Final = {  # the INFO fields with the count and the total time
     "read_wait": ("reads_waited", "read_wait_seconds"),
     "write_wait": ("writes_waited", "write_wait_seconds"),
+    "admission": ("admissions_waited", "admission_wait_seconds"),
     "fsync": ("syncs", "sync_seconds"),
 }
 _HISTOGRAMS: Final = ("write_wait", "read_wait", "read_execution")
@@ -72,7 +73,7 @@ class Activity:
         return round(usec / self.calls[name] / 1000, 4) if self.calls[name] else None
 
     def write_percentile_ms(self, percent: int) -> float | None:
-        """Return a percentile of the time from a write's arrival to its reply."""
+        """Return a percentile of the time from a write's admission to its reply."""
         waits = self._histograms["write_wait"]
         return _percentile(waits, percent) / 1000 if waits else None
 

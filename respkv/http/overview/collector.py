@@ -270,7 +270,7 @@ class Collector:
             writes_per_second=round(total.calls["write"] / seconds, 1),
             # Most reads on a standalone node never wait, whereas every write does.
             read_ms=total.mean_ms("read", "read_wait") or 0.0,
-            write_ms=total.mean_ms("write_wait") or 0.0,
+            write_ms=total.mean_ms("write_wait", "admission") or 0.0,
             nodes=rows,
             partitions=partitions,
             events=[],

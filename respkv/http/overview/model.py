@@ -119,6 +119,7 @@ class NodePoint(TypedDict):
     """One node during an interval. A value is null if there was nothing to measure."""
 
     calls_per_second: float | None
+    admission_ms: float | None  # the mean wait of the commands that waited for admission
     fsync_ms: float | None  # mean
     lag_entries: int | None  # the peak of the sum over the partitions that it follows
     memory_bytes: int | None

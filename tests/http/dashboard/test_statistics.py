@@ -69,3 +69,12 @@ def test_a_slow_reply_is_no_clock_offset_but_a_clock_that_was_set_is(reading, of
     clocks, exact = ClockOffsets(), dict.fromkeys("abc", (-0.001, 0.001))
     clocks.update(exact)
     assert clocks.update(exact | {"c": reading}) == {"a": (0, 2), "b": (0, 2), "c": (offset_ms, 2)}
+
+
+def test_the_wait_for_admission_is_the_mean_of_those_that_waited():
+    history, node = History(), {"id": "a", "up": True, "memory_bytes": 1}
+    for time, fields in enumerate([{}, {"admissions_waited": "4", "admission_wait_seconds": "1"}]):
+        history.add(
+            overview(time + 1) | {"nodes": [node]}, {"a": Activity.from_info(fields, {})}, 1
+        )
+    assert [each["nodes"]["a"]["admission_ms"] for each in history.points(60, 0)] == [None, 250]

@@ -70,7 +70,7 @@ const total = (name, colour, field) => ({ name, colour, value: (point) => point[
 
 const percentiles = (title, kind) => ({
   title,
-  unit: "arrival to reply",
+  unit: kind === "write" ? "admission to reply" : "arrival to reply",
   series: [total("p50", "first", `${kind}_p50_ms`), total("p99", "second", `${kind}_p99_ms`)],
   format: latency,
   peakMin: 0.02,
@@ -86,6 +86,7 @@ export function chartSection(redraw) {
     { title: "Fsync time", unit: "mean", series: byNode("fsync_ms"), format: latency, peakMin: 0.02, whenEmpty: "No fsyncs in this range" },
     { title: "Replication lag", unit: "log entries", series: byNode("lag_entries"), format: rate, peakMin: 4, whenEmpty: "No followers in this range" },
     { title: "Memory", unit: "all data, cached or not", series: byNode("memory_bytes"), format: bytes, peakMin: 1000 },
+    { title: "Admission wait", unit: "mean, under overload", series: byNode("admission_ms"), format: latency, peakMin: 1, whenEmpty: "No writer had to wait in this range" },
   ];
   const card = (definition) =>
     h("div", { class: "card" }, h("header", null, h("h3", null, definition.title), h("p", { class: "hint" }, definition.unit)), historyChart(definition, redraw));
