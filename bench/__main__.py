@@ -44,6 +44,8 @@ from bench.idle import idle
 from bench.json_documents import json_documents
 from bench.large import huge_commands
 from bench.latency.scenarios import LATENCY, TAIL_SECONDS
+from bench.overload.rows import ROWS
+from bench.overload.scenario import MODES, SIZES, overload
 from bench.production import production
 from bench.report import BASELINE, BUILDS, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
 from bench.scenarios import SCENARIOS as ONE_NODE
@@ -98,6 +100,7 @@ SCENARIOS = {
     "migration": migration,
     "large-migration": large_migration,
     "lost-writes": lost_writes,
+    "overload": overload,
     "idle": idle,
     **LATENCY,
 }
@@ -211,6 +214,12 @@ def _add_cpu_options(parser: argparse.ArgumentParser) -> None:
     )
     group.add_argument("--appendfsync", choices=("everysec", "always"), default=Bench.appendfsync)
     group.add_argument("--tls", action="store_true", help="clients connect with TLS")
+
+
+def _add_overload_options(parser: argparse.ArgumentParser) -> None:
+    group = parser.add_argument_group("options of overload", "comma-separated; default: all")
+    for option, names in ("--rows", ROWS), ("--modes", MODES), ("--sizes", SIZES):
+        group.add_argument(option, type=_name_list(names), default=(), help=", ".join(names))
 
 
 def _builds(chosen: list[str], folder: Path, compiled: str | None) -> list[Build]:
@@ -330,6 +339,7 @@ def main() -> int:
     )
     parser.add_argument("--out", type=Path, help="directory for report.md and results.json")
     _add_cpu_options(parser)
+    _add_overload_options(parser)
     _add_delay_options(parser)
     arguments = parser.parse_args()
     report.logger.addHandler(logging.StreamHandler())
@@ -372,7 +382,7 @@ def main() -> int:
             arguments.workloads, until_snapshot=arguments.seconds is None,
             log_share=arguments.log_share, keys=arguments.keys, clients=arguments.clients,
             bursts=arguments.bursts, appendfsync=arguments.appendfsync, tls=arguments.tls,
-            rate=arguments.rate,
+            rate=arguments.rate, rows=arguments.rows, modes=arguments.modes, sizes=arguments.sizes,
         )  # fmt: skip
         for name in names:
             scenario_started = time.monotonic()

@@ -52,7 +52,7 @@ class Figure:
     def fastest(self) -> str:
         """Return the peer with the best median; empty if no peer was measured."""
         medians = {peer: value for peer in PEERS if (value := self.median(peer)) is not None}
-        best = max if self.unit.endswith("/s") else min
+        best = max if self.unit.endswith(("/s", "of capacity")) else min
         return best(medians, key=medians.__getitem__, default="")
 
 

@@ -50,7 +50,7 @@ def ratio_name(deployment: str, base: str, pipeline: int) -> str:
 
 
 class _Writers:
-    """Clients that set random keys at their leaders, and never wait for a reply."""
+    """Clients that set random keys at their leaders, or at any replicated node, and never wait for a reply."""
 
     def __init__(self, nodes: RespkvNodes, rng: random.Random, stack: ExitStack) -> None:
         self._rng = rng
@@ -61,10 +61,11 @@ class _Writers:
         self.waiting: dict[int, tuple[int, Client, bytes]] = {}  # port, client and missing bytes
         self._poll = select.poll()
         nodes.wait_ready()
-        leaders = nodes.slot_leaders()
+        leaders, spread = nodes.slot_leaders(), itertools.cycle(nodes.client_ports())
         for number in range(KEYS_PER_NODE * self._node_count):
             key = b"key:%06d" % number
-            self._commands[leaders[slot_of(key)]].append(encode_command([b"SET", key, b"x" * 64]))
+            port = next(spread) if nodes.forwards_writes else leaders[slot_of(key)]
+            self._commands[port].append(encode_command([b"SET", key, b"x" * 64]))
         for port, commands in self._commands.items():
             with Client(port) as client:
                 client.send_bytes(b"".join(commands))

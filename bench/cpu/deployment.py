@@ -7,7 +7,6 @@ import socket
 import ssl
 import struct
 from collections.abc import Iterator
-from pathlib import Path
 from typing import NamedTuple
 
 import hiredis
@@ -20,8 +19,6 @@ from bench.harness.client import REPLY_TIMEOUT_SECONDS, Client
 from bench.harness.processes import Build
 from bench.harness.three_nodes import RespNodes, cluster_directory, running_nodes
 from respkv.wire.run import encode_command
-from tests.harness.certificates import Authority
-from tests.harness.ports import listening_port
 
 WAIT = encode_command([b"WAIT", b"1", b"0"])
 SNAPSHOT_THRESHOLD_FACTOR = 64  # more log than a run writes
@@ -69,20 +66,9 @@ class Deployment:
         self.build = build
         self.nodes = nodes
         self.leaders: list[int] = []  # the port for each slot
-        self._tls: ssl.SSLContext | None = None
-        self._tls_ports: dict[int, int] = {}
+        self._ports: list[int] = []  # over which the clients are spread, if any node takes any key
         self._client_setup: list[bytes] = []
         self._connections: dict[tuple[int, int], _Connection] = {}  # by client and port
-
-    def enable_tls(self, home: Path) -> None:
-        """Use TLS between clients and nodes. The nodes must not have started yet."""
-        authority = Authority(home)
-        own = authority.issue("server")
-        self._tls = ssl.create_default_context(cafile=authority.cert)
-        for node in self.nodes.nodes:
-            port = self._tls_ports[node.port] = listening_port()
-            node.argv += ["--tls-port", str(port), "--tls-auth-clients", "no"]
-            node.argv += ["--tls-cert-file", own.cert, "--tls-key-file", own.key]
 
     @contextlib.contextmanager
     def serving(self, traffic: Traffic) -> Iterator[None]:
@@ -90,6 +76,7 @@ class Deployment:
         while not (leaders := self.nodes.slot_leaders()):
             self.nodes.wait_ready()
         self.leaders = leaders
+        self._ports = self.nodes.client_ports() if self.nodes.forwards_writes else []
         self._client_setup = list(map(encode_command, traffic.client_setup))
         ports = [node.port for node in self.nodes.nodes]
         send_to_all(ports, traffic.server_setup)
@@ -141,10 +128,11 @@ class Deployment:
         return self.nodes.cpu_seconds()
 
     def _route(self, request: Request) -> tuple[_Connection, bytes, int]:
-        port = self.leaders[request.slot]
+        ports = self._ports
+        port = ports[request.client % len(ports)] if ports else self.leaders[request.slot]
         connection = self._connections.get((request.client, port))
         if connection is None:
-            connection = _Connection(self._tls_ports.get(port, port), self._tls)
+            connection = _Connection(self.nodes.tls_ports.get(port, port), self.nodes.tls)
             self._connections[request.client, port] = connection
             for command in self._client_setup:
                 connection.socket.sendall(command)
@@ -165,10 +153,9 @@ def deployed(bench: Bench, mode: Mode, builds: list[Build]) -> Iterator[list[Dep
             home = stack.enter_context(cluster_directory(bench.scratch))
             nodes = (mode.peer if build.is_redis else mode.respkv)(build, home)
             deployments.append(Deployment(build, nodes))
-            for node in nodes.nodes:
-                node.argv[node.argv.index("--appendfsync") + 1] = bench.appendfsync
+            nodes.set_appendfsync(bench.appendfsync)
             if bench.tls:
-                deployments[-1].enable_tls(home)
+                nodes.enable_tls(home)
             stack.enter_context(running_nodes(nodes))
             scale_snapshot_threshold(nodes, build.is_redis, SNAPSHOT_THRESHOLD_FACTOR)
             for number, node in enumerate(nodes.nodes):

@@ -30,6 +30,10 @@ class Bench:
     bursts: int = 40  # in a round, for each build, workload and number of clients
     appendfsync: str = "everysec"
     tls: bool = False
+    # For bench/overload; empty for all:
+    rows: Collection[str] = ()
+    modes: Collection[str] = ()
+    sizes: Collection[str] = ()
 
     def run_rounds(self, label: str, measure: Callable[[Build], None]) -> None:
         """Call `measure` for every build, once per round."""

@@ -145,6 +145,10 @@ class MeasuredProcess(Process):
         """Return the bytes that the server has read and not found in the page cache."""
         return _sum_of(_read_proc(self.process.pid, "io"), ["read_bytes:"])
 
+    def device_written_bytes(self) -> int:
+        """Return the bytes that the server and its children have written for the device."""
+        return sum(_sum_of(_read_proc(pid, "io"), ["write_bytes:"]) for pid in self._processes())
+
     def _processes(self) -> list[int]:
         found = [self.process.pid]
         for pid in found:

@@ -5,6 +5,7 @@ import contextlib
 import json
 import re
 import shutil
+import ssl
 import tempfile
 import time
 import urllib.request
@@ -16,6 +17,7 @@ from bench.harness.client import Client
 from bench.harness.delays import LOCAL, disk_environment, peer_host, server_options
 from bench.harness.processes import Build, MeasuredProcess
 from respkv.keyspace.slots import slot_of
+from tests.harness.certificates import Authority
 from tests.harness.ports import listening_port
 
 NODES = 3
@@ -93,6 +95,33 @@ class RespNodes(Nodes):
 
     needs_wait = False  # whether a write is replicated only once WAIT has replied
     is_sharded = True
+    forwards_writes = False  # if so, the clients are spread over all nodes
+
+    def __init__(self, home: Path, count: int = NODES) -> None:
+        super().__init__(home, count)
+        self.tls: ssl.SSLContext | None = None  # for clients
+        self.tls_ports: dict[int, int] = {}  # by plaintext port
+
+    def enable_tls(self, home: Path) -> None:
+        """Give each node a TLS port for clients. The nodes must not have started yet."""
+        authority = Authority(home)
+        own = authority.issue("server")
+        self.tls = ssl.create_default_context(cafile=authority.cert)
+        for node in self.nodes:
+            port = self.tls_ports[node.port] = listening_port()
+            node.argv += ["--tls-port", str(port), "--tls-auth-clients", "no"]
+            node.argv += ["--tls-cert-file", own.cert, "--tls-key-file", own.key]
+
+    def set_appendfsync(self, policy: str) -> None:
+        """Change the policy. The nodes must not have started yet."""
+        for node in self.nodes:
+            node.argv[node.argv.index("--appendfsync") + 1] = policy
+
+    def client_ports(self) -> list[int]:
+        """Return the ports that accept writes, starting with the leader of the first slot."""
+        if self.forwards_writes:
+            return [node.port for node in self.leader_first()]
+        return list(dict.fromkeys(self.slot_leaders()))
 
     def slot_leaders(self) -> list[int]:
         """Return the port that accepts writes for each slot."""
@@ -108,7 +137,7 @@ class RespNodes(Nodes):
 
         The list is empty if clients connect to the leaders directly.
         """
-        if self.is_sharded or peer_host() == LOCAL:
+        if self.is_sharded or (peer_host() == LOCAL and not self.forwards_writes):
             return []
         leader, *followers = self.leader_first()
         others = [
@@ -130,7 +159,10 @@ class RespNodes(Nodes):
         return f"# respkv: {route}"
 
     def endpoints(self) -> list[str]:
-        """Return a PORT:TAG,... argument of `load` for each node that leads a slot."""
+        """Return a PORT:TAG,... argument of `load` for each node that accepts writes."""
+        if self.forwards_writes:
+            ports, spread = self.client_ports(), even_tags()
+            return [f"{port}:{','.join(spread[at :: len(ports)])}" for at, port in enumerate(ports)]
         leaders = self.slot_leaders()
         tags: dict[int, list[str]] = {node.port: [] for node in self.nodes if node.port in leaders}
         for tag in even_tags():
@@ -220,6 +252,7 @@ class ReplicatedNodes(RespkvNodes):
     """Three nodes of one build in replicated mode."""
 
     is_sharded = False
+    forwards_writes = True
 
     def __init__(self, build: Build, home: Path) -> None:
         super().__init__(build, home, "--cluster-enabled", "no")

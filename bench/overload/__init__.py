@@ -1,0 +1,1 @@
+"""Bad days: retry storms, full caches, idle workers and large replies."""

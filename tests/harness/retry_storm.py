@@ -1,0 +1,108 @@
+"""Offers scripts to local servers as a connection pool does, with timeouts and one retry."""
+
+import itertools
+import math
+import selectors
+import socket
+import time
+from collections import OrderedDict
+from collections.abc import Sequence
+from contextlib import closing
+
+from respkv.system import system
+from respkv.wire.run import encode_command
+from tests.harness.client import Client
+
+# It costs the server so much more than the client, that one client process can overload a server.
+SCRIPT = (
+    b"local n = 0 for i = 1, 20000 do n = n + i % 7 end return redis.call('INCRBY', KEYS[1], 1)"
+)
+REQUEST = encode_command([b"EVAL", SCRIPT, b"1", b"storm"])
+TIMEOUT_REQUESTS = 200  # a client waits as long as the servers need for so many
+CAPACITY_CLIENTS = 20
+POLL_SECONDS = 0.003
+OPEN_FILES = 8_192
+
+
+class _Pool:
+    """A request takes an idle connection or opens one, which counts against its timeout."""
+
+    def __init__(self, ports: Sequence[int], timeout_seconds: float) -> None:
+        self.busy: OrderedDict[socket.socket, tuple[float, bool]] = OrderedDict()
+        self._ports = itertools.cycle(ports)
+        self._timeout_seconds = timeout_seconds
+        self._idle: list[socket.socket] = []
+        self._selector = selectors.DefaultSelector()
+
+    def warm(self, connections: int) -> None:
+        for port in itertools.islice(self._ports, connections):
+            client = Client(port)
+            self._idle.append(client.socket)
+            client.call("PING")
+            client.socket.setblocking(False)
+
+    def begin(self, may_retry: bool = True) -> None:
+        if self._idle:
+            link = self._idle.pop()
+        else:
+            link = socket.socket()
+            link.setblocking(False)
+            link.connect_ex(("127.0.0.1", next(self._ports)))
+        self._selector.register(link, selectors.EVENT_WRITE)
+        self.busy[link] = time.monotonic() + self._timeout_seconds, may_retry
+
+    def poll(self) -> int:
+        """Send, receive and retry; return the number of timely replies."""
+        while self.busy and next(iter(self.busy.values()))[0] < time.monotonic():
+            expired, (_, may_retry) = self.busy.popitem(last=False)
+            self._selector.unregister(expired)
+            expired.close()
+            if may_retry:
+                self.begin(may_retry=False)
+        replies = 0
+        for key, events in self._selector.select(POLL_SECONDS):
+            link = key.fileobj
+            assert isinstance(link, socket.socket)
+            if events & selectors.EVENT_WRITE:
+                link.sendall(REQUEST)
+                self._selector.modify(link, selectors.EVENT_READ)
+                continue
+            self._selector.unregister(link)
+            del self.busy[link]
+            if reply := link.recv(1_000):
+                self._idle.append(link)
+            else:
+                link.close()
+            replies += reply.startswith(b":")
+        return replies
+
+    def close(self) -> None:
+        self._selector.close()
+        for link in [*self._idle, *self.busy]:
+            link.close()
+
+
+def _timely_rate(pool: _Pool, seconds: float, rate: float = 0, clients: int = 0) -> float:
+    """Send at a rate, or from so many clients; return the replies a second in the second half."""
+    began, offered, timely = time.monotonic(), 0, 0
+    while (elapsed := time.monotonic() - began) < seconds:
+        while offered < rate * elapsed or len(pool.busy) < clients:
+            offered += 1
+            pool.begin()
+        timely += pool.poll() * (elapsed >= seconds / 2)
+    return timely / (seconds / 2)
+
+
+def measure_capacity(ports: Sequence[int], seconds: float) -> float:
+    """Return the requests a second that the servers answer to a few patient clients."""
+    with closing(_Pool(ports, math.inf)) as pool:
+        return _timely_rate(pool, seconds, clients=CAPACITY_CLIENTS)
+
+
+def timely_share(ports: Sequence[int], capacity: float, timeouts: int, pooled: int = 0) -> float:
+    """Offer twice the capacity for so many timeouts; return the timely replies as a share of it."""
+    system.allow_files(OPEN_FILES)
+    timeout_seconds = TIMEOUT_REQUESTS / capacity
+    with closing(_Pool(ports, timeout_seconds)) as pool:
+        pool.warm(pooled)
+        return _timely_rate(pool, timeouts * timeout_seconds, rate=2 * capacity) / capacity
