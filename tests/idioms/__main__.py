@@ -8,6 +8,7 @@ localhost. There the idioms use and delete only keys that begin with `{idiom-`, 
 change the configuration are left out. With `--faults`, something else kills or freezes the nodes: a
 run that loses a connection or is refused then counts as interrupted, and not as failed. The
 idioms that count subscribers or rely on the order of blocked clients are then left out.
+With `--overload`, costly scripts make writers wait for admission; raise `--timeout` for that.
 """
 
 import argparse
@@ -27,6 +28,7 @@ from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 from tests.idioms.application import Idiom
 from tests.idioms.catalog import IDIOMS
 from tests.idioms.deployments import DEPLOYMENTS, deployed
+from tests.idioms.overload import overloaded
 from tests.idioms.runner import Interrupted, is_cluster_mode, run_idiom
 
 OUTCOMES = ("passed", "failed", "interrupted")
@@ -87,6 +89,7 @@ def main() -> int:
     servers.add_argument("--deployment", choices=DEPLOYMENTS, default="replicated")
     servers.add_argument("--ports", type=int, nargs="+", help="of servers that already run")
     parser.add_argument("--faults", action="store_true", help="accept interrupted runs")
+    parser.add_argument("--overload", action="store_true", help="keep the servers overloaded")
     parser.add_argument("--only", nargs="+", default=[""], help="parts of the idioms' names")
     parser.add_argument(
         "--timeout", type=float, default=WAIT_TIMEOUT_SECONDS, help="seconds for one run"
@@ -94,6 +97,8 @@ def main() -> int:
     options = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="respkv-idioms-") as scratch, ExitStack() as stack:
         ports = options.ports or stack.enter_context(deployed(options.deployment, Path(scratch)))
+        if options.overload:
+            stack.enter_context(overloaded(ports))
         outcomes = run_rounds(ports, options)
     print(f"| idiom | follows | {' | '.join(OUTCOMES)} |\n|---|---|--:|--:|--:|")
     for idiom, counts in outcomes.items():
