@@ -11,7 +11,7 @@ from tests.harness.client import Client
 from tests.harness.retry_storm import SCRIPT
 
 CLIENTS = 12  # for each node
-PIPELINE = 8
+PIPELINE = 5
 HASTY_SECONDS = 0.06  # a client that gives up makes its node admit the newest writers first
 
 

@@ -10,9 +10,9 @@ BUGS = [
         simulation="tests overload",
     ),
     PlantedBug(
-        "admission: a client that closed at once stays in the queue",
+        "admission: a closed client loses its place",
         "node/admission/queue.py",
-        [("else:\n            self._count(waiter.commands)", "else:\n            return")],
+        [("if has_unsubmitted():", "if False:")],
         simulation="tests overload",
     ),
 ]

@@ -146,7 +146,7 @@ class AdmissionQueue:
     def keep_place(self, has_unsubmitted: Callable[[], bool]) -> None:
         """Hold the writers that arrive from now on, until a closed client's writes are submitted.
 
-        A pipeline may advance in steps. One that takes `DELAYED_MS` is dropped as late.
+        A pipeline may advance in steps. It gets `DELAYED_MS`, so that it cannot stall the node.
         """
         if has_unsubmitted():
             self._closes.append((self._runtime.monotonic_ms(), has_unsubmitted))

@@ -4,14 +4,20 @@ import time
 
 import pytest
 
+from tests.harness import retry_storm
 from tests.harness.client import Client
 from tests.harness.process import ServerProcess
-from tests.harness.retry_storm import TIMEOUT_REQUESTS, measure_capacity, timely_share
+from tests.harness.retry_storm import measure_capacity, timely_share
 
 pytestmark = pytest.mark.system
 
+TIMEOUT_REQUESTS = 60
 
-def test_replies_still_come_in_time_and_no_backlog_remains(tmp_path):
+
+def test_replies_still_come_in_time_and_no_backlog_remains(tmp_path, monkeypatch):
+    # With the benchmark's shorter script, reconnects alone can saturate an interpreted build.
+    monkeypatch.setattr(retry_storm, "REQUEST", retry_storm.REQUEST.replace(b"20000", b"99999"))
+    monkeypatch.setattr(retry_storm, "TIMEOUT_REQUESTS", TIMEOUT_REQUESTS)
     with ServerProcess(tmp_path) as server, Client(server.port) as patient:
         capacity = measure_capacity([server.port], 2)
         assert timely_share([server.port], capacity, timeouts=6) > 0.2

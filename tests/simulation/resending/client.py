@@ -24,6 +24,9 @@ BUSY_PAUSE = 20 * MILLISECOND
 class ResendingClient:
     """Appends to its own list. After an error, a timeout or a disconnect it tries another node."""
 
+    forms: tuple[str, ...] = FORMS
+    retry_ms = 1, 100  # the pause before it repeats a write
+
     def __init__(
         self, cluster: SimulatedCluster, key: str, timeout_seconds: float, closes: bool = True
     ) -> None:
@@ -49,7 +52,7 @@ class ResendingClient:
             length = PIPELINE_LENGTHS[world.rng.below(len(PIPELINE_LENGTHS))]
             writes = list(range(first, first + length))
             while writes := self._attempt(first, writes):
-                let_pass(world, world.between(1, 100) / 1000)
+                let_pass(world, world.between(*self.retry_ms) / 1000)
             self._pause()
 
     def timeout_seconds(self) -> float:
@@ -104,7 +107,7 @@ class ResendingClient:
 
     def _new_request(self, pipeline: int, write: int) -> list[list[str]]:
         """Record an attempt, and return its commands."""
-        form, number = FORMS[self._world.rng.below(len(FORMS))], f"{len(self.attempts)}"
+        form, number = self.forms[self._world.rng.below(len(self.forms))], f"{len(self.attempts)}"
         description = f"{form} {self.key} {number} to node {self._node.machine.id}"
         self.attempts.append(Attempt(write, pipeline, self._world.now, description))
         push = ["RPUSH", self.key, number]

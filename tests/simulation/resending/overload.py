@@ -13,7 +13,7 @@ from respkv.simulation.violation import Violation
 from respkv.simulation.world import MILLISECOND, SECOND
 from tests.harness.simulated import SimulatedNode
 from tests.simulation.resending import history
-from tests.simulation.resending.client import ResendingClient
+from tests.simulation.resending.client import FORMS, ResendingClient
 from tests.simulation.resending.scenarios import Scenario
 from tests.simulation.runs import add_up, parser_of, seeds_of, show
 
@@ -28,6 +28,9 @@ PATIENT_WAIT_MAX = 4 * SECOND  # an eighth of the capacity serves the patient cl
 
 class HastyClient(ResendingClient):
     """Draws a short timeout for each attempt, during a storm."""
+
+    forms = (*FORMS, *["WATCH and MULTI"] * 4)  # a pipeline of these advances in steps
+    retry_ms = 2, 6
 
     def timeout_seconds(self) -> float:
         if self._world.now not in self.busy_time[RAMP_UP:]:
