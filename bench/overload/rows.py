@@ -13,10 +13,10 @@ from bench.applications.driver import send_to_all
 from bench.harness.client import REPLY_TIMEOUT_SECONDS
 from bench.harness.client import Client as CheckedClient
 from bench.harness.three_nodes import RespNodes
+from bench.overload.retry_storm import measure_capacity, timely_share
 from bench.storage.meters import MB, peak_of
 from respkv.wire.run import encode_command
 from tests.harness.client import Client
-from tests.harness.retry_storm import measure_capacity, timely_share
 
 LOADERS = 10
 PIPELINE = 1_000

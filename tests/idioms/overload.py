@@ -6,9 +6,9 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 
+from bench.overload.retry_storm import SCRIPT
 from respkv.cluster.info_parser import parse_info
 from tests.harness.client import Client
-from tests.harness.retry_storm import SCRIPT
 
 CLIENTS = 12  # for each node
 PIPELINE = 5

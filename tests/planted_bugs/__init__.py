@@ -4,7 +4,6 @@ Each bug is a text replacement in a copy of the source. `python -m tests.planted
 """
 
 from tests.planted_bugs import (
-    admission,
     backup,
     blocking,
     clocks,
@@ -41,7 +40,6 @@ BUGS = [
     *backup.BUGS,
     *settings.BUGS,
     *resending.BUGS,
-    *admission.BUGS,
     *retries.BUGS,
     *feed.BUGS,
     *search.BUGS,

@@ -1,4 +1,4 @@
-"""Bugs that let an abandoned write come back, or let planned work double a write."""
+"""Bugs that let an abandoned write come back, planned work double a write, or a writer starve."""
 
 from tests.planted_bugs.bug import PlantedBug
 
@@ -65,5 +65,17 @@ BUGS = [
         "node/frontend/draining.py",
         [("if not client.is_answered:", "if False:")],
         simulation=_PLANNED,
+    ),
+    PlantedBug(
+        "admission: the oldest writers get no share",
+        "node/admission/queue.py",
+        [("self._take(self._waiting, self._oldest_credit, chosen)", "0")],
+        simulation="tests overload",
+    ),
+    PlantedBug(
+        "admission: a closed client loses its place",
+        "node/admission/queue.py",
+        [("if has_unsubmitted():", "if False:")],
+        simulation="tests overload",
     ),
 ]

@@ -4,10 +4,10 @@ import time
 
 import pytest
 
-from tests.harness import retry_storm
+from bench.overload import retry_storm
+from bench.overload.retry_storm import measure_capacity, timely_share
 from tests.harness.client import Client
 from tests.harness.process import ServerProcess
-from tests.harness.retry_storm import measure_capacity, timely_share
 
 pytestmark = pytest.mark.system
 
