@@ -86,4 +86,16 @@ BUGS = [
         [("if not client.is_answered:", "if False:")],
         simulation=_PLANNED,
     ),
+    PlantedBug(
+        "admission: the oldest writers get no share",
+        "node/admission/queue.py",
+        [("self._take(self._waiting, self._oldest_credit, chosen)", "0")],
+        simulation="tests overload",
+    ),
+    PlantedBug(
+        "admission: a closed client loses its place",
+        "node/admission/queue.py",
+        [("if has_unsubmitted():", "if False:")],
+        simulation="tests overload",
+    ),
 ]

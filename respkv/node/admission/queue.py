@@ -25,7 +25,7 @@ LINGER_MS: Final = 1_000  # without a long wait, before the queue is bypassed ag
 OVERDUE_ROUNDS: Final = 5  # after so many times its length, other partitions do not await a round
 
 
-class Waiter(NamedTuple):
+class QueuedWriter(NamedTuple):
     """A client's requests in the queue."""
 
     commands: int
@@ -54,13 +54,13 @@ class AdmissionQueue:
         self._is_paused = is_paused
         self._size = RoundSize(runtime)
         self._cleanup = CleanupLag(replicas, memory)
-        self._waiting: OrderedDict[Session, Waiter] = OrderedDict()
-        self._input_ms: dict[Session, int] = {}  # of the waiters that have sent more since
+        self._waiting: OrderedDict[Session, QueuedWriter] = OrderedDict()
+        self._input_ms: dict[Session, int] = {}  # of the writers that have sent more since
         self._closes: deque[tuple[int, Callable[[], bool]]] = deque()  # see `keep_place`
         self._polls_ms: deque[int] = deque([0], 2)
         self._needed_ms = 0  # when a client last waited for longer than a round
         self._newest_first_until_ms = 0
-        self._overtaken_ms = 0  # waiters from before this time have been overtaken
+        self._overtaken_ms = 0  # writers from before this time have been overtaken
         self._oldest_credit = 0.0  # commands
         # The current round. It ends when these batches are answered.
         self._serials: dict[Replica, int] = {}
@@ -123,7 +123,7 @@ class AdmissionQueue:
             self._count(commands)
             return False
         now_ms = self._runtime.monotonic_ms()
-        self._waiting[client] = Waiter(commands, replica, now_ms, self._stats.clock())
+        self._waiting[client] = QueuedWriter(commands, replica, now_ms, self._stats.clock())
         return True
 
     def note_input(self, client: Session) -> None:
@@ -132,14 +132,14 @@ class AdmissionQueue:
 
     def client_closed(self, client: Session) -> None:
         """Drop the writes of a client that gave up, or submit them before any can overtake them."""
-        waiter = self._waiting[client]
+        writer = self._waiting[client]
         # The sockets were polled between the last two timers, and the close had not arrived then.
-        if self._polls_ms[0] - self._input_ms.get(client, waiter.since_ms) >= GIVING_UP_MS:
+        if self._polls_ms[0] - self._input_ms.get(client, writer.since_ms) >= GIVING_UP_MS:
             client.has_given_up = True
             self.abandoned += 1
             self._newest_first_until_ms = self._runtime.monotonic_ms() + NEWEST_FIRST_MS
         else:
-            self._count(waiter.commands)
+            self._count(writer.commands)
         self.forget(client)
         client.admit(0)
 
@@ -162,14 +162,14 @@ class AdmissionQueue:
 
     def _admit(self, clients: list[Session], now_ms: int) -> None:
         for client in clients:
-            waiter = self._waiting.get(client)
-            if waiter is None:
+            writer = self._waiting.get(client)
+            if writer is None:
                 continue  # an earlier client has killed it
             self.forget(client)
-            self._count(waiter.commands)
-            self._stats.record_wait("admission", waiter.commands, waiter.since)
-            waited_ms = now_ms - waiter.since_ms
-            is_overtaken = waiter.since_ms < self._overtaken_ms and waited_ms >= DELAYED_MS
+            self._count(writer.commands)
+            self._stats.record_wait("admission", writer.commands, writer.since)
+            waited_ms = now_ms - writer.since_ms
+            is_overtaken = writer.since_ms < self._overtaken_ms and waited_ms >= DELAYED_MS
             client.admit(waited_ms if is_overtaken else 0)
 
     # --- rounds ------------------------------------------------------------------------------
@@ -257,12 +257,12 @@ class AdmissionQueue:
         for client in clients:
             if taken >= room:
                 break
-            waiter = self._waiting[client]
-            if self._closes and waiter.since_ms >= self._closes[0][0]:
+            writer = self._waiting[client]
+            if self._closes and writer.since_ms >= self._closes[0][0]:
                 continue
-            if client not in chosen and waiter.replica not in self._overdue:
-                chosen[client] = waiter.commands
-                taken += waiter.commands
+            if client not in chosen and writer.replica not in self._overdue:
+                chosen[client] = writer.commands
+                taken += writer.commands
         return taken
 
 
