@@ -24,6 +24,9 @@ BUSY_PAUSE = 20 * MILLISECOND
 class ResendingClient:
     """Appends to its own list. After an error, a timeout or a disconnect it tries another node."""
 
+    forms: tuple[str, ...] = FORMS
+    retry_ms = 1, 100  # the pause before it repeats a write
+
     def __init__(
         self, cluster: SimulatedCluster, key: str, timeout_seconds: float, closes: bool = True
     ) -> None:
@@ -49,8 +52,12 @@ class ResendingClient:
             length = PIPELINE_LENGTHS[world.rng.below(len(PIPELINE_LENGTHS))]
             writes = list(range(first, first + length))
             while writes := self._attempt(first, writes):
-                let_pass(world, world.between(1, 100) / 1000)
+                let_pass(world, world.between(*self.retry_ms) / 1000)
             self._pause()
+
+    def timeout_seconds(self) -> float:
+        """Return how long the next attempt waits for each reply."""
+        return self._timeout_seconds
 
     def switch_master(self, master: SimulatedNode) -> None:
         """Handle +switch-master: close the connection to another node, whatever it still awaits."""
@@ -74,16 +81,19 @@ class ResendingClient:
         if self._connection is None:
             self._node = self.master or self._node
             try:
-                self._connection = Client(self._node.connect(self._timeout_seconds))
+                self._connection = Client(self._node.connect())
             except ConnectionRefusedError:
                 self._leave()
                 return writes
         requests = [self._new_request(pipeline, write) for write in writes]
         attempts = self.attempts[-len(writes) :]
         self._connection.send_all(*[command for request in requests for command in request])
+        self._connection.socket.settimeout(self.timeout_seconds())
         with suppress(TimeoutError):
             for attempt, request in zip(attempts, requests, strict=True):
                 self._record(attempt, self._connection.replies(len(request)))
+        for attempt in attempts:
+            attempt.ended = world.now
         failed = [attempt for attempt in attempts if not attempt.is_acknowledged]
         for attempt in failed:
             if not attempt.refusal:
@@ -97,7 +107,7 @@ class ResendingClient:
 
     def _new_request(self, pipeline: int, write: int) -> list[list[str]]:
         """Record an attempt, and return its commands."""
-        form, number = FORMS[self._world.rng.below(len(FORMS))], f"{len(self.attempts)}"
+        form, number = self.forms[self._world.rng.below(len(self.forms))], f"{len(self.attempts)}"
         description = f"{form} {self.key} {number} to node {self._node.machine.id}"
         self.attempts.append(Attempt(write, pipeline, self._world.now, description))
         push = ["RPUSH", self.key, number]

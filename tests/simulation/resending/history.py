@@ -21,6 +21,7 @@ class Attempt:
     description: str
     is_acknowledged: bool = False
     refusal: str = ""
+    ended: int = 0  # when the client had its replies, or gave up
     deadline: int = 0  # if unanswered: it must not follow a newer write that is sent after this
 
     def __str__(self) -> str:
@@ -47,6 +48,17 @@ def check_no_late_write(attempts: list[Attempt], applied: list[int]) -> None:
         old, new = attempts[number], attempts[newest]
         if new.pipeline > old.pipeline and new.sent >= old.deadline:
             raise Violation(f"an abandoned write came back: {old} ran after {new}")
+
+
+def check_not_overtaken(attempts: list[Attempt], applied: list[int]) -> None:
+    """Like `check_no_late_write`, for any newer acknowledged attempt: also the write's own repeat."""
+    newest = 0
+    for number in applied:
+        if attempts[number].is_acknowledged:
+            newest = max(newest, number)
+        old, new = attempts[number], attempts[newest]
+        if newest > number and new.sent > old.deadline:
+            raise Violation(f"an abandoned write was overtaken: {old} ran after {new}")
 
 
 def check_counted_once(attempts: list[Attempt], applied: list[int]) -> None:
