@@ -343,7 +343,7 @@ class LifeCycle:
             # segments can hit a full disk even though all spares exist.
             runtime.request_end_of_turn()
         elif not self.is_stopping:
-            runtime.log_writer.seal()
+            runtime.seal_if_quiet()
         self._disk_watch.tick()
         self._damage_watch.tick()
         if self.cluster is not None:

@@ -128,6 +128,10 @@ class LogWriter:
             self._wal.seal()
         elif self._wal.is_synced and not (self._wal.sealed or self._wal.full):
             self._roll()
+        self.store_end_if_due()
+
+    def store_end_if_due(self) -> None:
+        """Record the end of the log, which is `idle`, unless that was done recently."""
         is_behind = self._wal.durable_end.lsn > self._stored_lsn
         if is_behind and self._runtime.monotonic_us() >= self._store_due_us:
             self._store_end()

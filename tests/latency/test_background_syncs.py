@@ -88,3 +88,17 @@ def test_a_stall_while_a_segment_is_opened_counts_as_a_sync_in_flight():
         group.advance(3)
         assert rolled
         assert not machine.node.alarms.active
+
+
+def test_only_a_quiet_log_is_sealed():
+    with SimulatedReplicatedCluster(count=1) as group:
+        machine, client = group.nodes[0].machine, InlineClient(group.nodes[0])
+        group.advance(3)
+        machine.sync_us = (100, 100)
+        first = machine.wal.next_lsn
+        for _ in range(20):
+            client.pipeline("INCR count")
+            group.advance(0.004)
+        assert machine.wal.next_lsn == first + 20
+        group.advance(0.007)
+        assert machine.wal.sealed

@@ -5,7 +5,7 @@ import os
 import time
 from collections import deque
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
 from typing import Any, Final
 
@@ -13,7 +13,7 @@ from librt.time import time as wall_seconds
 
 from respkv.clock import SeededRng
 from respkv.errors import LogFailed
-from respkv.log.file_io import STAGED_BYTES_MAX
+from respkv.log.file_io import STAGED_BYTES_MAX, DirectFile
 from respkv.log.spares import DISK_FULL_ERRNOS
 from respkv.node.runtime.fsync import Syncer
 from respkv.node.runtime.node_runtime import NodeRuntime
@@ -53,6 +53,7 @@ class AsyncioRuntime(NodeRuntime):
         self._steps: deque[Steps[None]] = deque()
         self._slice_ended = 0.0
         self._threads = ThreadPoolExecutor(THREADS_MAX + BACKGROUND_THREADS)
+        self._writeback: Future[None] | None = None  # of the last seal
         self._quick_syncs = 0  # score of recent syncs: +1 for a fast one, -8 for a slow one
         self._quick_share = 0.0  # moving average of the share of syncs that were fast
         syncer.attach(loop, self._synced, self.fail)
@@ -139,6 +140,13 @@ class AsyncioRuntime(NodeRuntime):
             self.wal.durable_lsn < lsn or self.log_writer.syncing_lsn == lsn
         ):
             self._syncer.sync(self.wal.sync_file, lsn)
+
+    def _write_back_seal(self) -> None:
+        # Even starting can block on a congested disk. The call changes no data and consumes no
+        # error, so it is harmless if the descriptor has been closed or reused by then.
+        file: object = self.wal.sync_file
+        if isinstance(file, DirectFile) and (self._writeback is None or self._writeback.done()):
+            self._writeback = self._threads.submit(system.start_writeback, file.fd)
 
     def is_time_up(self, began_ms: int) -> bool:
         """Return whether work that began at `began_ms` has used up its time slice."""

@@ -13,7 +13,7 @@ from respkv.replica.log_writer import LogWriter
 from respkv.replica.runtime import Runtime
 from respkv.steps import Waits
 
-SEAL_SECONDS: Final = 0.01  # idle time after which the last batch is sealed
+SEAL_MS: Final = 10  # time without a write, after which the last batch is sealed
 LONE_INPUTS_MIN: Final = 8  # after this many in a row, a client seems to be the only one
 COALESCE_SECONDS: Final = 0.01  # ready replies stop waiting for the client's next ones after this
 
@@ -55,6 +55,8 @@ class NodeRuntime(Runtime):
         self._turn_requested = False
         self._in_turn = False
         self._seal_requested = False
+        self._noted_lsn = 0  # `wal.next_lsn` when `_seal_due_ms` was set
+        self._seal_due_ms = 0
 
     # --- stopping ----------------------------------------------------------------------------
 
@@ -163,14 +165,38 @@ class NodeRuntime(Runtime):
         self.send_messages()
         self._send_replies()
         self.on_end_of_turn()
-        if self.seals and not self._seal_requested and not self.wal.sealed:
-            self._seal_requested = True
-            self.call_later(SEAL_SECONDS, self._seal)
+        if self.seals and not self.wal.sealed:
+            if self.wal.next_lsn != self._noted_lsn:
+                self._noted_lsn = self.wal.next_lsn
+                self._seal_due_ms = self.fast_monotonic_ms() + SEAL_MS
+            if not self._seal_requested:
+                self._request_seal(SEAL_MS)
+
+    def _request_seal(self, delay_ms: int) -> None:
+        self._seal_requested = True
+        self.call_later(delay_ms / 1000, self._seal)
 
     def _seal(self) -> None:
         self._seal_requested = False
         if self.log_writer.idle:
+            left_ms = self._seal_due_ms - self.monotonic_ms()
+            if left_ms > 0:
+                self._request_seal(left_ms)
+            else:
+                self.seal_if_quiet()
+
+    def seal_if_quiet(self) -> None:
+        """Seal the `idle` log, unless it is in use: then each batch does that for those before it."""
+        lsn = self.wal.next_lsn
+        if self.monotonic_ms() >= self._seal_due_ms:
             self.log_writer.seal()
+            if self.wal.next_lsn != lsn:
+                self._write_back_seal()
+        else:
+            self.log_writer.store_end_if_due()
+
+    def _write_back_seal(self) -> None:
+        """Begin to write the seal's page, or the next direct write would have to do that first."""
 
     def _end_sync(self, lsn: int) -> None:
         """Apply the entries that a background sync has made durable now, not in the next turn."""
