@@ -1,5 +1,6 @@
 """Lists, scans and samples the keys of the selected database."""
 
+from collections.abc import Sequence
 from typing import Final
 
 from respkv.errors import LogTimeBehind
@@ -70,15 +71,29 @@ def scan_range(keyspace: Keyspace, cursor: int, count: int) -> tuple[int, int]:
     return max(end - count, 0), end
 
 
+def warm_page(keyspace: Keyspace, start: int, end: int) -> list[bytes] | None:
+    """Return the keys of a short page in one pass, as `scan_keys` would; None if it needs probes."""
+    if end - start > READS_AT_ONCE or not is_plain_read(keyspace):
+        return None
+    positions = keyspace.database.page_positions(start, end)
+    keys = keyspace.database.cache.warm_keys(positions, STEP_BYTES)
+    return None if keys is None else _unexpired(keyspace, positions, keys)
+
+
 def all_keys(keyspace: Keyspace) -> list[bytes]:
     """Return every key that has not expired."""
     return _existing(keyspace, list(range(keyspace.size())))
 
 
 def _existing(keyspace: Keyspace, positions: list[int]) -> list[bytes]:
+    return _unexpired(keyspace, positions, [keyspace.database.key_at(at) for at in positions])
+
+
+def _unexpired(
+    keyspace: Keyspace, positions: list[int], keys: Sequence[bytes | None]
+) -> list[bytes]:
     """Filter keys by lookups, which may remove expired ones from the database or raise."""
     database, latest_ms = keyspace.database, max(keyspace.now_ms, keyspace.context.leader_ms)
-    keys = [database.key_at(position) for position in positions]
     if not database.may_have_expired(latest_ms):
         return [key for key in keys if key is not None]
     is_due = [0 <= database.deadlines.at(position) < latest_ms for position in positions]

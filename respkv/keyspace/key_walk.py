@@ -79,14 +79,29 @@ class KeyWalk:
         """
         yield 0
         self._check_open()
+        stop = min(max(self._start, self._end - STEP_KEYS), self._end)
+        if self._inspect is not None or not self._visit_warm(stop):
+            yield from self._probe_and_visit(stop)
+        found, self._found = self._found, []
+        return found
+
+    def _visit_warm(self, stop: int) -> bool:
+        """Walk down to `stop` in one pass; return False if a record needs `_probe_and_visit`."""
+        positions = list(range(self._end - 1, stop - 1, -1))
+        keys = self._database.cache.warm_keys(positions, STEP_BYTES)
+        if keys is None:
+            return False
+        if self._skipped or self._checks_expiry:
+            for position, key in zip(positions, keys, strict=True):
+                self._visit(position, key)
+        else:
+            self._found += keys
+        self._end = stop
+        return True
+
+    def _probe_and_visit(self, stop: int) -> Steps[None]:
         probe = Probe()
-        stop = self._database.probe_range(
-            max(self._start, self._end - STEP_KEYS),
-            self._end,
-            STEP_BYTES,
-            probe,
-            self._needs_values,
-        )
+        stop = self._database.probe_range(stop, self._end, STEP_BYTES, probe, self._needs_values)
         if probe.cold:
             yield Prefetch(probe)
             self._check_open()
@@ -96,8 +111,7 @@ class KeyWalk:
                 self._visit(position)
         else:
             self._found += self._database.copy_keys(stop, self._end)[::-1]
-        found, self._found, self._end = self._found, [], stop
-        return found
+        self._end = stop
 
     def before_removal(self, position: int) -> None:
         """Handle the removal of a key, whose position the last key will take."""
@@ -136,7 +150,7 @@ class KeyWalk:
         if self._store is not None and self._store.is_closed and self._hold is None:
             raise TryAgain
 
-    def _visit(self, position: int) -> None:
+    def _visit(self, position: int, key: bytes | None = None) -> None:
         if position in self._skipped:
             self._skipped.remove(position)
             return
@@ -145,7 +159,7 @@ class KeyWalk:
         if 0 <= deadline_ms < now_ms:
             return
         if self._inspect is None:
-            key = database.key_at(position)
+            key = database.key_at(position) if key is None else key
         else:
             if self._needs_values:
                 key, value = database.item_at(position)

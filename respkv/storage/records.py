@@ -153,11 +153,11 @@ class RecordFile:
         """Like `read` or `read_head`, but return None rather than wait for the device."""
         offset, size = int(offset_at(address)), int(size_at(address))
         if not is_whole and size > SMALL_BYTES_MAX and offset >= PREFIX_BYTES:
-            raw = self._read_cached(offset - PREFIX_BYTES, PREFIX_BYTES + HEAD_BYTES)
+            raw = self.read_cached(offset - PREFIX_BYTES, PREFIX_BYTES + HEAD_BYTES)
             head = None if raw is None else self._head_in(raw, address)
             if raw is None or head is not None:
                 return head
-        record = self._read_cached(offset, size)
+        record = self.read_cached(offset, size)
         if record is None:
             return None
         body = self.body_in(record, address)
@@ -165,9 +165,10 @@ class RecordFile:
 
     def is_cold(self, address: int) -> bool:
         """Return whether reading the end of a record would wait for the device."""
-        return self._read_cached(int(offset_at(address) + size_at(address)) - 1, 1) is None
+        return self.read_cached(int(offset_at(address) + size_at(address)) - 1, 1) is None
 
-    def _read_cached(self, offset: int, size: int) -> bytes | None:
+    def read_cached(self, offset: int, size: int) -> bytes | None:
+        """Like `read_unverified`, but return None rather than wait for the device."""
         volume = self.volume
         try:
             if offset >= self.written or self.loaded:

@@ -45,6 +45,7 @@ ROW_WORDS: Final = 4
 FLAGGED: Final = 1 << 31  # in the word of the hash
 HASH_MASK: Final = FLAGGED - 1
 
+SPAN_BYTES_MAX: Final = 32 << 10  # of one read for the keys of neighbouring records
 LONG_KEY: Final = 255
 HEAD_PAYLOAD_BYTES: Final = 32  # the least of the payload that a head has
 FETCHED_BYTES_MAX: Final = 4 << 20
@@ -164,6 +165,63 @@ class Table:
             body = file.body_in(span[at : at + int(size_at(address))], address) if span else b""
             bodies.append(body or self.read(position))
         return bodies
+
+    def warm_keys(self, positions: list[int], bytes_max: int) -> list[bytes] | None:
+        """Return the keys at these positions, without waiting. Neighbouring records share a read.
+
+        Returns None if a record is cold, lost or damaged, or after about `bytes_max` of records.
+        The caller then probes and reads each of them, which also reports the damage.
+        """
+        addresses = [int(self.address(position)) for position in positions]
+        if self.is_dropped or (self.lost and not self.lost.keys().isdisjoint(addresses)):
+            return None
+        keys: list[bytes] = []
+        while len(keys) < len(addresses):
+            size = self._add_warm_keys(addresses, keys) if bytes_max > 0 else 0
+            if not size:
+                return None
+            bytes_max -= size
+        return keys
+
+    def _add_warm_keys(self, addresses: list[int], keys: list[bytes]) -> int:
+        """Add the next keys that one read yields; return their records' bytes, or 0 on failure."""
+        start = len(keys)
+        first: i64 = addresses[start]
+        file, total = self.records.files.get(first >> SLOT_SHIFT), size_at(first)
+        if file is None:  # the store is closed
+            return 0
+        if total > SMALL_BYTES_MAX:
+            head = file.fetch(first, False)
+            if head is None or not _suffices(head, False):
+                return 0
+            keys.append(key_in(head.data))
+            return max(len(head.data), SMALL_BYTES_MAX)
+        low, high, stop = offset_at(first), offset_at(first) + total, start + 1
+        while stop < len(addresses) and high - low < SPAN_BYTES_MAX:
+            address: i64 = addresses[stop]
+            offset, size = offset_at(address), size_at(address)
+            if (
+                address >> SLOT_SHIFT != first >> SLOT_SHIFT
+                or size > SMALL_BYTES_MAX
+                # A larger gap could contain a cold page, which no prefetch would bring in.
+                or offset >= high + BLOCK_BYTES
+                or offset + size <= low - BLOCK_BYTES
+                or (offset < file.written) != (low < file.written)
+            ):
+                break
+            low, high, stop = min(low, offset), max(high, offset + size), stop + 1
+            total += size
+        span = file.read_cached(low, high - low)
+        if span is None:
+            return 0
+        for number in range(start, stop):
+            address = addresses[number]
+            at = int(offset_at(address) - low)
+            body = file.body_in(span[at : at + int(size_at(address))], address)
+            if not body:
+                return 0
+            keys.append(key_in(body))
+        return total
 
     def read_head(self, position: int) -> Fetched:
         """Like `read`; of a large record, the result may have only the key and a few more bytes."""

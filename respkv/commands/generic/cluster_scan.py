@@ -11,7 +11,7 @@ from typing import Final
 
 from respkv.commands.arguments import int64_or_none
 from respkv.commands.common.scan_options import ScanOptions
-from respkv.commands.generic.scan import needs_steps, scan_incrementally
+from respkv.commands.generic.scan import needs_steps, scan_incrementally, scan_warm
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import MOVABLE_KEYS, READONLY, VARIES, Argv, command
 from respkv.errors import BadSyntax, ClusterDisabled, CommandError, quoted
@@ -75,6 +75,8 @@ def clusterscan(keyspace: Keyspace, argv: Argv) -> Reply:
         cursor = _cursor(first, position, split)
     else:
         cursor = _cursor(end) if only is None and end < SLOTS else b"0"
+    if (warm := scan_warm(keyspace, position, stop, cursor, options)) is not None:
+        return warm
     page = scan_incrementally(keyspace, position, stop, cursor, options)
     return page if needs_steps(keyspace, position, stop) else page.finish()
 

@@ -16,6 +16,7 @@ from respkv.keyspace.iteration import (
     scan_keys,
     scan_range,
     walk_keys,
+    warm_page,
 )
 from respkv.keyspace.key_walk import KeyWalk
 from respkv.keyspace.keyspace import SCAN_GENERATIONS, Keyspace
@@ -43,7 +44,7 @@ class KeyList:
         while walk.has_more():
             found = yield from walk.step()
             if matches is not None:
-                found = [key for key in found if matches(key)]
+                found = list(filter(matches, found))
             if found:
                 self.count += len(found)
                 self.parts.append(marshal.dumps(found[::-1] if is_ascending else found, 2))
@@ -93,7 +94,7 @@ def _filtered(
     type_name: str | None,
 ) -> list[bytes]:
     if matches is not None:
-        keys = [key for key in keys if matches(key)]
+        keys = list(filter(matches, keys))
     if type_name is not None:
         keys = [key for key in keys if _type_at(keyspace, key) == type_name]
     return keys
@@ -109,6 +110,8 @@ def scan(keyspace: Keyspace, argv: Argv) -> Reply:
     start, end = scan_range(keyspace, position, options.count)
     is_marked = (start > 0 and mark > 0) or (start >= _MARKED and not keyspace.node.in_cluster)
     cursor = b"%d" % (_MARKED + start * _MARKS + mark if is_marked else start)
+    if (page := scan_warm(keyspace, start, end, cursor, options)) is not None:
+        return page
     if needs_steps(keyspace, start, end):
         return scan_incrementally(keyspace, start, end, cursor, options)
     keys = scan_keys(keyspace, position, options.count)[1]
@@ -130,6 +133,14 @@ def _resume_at(keyspace: Keyspace, cursor: int) -> tuple[int, int]:
     if generation == current or restarts == RESTARTS_MAX:
         return position, mark
     return 0, (restarts + 1) * SCAN_GENERATIONS + current
+
+
+def scan_warm(
+    keyspace: Keyspace, start: int, end: int, cursor: bytes, options: ScanOptions
+) -> list[Reply] | None:
+    """Like `scan_incrementally`, but at once; None unless the page is short and in memory."""
+    keys = warm_page(keyspace, start, end) if options.type_name is None else None
+    return None if keys is None else [cursor, _filtered(keyspace, keys, options.matches, None)]
 
 
 def scan_incrementally(

@@ -348,6 +348,22 @@ class Cache:
         except RecordLost as loss:
             return loss.key
 
+    def warm_keys(self, positions: list[int], bytes_max: int) -> list[bytes] | None:
+        """Return the keys at these positions, or None; see `Table.warm_keys`."""
+        keys: list[bytes] = []
+        uncached: list[int] = []  # indexes of both lists
+        for at, position in enumerate(positions):
+            cached = self.by_position.get(position)
+            keys.append(b"" if cached is None else cached.key)
+            if cached is None:
+                uncached.append(at)
+        stored = self.table.warm_keys([positions[at] for at in uncached], bytes_max)
+        if stored is None:
+            return None
+        for number, at in enumerate(uncached):
+            keys[at] = stored[number]
+        return keys
+
     def item_at(self, position: int) -> tuple[bytes, Value]:
         """Return the key and the value at a position."""
         cached = self.by_position.get(position)
