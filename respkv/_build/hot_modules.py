@@ -79,7 +79,7 @@ MODULES = {
         *("log_clock", "proposal_queue", "read_index_queue", "reads", "routing"),
         *("late_writes", "message_forwarding", "proposing", "wave_timing", "writes"),
     ),
-    "replica/protocol/": ("codec", "forward", "forwarded_messages"),
+    "replica/protocol/": ("codec", "forward", "forwarded_messages", "script_sources"),
     "scripts/": (
         *("as_user", "cache", "commands", "engine", "invoke"),
         *("lua_state", "lua_values", "native_json", "preemption", "redis_call"),

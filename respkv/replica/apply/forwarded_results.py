@@ -73,10 +73,13 @@ class _Read:
         """Do nothing: the follower tracks the keys."""
 
 
-def encode_items(items: list[Item], may_track: bool) -> bytes:
+def encode_items(
+    items: list[Item], may_track: bool, numbers: dict[bytes, bytes] | None = None
+) -> bytes:
     """Encode a batch's items for the leader, omitting connection-local ones.
 
-    `may_track`: the leader can report changes.
+    `may_track`: the leader can report changes. With `numbers`, the source of each script is
+    replaced by its number, counted from 0, and is added there.
     """
     parts: list[bytes] = []
     previous: object = None
@@ -100,8 +103,26 @@ def encode_items(items: list[Item], may_track: bool) -> bytes:
         previous = client
         parts.append(encode_command(words))
         parts += watches
-        parts += map(encode_command, argvs)
+        for argv in argvs:
+            parts.append(encode_command(argv if numbers is None else _numbered(argv, numbers)))
     return b"".join(parts)
+
+
+def _numbered(argv: Argv, numbers: dict[bytes, bytes]) -> Argv:
+    at = _source_at(argv)
+    if not at:
+        return argv
+    numbered = argv.copy()  # the batch may be sent again, or run here
+    numbered[at] = numbers.setdefault(argv[at], b"%d" % len(numbers))
+    return numbered
+
+
+def _source_at(argv: Argv) -> int:
+    """Return the position of a script's source among a command's words, or 0."""
+    call = unwrapped(argv)
+    if len(call) < 3 or len(call[0]) not in (4, 7) or call[0].upper() not in (b"EVAL", b"EVAL_RO"):
+        return 0
+    return len(argv) - len(call) + 1
 
 
 def _version_after(transaction: Transaction, resp: int) -> int:
@@ -112,8 +133,8 @@ def _version_after(transaction: Transaction, resp: int) -> int:
     return resp
 
 
-def read_items(payload: bytes, batch: Batch) -> None:
-    """Decode `encode_items` into a batch."""
+def read_items(payload: bytes, batch: Batch, sources: list[bytes] | None) -> None:
+    """Decode `encode_items` into a batch; `sources` are the keys of its `numbers`."""
     parser = RequestParser(len(payload))
     items = batch.items
     transaction: Transaction | None = None
@@ -121,6 +142,8 @@ def read_items(payload: bytes, batch: Batch) -> None:
     is_tracking = False
     for argvs, _ in parser.feed_logged(payload):
         for argv in argvs:
+            if sources is not None and (at := _source_at(argv)):
+                argv[at] = sources[int(argv[at])]
             name = argv[0]
             if name in (_ITEM, _TRANSACTION):
                 db, kind, resp = map(int, argv[1:4])

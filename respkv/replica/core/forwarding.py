@@ -34,7 +34,12 @@ from respkv.replica.protocol.forward import (
     Origin,
 )
 from respkv.replica.protocol.forwarded_messages import decode_messages
-from respkv.semantics import DEADLINE_SEMANTICS, MESSAGE_ORDER_SEMANTICS, SESSION_SEMANTICS
+from respkv.semantics import (
+    DEADLINE_SEMANTICS,
+    MESSAGE_ORDER_SEMANTICS,
+    SCRIPT_DIGEST_SEMANTICS,
+    SESSION_SEMANTICS,
+)
 
 SLACK_MAX_MS: Final = 1_750
 SLACK_DECAY_MS: Final = 10  # each tick
@@ -127,8 +132,7 @@ class Forwarder:
         is_current = answer.term == raft.term == window.term and answer.sender == raft.leader_id
         if not is_current or answer.epoch <= window.epoch:
             return
-        window.epoch = answer.epoch
-        window.reset_timeout()
+        window.begin_epoch(answer.epoch)
         now_ms = replica.runtime.monotonic_ms()
         batches = self._unanswered(replica, answer.number)
         if answer.status == LATE:  # a leader that is always slow must still get batches
@@ -150,8 +154,9 @@ class Forwarder:
         return replica.runtime.peer_clocks.deadline(replica.raft.leader_id, now_ms + delay_ms)
 
     def _send(self, replica: ReplicaBase, batch: Batch, deadline_ms: int) -> None:
+        scripts = b""
         if batch.is_speculative:
-            payload = encode_items(batch.items, replica.raft.semantics >= SESSION_SEMANTICS)
+            payload, scripts = self._encode_with_scripts(batch, replica.raft.semantics)
         else:
             payload = b"".join(batch.payload)
         message = Forward(
@@ -165,7 +170,16 @@ class Forwarder:
             b"" if batch.sent_messages is None else b"".join(batch.sent_messages.parts),
         )
         message.epoch, message.deadline_ms = self.window.epoch, deadline_ms
+        message.scripts = scripts
         replica.peers.send(message)
+
+    def _encode_with_scripts(self, batch: Batch, semantics: int) -> tuple[bytes, bytes]:
+        """Return a batch's payload and its list of scripts, and count both for backpressure."""
+        numbers: dict[bytes, bytes] | None = {} if semantics >= SCRIPT_DIGEST_SEMANTICS else None
+        payload = encode_items(batch.items, semantics >= SESSION_SEMANTICS, numbers)
+        scripts = self.window.sources.encode(list(numbers)) if numbers else b""
+        self._proposals.resize(batch, max(batch.payload_bytes, len(payload) + len(scripts)))
+        return payload, scripts
 
     def handle_answer(self, replica: ReplicaBase, answer: ForwardAnswer) -> None:
         """Handle the leader's notice about a forwarded batch."""
@@ -236,10 +250,11 @@ class Forwarder:
         status = MISSING
         if message.epoch == sender.epoch:
             if not message.deadline_ms or replica.runtime.monotonic_ms() <= message.deadline_ms:
-                sender.number += 1
-                return True
-            sender.epoch += 1
-            status = MISSING if message.deadline_ms == PROBE else LATE
+                if sender.accept(message):
+                    return True
+            elif message.deadline_ms != PROBE:
+                status = LATE
+            sender.end_epoch()
         answer_forward(replica, message, status, b"", sender.epoch)
         return False
 
@@ -256,12 +271,14 @@ class Forwarder:
                 continue  # its sender will resend it to the next leader
             batch = Batch(self._proposals.current.serial - 1, QUEUED)
             batch.origin = message
-            batch.payload_bytes = len(message.payload) + len(message.messages)
+            batch.payload_bytes = (
+                len(message.payload) + len(message.messages) + len(message.scripts)
+            )
             if message.messages:
                 batch.messages = decode_messages(message.messages)
             if message.is_speculative:
                 batch.is_speculative = True
-                read_items(message.payload, batch)
+                read_items(message.payload, batch, message.sources)
             else:
                 batch.payload.append(message.payload)
             self._proposals.append(batch)
@@ -290,6 +307,7 @@ class Forwarder:
     def drop_arrived(self) -> None:
         """Drop the followers' batches that are not proposed yet: this replica no longer leads."""
         self.arrived = []
+        self.window.drop_accepted_sources()
         for batch in self._proposals.sealed:
             if batch.origin is not None and not batch.is_in_flight:
                 batch.items, batch.origin = [], None

@@ -15,6 +15,7 @@ from typing import Final
 
 from respkv.entry import FORWARDED, Entry
 from respkv.errors import NOTHING_CHANGED
+from respkv.replica.protocol.script_sources import ScriptSources
 
 FORWARD: Final = 130  # message kinds; see `codec.py`
 FORWARD_ANSWER: Final = 131
@@ -44,6 +45,7 @@ _HEAD: Final = struct.Struct("<BIQQQQQB")  # kind partition sender recipient ter
 _SPECULATIVE: Final = 1  # flags in the last field of a batch's head
 _HAS_MESSAGES: Final = 2  # their length and the messages precede the payload
 _HAS_DEADLINE: Final = 4  # the epoch and the deadline follow the head
+_HAS_SCRIPTS: Final = 8  # their length and their list follow the messages
 _DEADLINE: Final = struct.Struct("<Iq")
 _LENGTH: Final = struct.Struct("<I")
 # An entry's origin: node, start count, number, whether the batch continues, length of the results.
@@ -61,7 +63,9 @@ class Forward:
         "number",
         "payload",
         "recipient",
+        "scripts",
         "sender",
+        "sources",
         "start",
         "term",
     )
@@ -85,6 +89,8 @@ class Forward:
         self.is_speculative = is_speculative
         self.payload = payload
         self.messages = messages  # see `forwarded_messages.py`
+        self.scripts = b""  # see `script_sources.py`
+        self.sources: list[bytes] | None = None  # of those, once the leader has accepted the batch
         self.epoch = 0
         self.deadline_ms = 0  # by the recipient's monotonic clock; 0: none
 
@@ -116,11 +122,16 @@ class ForwardAnswer:
 
 def encode_forward(partition: int, message: Forward | ForwardAnswer) -> list[bytes]:
     """Encode a message as a list of buffers."""
-    messages = deadline = b""
+    deadline = b""
+    parts = [b""]  # begins with the head
     if isinstance(message, Forward):
         kind, last, body = FORWARD, int(message.is_speculative), message.payload
         if message.messages:
-            last, messages = last | _HAS_MESSAGES, message.messages
+            last |= _HAS_MESSAGES
+            parts += (_LENGTH.pack(len(message.messages)), message.messages)
+        if message.scripts:
+            last |= _HAS_SCRIPTS
+            parts += (_LENGTH.pack(len(message.scripts)), message.scripts)
         if message.epoch or message.deadline_ms:
             last |= _HAS_DEADLINE
             deadline = _DEADLINE.pack(message.epoch, message.deadline_ms)
@@ -138,8 +149,9 @@ def encode_forward(partition: int, message: Forward | ForwardAnswer) -> list[byt
         message.number,
         last,
     )
-    head += deadline
-    return [head, _LENGTH.pack(len(messages)), messages, body] if messages else [head, body]
+    parts[0] = head + deadline
+    parts.append(body)
+    return parts
 
 
 def decode_forward(data: bytes, start: int, end: int) -> tuple[int, Forward | ForwardAnswer]:
@@ -158,22 +170,30 @@ def decode_forward(data: bytes, start: int, end: int) -> tuple[int, Forward | Fo
             raise ValueError("a forwarded batch is truncated")
         epoch, deadline_ms = _DEADLINE.unpack_from(data, start)
         start += _DEADLINE.size
+    messages = scripts = b""
+    if kind == FORWARD and last & _HAS_MESSAGES:
+        messages, start = _read_section(data, start, end)
+    if kind == FORWARD and last & _HAS_SCRIPTS:
+        scripts, start = _read_section(data, start, end)
     body = data[start:end]
     if kind == FORWARD:
-        messages = b""
-        if last & _HAS_MESSAGES:
-            payload_at = _LENGTH.size + int.from_bytes(body[: _LENGTH.size], "little")
-            if payload_at > len(body):
-                raise ValueError("a forwarded batch is truncated")
-            messages, body = body[_LENGTH.size : payload_at], body[payload_at:]
         is_speculative = last & _SPECULATIVE != 0
         message = Forward(sender, recipient, term, starts, number, is_speculative, body, messages)
-        message.epoch, message.deadline_ms = epoch, deadline_ms
+        message.epoch, message.deadline_ms, message.scripts = epoch, deadline_ms, scripts
         return partition, message
     answer = ForwardAnswer(sender, recipient, term, starts, number, last, body)
     if last in (MISSING, LATE):
         answer.epoch, answer.error = int(body), b""
     return partition, answer
+
+
+def _read_section(data: bytes, start: int, end: int) -> tuple[bytes, int]:
+    """Return the bytes that follow a length, and where they end."""
+    first: int = start + _LENGTH.size
+    stop = first + int.from_bytes(data[start:first], "little")
+    if stop > end:
+        raise ValueError("a forwarded batch is truncated")
+    return data[first:stop], stop
 
 
 class Origin:
@@ -212,6 +232,21 @@ class Sender:
         self.start = start
         self.epoch = 0
         self.number = 1
+        self.sources = ScriptSources()
+
+    def accept(self, message: Forward) -> bool:
+        """Count the next batch and look up its scripts; return False if a source is unknown."""
+        if message.scripts:
+            message.sources = self.sources.decode(message.scripts)
+            if message.sources is None:
+                return False
+        self.number += 1
+        return True
+
+    def end_epoch(self) -> None:
+        """Accept nothing more of what the follower has sent so far."""
+        self.epoch += 1
+        self.sources = ScriptSources()
 
 
 class ForwardingState:
@@ -225,6 +260,7 @@ class ForwardingState:
         self.start = start
         self.term = 0
         self.epoch = 0
+        self.sources = ScriptSources()  # sent in that epoch
         self.sent = 0  # batches sent in that term
         self.unanswered = 0  # of those, the ones still in flight
         # Abandoned batch numbers that the leader may still be waiting for
@@ -244,14 +280,25 @@ class ForwardingState:
         if term <= self.term:
             return
         self.term = term
-        self.epoch = self.sent = self.unanswered = self.ticks = 0
+        self.sent = self.unanswered = 0
         self.given_up = []
-        self.timeout_ticks = RESENT_AFTER_TICKS
+        self.begin_epoch(0)
+
+    def begin_epoch(self, epoch: int) -> None:
+        """Enter an epoch, in which the leader has accepted nothing yet."""
+        self.epoch = epoch
+        self.sources = ScriptSources()
+        self.reset_timeout()
 
     def begin_leading(self) -> None:
         """Clear the accepted and refused batches when this node becomes leader."""
         self._senders.clear()
         self._refused.clear()
+
+    def drop_accepted_sources(self) -> None:
+        """Free the followers' scripts, when this node stops leading."""
+        for sender in self._senders.values():
+            sender.sources = ScriptSources()
 
     def next_number(self) -> int:
         """Allocate the next batch number, and count that batch as in flight."""
