@@ -136,7 +136,7 @@ def _version_after(transaction: Transaction, resp: int) -> int:
 def read_items(payload: bytes, batch: Batch, sources: list[bytes] | None) -> None:
     """Decode `encode_items` into a batch; `sources` are the keys of its `numbers`."""
     parser = RequestParser(len(payload))
-    items = batch.items
+    items, batch.versions, batch.continues = batch.items, [], []
     transaction: Transaction | None = None
     principal = NODE
     is_tracking = False
