@@ -250,7 +250,8 @@ class Forwarder:
         status = MISSING
         if message.epoch == sender.epoch:
             if not message.deadline_ms or replica.runtime.monotonic_ms() <= message.deadline_ms:
-                if sender.accept(message):
+                if not message.scripts or sender.resolve_scripts(message):
+                    sender.number += 1
                     return True
             elif message.deadline_ms != PROBE:
                 status = LATE

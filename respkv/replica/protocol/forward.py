@@ -234,14 +234,10 @@ class Sender:
         self.number = 1
         self.sources = ScriptSources()
 
-    def accept(self, message: Forward) -> bool:
-        """Count the next batch and look up its scripts; return False if a source is unknown."""
-        if message.scripts:
-            message.sources = self.sources.decode(message.scripts)
-            if message.sources is None:
-                return False
-        self.number += 1
-        return True
+    def resolve_scripts(self, message: Forward) -> bool:
+        """Look up the sources of the next batch; return False if one is unknown."""
+        message.sources = self.sources.decode(message.scripts)
+        return message.sources is not None
 
     def end_epoch(self) -> None:
         """Accept nothing more of what the follower has sent so far."""
