@@ -8,7 +8,7 @@ MODULES = {
     "": ("buffers", "clock", "entry"),
     "acl/": ("prepared",),
     "commands/": (
-        *("arguments", "element_probes", "key_specs", "lists", "long_reads"),
+        *("arguments", "element_probes", "idle_polls", "key_specs", "lists", "long_reads"),
         *("routing", "sets", "strings", "table"),
     ),
     "commands/common/": ("blocking", "operands", "scores", "value_keys"),
@@ -51,11 +51,11 @@ MODULES = {
     "node/": ("node", "script_control"),
     "node/acl/": ("conditional",),
     "node/admission/": ("queue",),
-    "node/clients/": ("internal_client", "session", "wait"),
+    "node/clients/": ("internal_client", "memory", "session", "wait"),
     "node/commands/": ("connection",),
     "node/frontend/": (
         *("admission", "connection", "dispatch", "held_messages", "lookahead", "multi"),
-        *("once", "once_pipeline", "prefetch", "streamed_output"),
+        *("once", "once_pipeline", "pacing", "prefetch", "streamed_output"),
     ),
     "node/multiraft/": ("partitions",),
     "node/pubsub/": ("peer_streams",),
@@ -77,6 +77,7 @@ MODULES = {
     "replica/core/": (
         *("base", "blocking", "execution", "expiry", "forwarding", "keyspace_state"),
         *("log_clock", "proposal_queue", "read_index_queue", "reads", "routing"),
+        *("deferred_calls", "wake_notices"),
         *("late_writes", "message_forwarding", "proposing", "wave_timing", "writes"),
     ),
     "replica/protocol/": ("codec", "forward", "forwarded_messages", "script_sources"),
