@@ -55,8 +55,9 @@ MODULES = {
     "node/commands/": ("connection",),
     "node/frontend/": (
         *("admission", "connection", "dispatch", "held_messages", "lookahead", "multi"),
-        *("once", "once_pipeline", "pacing", "prefetch", "streamed_output"),
+        *("once", "once_pipeline", "input", "output", "prefetch"),
     ),
+    "node/frontend/buffers/": ("pacing", "streamed_output"),
     "node/multiraft/": ("partitions",),
     "node/pubsub/": ("peer_streams",),
     "node/replicated/": (

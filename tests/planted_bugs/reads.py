@@ -100,7 +100,7 @@ BUGS = [
     ),
     PlantedBug(
         "streamed reply reads a discarded keyspace",
-        "node/frontend/connection.py",
+        "node/frontend/output.py",
         [("            long.end_with(TryAgain())\n", "            pass\n")],
         scenario="discarded-keyspace",
     ),

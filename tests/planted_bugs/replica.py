@@ -227,7 +227,7 @@ BUGS = [
     ),
     PlantedBug(
         "recovery: a failed node sends its replies",
-        "node/frontend/connection.py",
+        "node/frontend/output.py",
         [(" or self.node.runtime.has_failed", "")],
         test="tests/node/recovery/test_poison_entries.py::"
         "test_a_new_entry_that_ends_every_node_is_unanswered_and_skipped",

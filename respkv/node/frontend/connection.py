@@ -1,52 +1,28 @@
-"""A client connection: parses requests, applies backpressure, and sends replies once per turn."""
+"""A client connection: parses requests, decides when they run, and closes."""
 
 import asyncio
-import time
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
-from respkv.buffers import concatenate
 from respkv.cluster.redirect import ClientEndpoint
-from respkv.config import BufferLimit
-from respkv.errors import CommandError, StillIndexing, TryAgain
 from respkv.network.addresses import is_loopback_client, keep_alive, local_address, remote_address
 from respkv.network.socket_state import socket_state
 from respkv.network.socket_writer import SocketWriter
 from respkv.node.clients.session import UNKNOWN
-from respkv.node.clients.stalls import FULL_SOCKET_BYTES_MIN
 from respkv.node.frontend.admission import awaits_admission, submitters_of
-from respkv.node.frontend.dispatch import Dispatcher
+from respkv.node.frontend.buffers.name_sizes import NameSizes
+from respkv.node.frontend.buffers.pacing import UNREAD_BYTES_MAX, Pacer, without_reads
+from respkv.node.frontend.buffers.query_buffer import CHUNK_BYTES
+from respkv.node.frontend.input import BLOCKED, DEFERRED, RUNNING, STREAMING
 from respkv.node.frontend.lookahead import asks_peers, uses_keyspace
-from respkv.node.frontend.name_sizes import NameSizes
-from respkv.node.frontend.pacing import UNREAD_BYTES_MAX, Pacer, without_reads
+from respkv.node.frontend.output import COUNTED_BYTES_MIN, ConnectionOutput
 from respkv.node.frontend.prefetch import probe_requests
-from respkv.node.frontend.query_buffer import CHUNK_BYTES, QueryBuffer
-from respkv.node.frontend.streamed_output import StreamedOutput
 from respkv.node.node import Node
 from respkv.replica.client import Client
 from respkv.replica.delays import DELAYED_MS
 from respkv.replica.pipeline import COMMANDS_MAX
-from respkv.wire.reply import (
-    BULK_HEADERS,
-    CRLF,
-    OK,
-    OK_RESP,
-    SHORT_BULK_BYTES,
-    Reply,
-    Several,
-    encode_into,
-    is_error,
-)
-from respkv.wire.request import RequestParser
-from respkv.wire.run import Argv, Run, encode_command
-from respkv.wire.streamed_reply import Encoded, StreamedReply, is_long
-
-# The states of request processing; node/DESIGN.md has the diagram. `resume` returns to RUNNING.
-RUNNING: Final = 0  # requests are dispatched as they arrive
-DEFERRED: Final = 1  # the next request needs an earlier reply, a leader, or the end of a pause
-BLOCKED: Final = 2  # in a command that may wait forever, such as BLPOP: EOF is handled at once
-STREAMING: Final = 3  # requests wait until the streamed replies have been sent
+from respkv.wire.run import Argv, Run
 
 # backpressure: unanswered request bytes at which reading pauses
 UNANSWERED_BYTES_MAX: Final = 4 << 20
@@ -57,19 +33,15 @@ RECORDS: Final = "records"  # there is a backlog behind requests that wait for t
 ADMISSION: Final = "admission"  # likewise, behind requests that wait in the admission queue
 PACING: Final = "pacing"  # the backlog behind paced requests nears client-query-buffer-limit
 PACED_BYTES_MIN: Final = 6 * COMMANDS_MAX  # shorter input cannot be a long pipeline of reads
-COUNTED_BYTES_MIN: Final = 16 << 10  # shorter input does not count as memory while it is in flight
 PARSED_COMMAND_BYTES: Final = 200  # of memory, besides its RESP form
 COMMAND_BYTES_MAX: Final = 1 << 30  # unless client-query-buffer-limit is higher
 LINGER_SECONDS: Final = 1  # for a killed client to read its last replies
 BURST_BYTES_MIN: Final = 512  # shorter input takes about as long to read as to run
 # Timeout after EOF: a half-closed client may have gone unnoticed
 HALF_CLOSED_SECONDS_MAX: Final = 5
-# A reply in more pieces is joined at once: the final join needs 80 bytes of memory for each piece.
-PIECES_MAX: Final = 64
-SOCKET_BYTES_MAX: Final = 16 << 20  # input that may wait in the socket buffers of both ends
 
 
-class Connection(Dispatcher):
+class Connection(ConnectionOutput):
     """A client's socket. Implements `asyncio.Protocol` by duck typing, on top of its session.
 
     `Session` documents the methods that it declares.
@@ -77,54 +49,22 @@ class Connection(Dispatcher):
 
     def __init__(self, node: Node) -> None:
         super().__init__(node)
-        self.muted = False  # CLIENT REPLY OFF
-        self.mute_next = 0  # CLIENT REPLY SKIP
-        self._parser = RequestParser(node.config["proto-max-bulk-len"])
-        self._transport: Any = None
-        self._writer: SocketWriter | None = None
-        # Output that waits for the end of all holds, for the leader to order its message, and for
-        # the peers to acknowledge its report of subscriptions.
-        self._withheld: list[tuple[int, int, bytes]] = []
-        self._withheld_bytes = 0
-        self._holds = 0  # see `hold_output`
-        self._ordered_message = 0  # the client's last message that the leader has ordered
-        self._acknowledged_report = 0
-        self._reads_slowly = False  # the transport's write buffer is above its high-water mark
-        self._streamed = StreamedOutput(node)
-        self._streamed_bytes = 0  # sent so far, of the current streamed reply
-        self._over_soft_since = 0.0  # when the output exceeded the soft limit; 0 while below it
-        self._state = RUNNING
-        self._waiting: list[Run] | None = None  # parsed requests; None exactly while RUNNING
-        self._backlog = QueryBuffer()  # unparsed bytes that follow `_waiting`
-        self._read_pause_reasons: set[str] = set()
         self._unanswered_bytes = 0  # upper bound: bytes read since the last backpressure check
         self._prefetching: list[Run] | None = None  # `_waiting`, while it waits for cold records
         self._awaits_admission = False  # `_waiting` is in the admission queue
-        self._was_authenticated = False  # before a RESET
         self._pacer = Pacer()
         self._is_paced = False  # `_waiting` is held because of the size of its replies,
         self._awaits_reader = False  # and until the write buffer has drained.
-        self._sent_bytes = 0  # passed to the transport
         self._drained_bytes = 0  # that had left it at the last `check_reader`
-        self._has_stopped_reading = False  # and an output limit will close it
         self._unread_streamed_bytes = 0  # of a streamed reply that it has stopped reading
         self._submitted_bytes = 0  # of large input, since the client was last found idle
         self._name_sizes: NameSizes | None = None
         self._has_eof = False  # EOF has arrived, and its handling is deferred
-        self._is_lost = False  # the socket is closed; requests that had arrived may still run
         self._is_released = False  # the node has forgotten the client
         # A barrier holds a pipeline's commands back, because one of them waits for the peers.
         self._gathers = False
-        self._in_short_pipeline = False  # one is being dispatched
-        self._when_answered: Callable[[], None] | None = None
-        self._deferred_ms = 0  # since when the first of `_waiting` has waited; 0: not counted
-        self._is_paused = False  # that wait is for the end of CLIENT PAUSE
-        # `waited_ms` holds for the requests that begin within so many more bytes of input,
-        self._delayed_bytes = 0
-        self._delayed_unread = 0  # and for at most so many that are still in the socket.
-        self._reading_ahead: list[Run] | None = None  # `_waiting`, during `Stalls.reading_ahead`
 
-    # --- asyncio -----------------------------------------------------------------------------
+    # --- reading and dispatching -------------------------------------------------------------
 
     def connection_made(self, transport: asyncio.Transport) -> None:
         """Admit a new client, or send the reason for refusing it and close."""
@@ -377,20 +317,6 @@ class Connection(Dispatcher):
             self.wait()  # which is not counted as a delay
             self.call_when_answered(lambda: self._resume_reading(ANSWERS))
 
-    def _pause_reading(self, reason: str) -> None:
-        """Pause reading, because the client sends faster than its requests run.
-
-        A client in a blocking command is still read, so that a disconnect is detected.
-        """
-        self._read_pause_reasons.add(reason)
-        if not (self.closing or self._is_lost):
-            self._transport.pause_reading()
-
-    def _resume_reading(self, reason: str) -> None:
-        self._read_pause_reasons.discard(reason)
-        if not (self._read_pause_reasons or self.closing or self._is_lost):
-            self._transport.resume_reading()
-
     def _begin_backlog(self) -> None:
         self._pause_reading(BACKLOG)
         self.node.call_soon(self._read_backlog)
@@ -414,22 +340,6 @@ class Connection(Dispatcher):
         if error is not None and self._waiting is None:
             self.node.router.answer(self, error)
             self._close_after_replies()
-
-    def wait(self) -> None:
-        self._suspend(DEFERRED)
-
-    def _suspend(self, state: int) -> None:
-        """Leave RUNNING. If the connection is already suspended, it keeps its state."""
-        if self._waiting is None:
-            self._waiting = []
-            self._state = state
-
-    def block_when_answered(self, call: Callable[[], None]) -> None:
-        if self.node.cluster is not None:
-            self._count_wait()
-        self._suspend(BLOCKED)
-        self._when_answered = call
-        self._check_answered()
 
     def resume(self) -> None:
         if self._awaits_admission:
@@ -464,114 +374,21 @@ class Connection(Dispatcher):
         if (self._backlog.size or self._has_eof) and BACKLOG not in self._read_pause_reasons:
             self._begin_backlog()
 
-    @property
-    def is_waiting(self) -> bool:
-        return self._waiting is not None
+    def call_when_answered(self, call: Callable[[], None]) -> None:
+        if self.node.cluster is not None:
+            self._count_wait()
+        self.wait()
+        self._when_answered = partial(self._call_and_resume, call)
+        self._check_answered()
 
-    @property
-    def is_abandoned(self) -> bool:
-        """Whether the client has sent EOF, and its requests are blocked or have waited too long.
-
-        False while they wait for it to read: a half-closed client still receives its replies.
-        """
-        if self._awaits_reader:
-            return False
-        if not self._has_eof or self._waiting is None or self._streamed.current is not None:
-            return False
-        is_late = self.node.turn_time - self.last_input > HALF_CLOSED_SECONDS_MAX
-        return is_late or self.blocked is not None
-
-    @property
-    def is_answered(self) -> bool:
-        is_held = self._holds > 0 or self.awaited_message != 0 or self.awaited_report != 0
-        return not (is_held or self._streamed.is_pending) and self.node.router.is_idle(self)
-
-    def requests_waiting(self) -> list[Run] | None:
-        return self._waiting
-
-    def eof_received(self) -> bool:
-        """Handle a half-close. Return True to stay open until all requests are answered."""
-        if self._awaits_admission and self.id in self.node.clients:
-            self.node.admission.client_closed(self)
-        self.send_replies()
-        self.node.end_blocking(self)
-        self._keep_place()
-        if self._has_requests_left():
-            self._has_eof = True
-            self.last_input = self.node.turn_time
-            return True
-        if self.closing or self.blocked is not None or self.is_answered:
-            return False
-        self._close_when_answered()
-        return True
-
-    def _keep_place(self) -> None:
-        """After a close, keep the admission queue from letting later writes overtake the client's."""
-        node = self.node
-        if node.admission.is_active and not self.has_given_up and self.id in node.clients:
-            submitters = submitters_of(node, self)
-            if not self._has_input():
-                submitters = list(submitters)  # the router may forget them next
-            node.admission.keep_place(partial(self._has_unsubmitted, submitters))
-
-    def _has_unsubmitted(self, submitters: Iterable[Client]) -> bool:
-        if self._has_input() and self._has_requests_left() and not self.closing:
-            return True
-        return any([len(each.held) > 0 for each in submitters])
-
-    def _has_input(self) -> bool:
-        return bool(self._waiting) or self._backlog.size > 0
-
-    def _has_requests_left(self) -> bool:
-        """Return whether requests have yet to run. Those behind a call that has blocked never do."""
-        if self._state == BLOCKED:
-            has_blocked = self.blocked is not None or self.node.replication_waits.has(self)
-            return self._has_input() and not has_blocked
-        return self._state != RUNNING or BACKLOG in self._read_pause_reasons
-
-    def connection_lost(self, error: Exception | None) -> None:
-        """Drop the output after the socket has closed. Requests that have arrived still run."""
-        self._is_lost = True
-        self.replies.clear()
-        self._withheld.clear()
-        self._withheld_bytes = self._unread_streamed_bytes = 0
-        self._streamed.discard()
-        if self.closing or not (self._has_input() and self._has_requests_left()):
-            self._keep_place()
-            self._release()
-            return
-        if not self.eof_received():
-            self._release()
-        elif self._state == STREAMING:
-            self.node.call_soon(self._resume_after_long)
+    def _call_and_resume(self, call: Callable[[], None]) -> None:
+        call()
+        if self._streamed.is_pending and self._state == DEFERRED:
+            self._state = STREAMING  # its steps must not see the client's later writes
         else:
-            self._end_reader_wait()
+            self.node.call_soon(self.resume)
 
-    def _close_transport(self) -> None:
-        if self._is_lost:
-            self.node.call_soon(self._release)
-        else:
-            if self.id not in self.node.clients and self.output_bytes():  # no limit applies now
-                self.node.call_later(LINGER_SECONDS, self.abort)
-            self._transport.close()
-
-    def _release(self) -> None:
-        """Forget the closed client. The commands that it has submitted may still commit.
-
-        No reference cycle may remain, as the server never collects old objects. A blocked call
-        is cancelled without a reply, so nothing may go on waiting for the client to be answered.
-        """
-        if self._is_released:
-            return
-        self.closing = self._is_released = True
-        self._submit_gathered()
-        self._when_answered = self.multi.assumed = None
-        self.multi.end(self)
-        self.replies.clear()
-        self._withheld.clear()
-        self.node.forget(self)
-        if self.blocked is not None:
-            self.unblocked()
+    # --- large replies; see `buffers/pacing.py` ----------------------------------------------
 
     def pause_writing(self) -> None:
         """Note that the client reads too slowly: the write buffer is above its high-water mark."""
@@ -587,8 +404,6 @@ class Connection(Dispatcher):
             self._has_stopped_reading, self._unread_streamed_bytes = False, 0
             if self._awaits_reader:
                 self.node.call_soon(self._end_reader_wait)
-
-    # --- large replies; see `pacing.py` ------------------------------------------------------
 
     def _needs_pacing(self, runs: list[Run]) -> bool:
         return self.authenticated and (
@@ -651,306 +466,101 @@ class Connection(Dispatcher):
                 self.resume()
         self.check_output()
 
-    # --- delayed input; see "Late writes" in replica/DESIGN.md --------------------------------
-
-    def poll_closed(self) -> bool:
-        return self.has_closed or self._is_lost or socket_state(self._transport)[1]
-
-    def note_stall(self, stall_ms: int) -> None:
-        self._note_delay(stall_ms, not self._is_lost and socket_state(self._transport)[0])
-
-    def _count_wait(self) -> None:
-        """Before the connection is suspended: its requests will wait for others than itself."""
-        if self._waiting is None:
-            self._deferred_ms = self.node.runtime.fast_monotonic_ms()
-            self._is_paused = self.node.guarded and self.node.pause.holds(self)
-
-    def _end_wait(self) -> int:
-        """Add the wait to the requests. Return when it began, or 0 for a pause, which has no limit."""
-        began_ms, self._deferred_ms = self._deferred_ms, 0
-        waited_ms = self.node.runtime.fast_monotonic_ms() - began_ms
-        if waited_ms >= DELAYED_MS:
-            is_unread = bool(self._read_pause_reasons) and socket_state(self._transport)[0]
-            self._note_delay(DELAYED_MS if self._is_paused else waited_ms, is_unread)
-        return 0 if self._is_paused else began_ms
-
-    def _note_delay(self, waited_ms: int, is_in_socket: bool) -> None:
-        self._end_delay()
-        if is_in_socket or self._has_input() or self._parser.buffered_bytes:
-            self.waited_ms = max(self.waited_ms, waited_ms)
-            self._delayed_bytes = self._backlog.size
-            if is_in_socket:
-                self._delayed_unread = SOCKET_BYTES_MAX
-
-    def _read_delayed(self, size: int) -> None:
-        """Count bytes that have waited in the socket. Once that is empty, further input is new."""
-        self._delayed_bytes += size
-        if self._reading_ahead is not None:
-            if not self.node.stalls.count_read_ahead(size):
-                self._end_read_ahead(self._reading_ahead)
-        elif size >= FULL_SOCKET_BYTES_MIN and self._delayed_unread == SOCKET_BYTES_MAX:
-            self._read_ahead()
-        has_more = self._reading_ahead is not None or socket_state(self._transport)[0]
-        self._delayed_unread = max(self._delayed_unread - size, 0) if has_more else 0
-        if not self._delayed_unread:
-            self._end_read_ahead(self._reading_ahead)
-
-    def _read_ahead(self) -> None:
-        node = self.node
-        if node.cluster is not None and self._waiting is None and not self._read_pause_reasons:
-            self.wait()
-            self._reading_ahead = self._waiting
-            end = partial(self._end_read_ahead, self._waiting)
-            node.runtime.run_waits(node.stalls.reading_ahead(self, end))
-
-    def _end_read_ahead(self, runs: list[Run] | None) -> None:
-        if runs is not None and runs is self._reading_ahead:
-            self._reading_ahead = None
-            self._read_delayed(0)
-            if runs is self._waiting:
-                self.resume()
-
-    def _end_delay(self) -> None:
-        has_unparsed = self._delayed_bytes + self._parser.buffered_bytes > 0
-        if not (has_unparsed or self._waiting or self._delayed_unread):
-            self.waited_ms = 0
-
-    # --- replies -----------------------------------------------------------------------------
-
-    def reply(self, reply: Reply) -> None:
-        """Append one reply, unless CLIENT REPLY suppresses it."""
-        if is_error(reply):
-            if isinstance(reply, StillIndexing) and self.node.search.retries(self, reply.argv):
-                return
-            self.node.stats.count_error(reply)
-        if self.muted or self.mute_next:
-            self.mute_next = max(0, self.mute_next - 1)
-            self.keep_replies()
-            if not isinstance(reply, Several):  # subscription confirmations are never muted
-                return
-        if is_long(reply):
-            self._append(StreamedReply(reply, self.resp))
-            return
-        out: list[Any] = self.replies
-        before = len(out)
-        encode_into(reply, self.resp, out)
-        if len(out) > before + PIECES_MAX:
-            out[before:] = [b"".join(out[before:])]
-
-    def reply_all(self, replies: list[Reply]) -> None:
-        """Append the replies to a run of commands. The most common types are encoded inline."""
-        out: list[Any] = self.replies
-        for reply in replies:
-            if self.muted or self.mute_next:
-                self.reply(reply)
-            elif type(reply) is bytes and len(reply) < SHORT_BULK_BYTES:
-                out.append(BULK_HEADERS[len(reply)])
-                out.append(reply)
-                out.append(CRLF)
-            elif reply is OK:
-                out.append(OK_RESP)
-            elif reply is None or type(reply) is int:
-                encode_into(reply, self.resp, out)
-            else:
-                self.reply(reply)
-
-    def append_encoded(self, replies: list[Encoded]) -> None:
-        """Append replies that the cluster router has already encoded and counted."""
-        for reply in replies:
-            if self.mute_next:
-                self.mute_next -= 1
-            elif not self.muted:
-                self._append(reply)
-
-    def _append(self, reply: Encoded) -> None:
-        if self._is_lost:
-            return  # a streamed reply would never end, and may keep record files from deletion
-        self.replies.append(reply)
-        if isinstance(reply, StreamedReply):
-            self._streamed.note_queued()
-            if reply.looks_up or not self._in_short_pipeline:
-                self._suspend(STREAMING)  # otherwise more replies would pile up behind this one
-
-    def count_error(self, error: CommandError) -> None:
-        """Count an error inside the reply to a transaction."""
-        self.node.stats.count_error(error)
-
-    def send_replies(self) -> None:
-        """Write `replies` to the socket, and enforce the output buffer limit."""
-        if self._when_answered is not None:
-            self._check_answered()
-        if self.pipeline is not None:
-            self.keep_replies()
-        if self._streamed.is_pending:
-            self._begin_long()
-            return
-        if not self.replies:
-            return
-        replies: list[Any] = self.replies
-        data = concatenate(replies)
-        self.replies.clear()
-        self._write(data)
-
-    def hold_output(self) -> None:
-        """Withhold all output until `end_hold`: a command inside EXEC is not complete yet.
-
-        If the connection closes first, that output is never sent.
-        """
-        self._holds += 1
-
-    def end_hold(self) -> None:
-        """End one `hold_output`."""
-        self._holds -= 1
-        self.release_output(self._ordered_message)
-
-    def release_output(self, message: int) -> None:
-        self._ordered_message = max(self._ordered_message, message)
-        if self.awaited_message <= message:
-            self.awaited_message = 0
-        withheld, count = self._withheld, 0
-        while (
-            count < len(withheld)
-            and withheld[count][0] <= self._ordered_message
-            and withheld[count][1] <= self._acknowledged_report
-        ):
-            count += 1
-        if count and not self._holds:
-            data = b"".join([output for _, _, output in withheld[:count]])
-            del withheld[:count]
-            self._withheld_bytes -= len(data)
-            self._send(data)
-            if self.closing:
-                self._close_if_answered()
-
-    def release_confirmations(self, report: int) -> None:
-        self._acknowledged_report = max(self._acknowledged_report, report)
-        if self.awaited_report <= report:
-            self.awaited_report = 0
-        self.release_output(self._ordered_message)
-
-    def _write(self, data: bytes) -> None:
-        if self.awaited_message or self.awaited_report or self._holds:
-            self._withheld.append((self.awaited_message, self.awaited_report, data))
-            self._withheld_bytes += len(data)
-            if self._withheld_bytes >= COUNTED_BYTES_MIN:
-                self.check_output()
-        else:
-            self._send(data)
-
-    def _send(self, data: bytes) -> None:
-        if self._is_lost:
-            return
-        if self._writer is None or self.node.runtime.has_failed or not self._writer.send(data):
-            return
-        self._sent_bytes += len(data)
-        self.node.stats.output_bytes += len(data)
-        self.node.stats.socket_writes += 1
-        if self._reads_slowly or self.node.limits_output or self.subscriptions is not None:
-            self.check_output()
+    # --- closing -----------------------------------------------------------------------------
 
     @property
-    def output_limit(self) -> BufferLimit:
-        node = self.node
-        return node.output_limit if self.subscriptions is None else node.subscriber_limit
+    def is_abandoned(self) -> bool:
+        """Whether the client has sent EOF, and its requests are blocked or have waited too long.
 
-    def _begin_long(self) -> None:
-        """Send the replies before the first streamed reply, and start it unless one is active."""
-        if self._streamed.current is not None:
-            return
-        before = self._streamed.begin(self.replies)
-        if before:
-            self._write(b"".join(before))
-        self.node.long_replies.add(self)
+        False while they wait for it to read: a half-closed client still receives its replies.
+        """
+        if self._awaits_reader:
+            return False
+        if not self._has_eof or self._waiting is None or self._streamed.current is not None:
+            return False
+        is_late = self.node.turn_time - self.last_input > HALF_CLOSED_SECONDS_MAX
+        return is_late or self.blocked is not None
 
-    def send_some(self) -> bool:
-        streamed = self._streamed
-        long = streamed.current
-        if long is None or self._transport.is_closing():
-            return False
-        if long.looks_up and not long.is_computed and self.node.is_ahead():
-            return True
-        if long.looks_up and not long.is_computed and streamed.reads_old_keyspace():
-            long.end_with(TryAgain())
-        data, has_more = streamed.next_slice(long)
-        self._streamed_bytes += len(data)
-        if data:
-            self._write(data)
-        if streamed.is_broken:  # a client would take an array that ends in errors for complete
-            self.close_now()
-            return False
-        if not has_more:
-            self._long_sent()
-        elif streamed.probe is not None:
-            self.node.runtime.prefetch(streamed.probe, partial(self.node.long_replies.add, self))
-            return False
-        elif self._reads_slowly:
-            streamed.is_stalled = True
-        return has_more and not self._reads_slowly
-
-    def _long_sent(self) -> None:
-        self.node.slow_calls.record_streamed(self, self._streamed_bytes)
-        self._streamed_bytes = 0
-        self._streamed.finish(self.replies)
+    def eof_received(self) -> bool:
+        """Handle a half-close. Return True to stay open until all requests are answered."""
+        if self._awaits_admission and self.id in self.node.clients:
+            self.node.admission.client_closed(self)
         self.send_replies()
-        if self.closing:
-            self._close_if_answered()
-        if self._state == STREAMING and not self._streamed.is_pending:
-            self.node.call_soon(self._resume_after_long)
+        self.node.end_blocking(self)
+        self._keep_place()
+        if self._has_requests_left():
+            self._has_eof = True
+            self.last_input = self.node.turn_time
+            return True
+        if self.closing or self.blocked is not None or self.is_answered:
+            return False
+        self._close_when_answered()
+        return True
 
-    def _resume_after_long(self) -> None:
-        if self._state == STREAMING:
-            self.resume()
+    def _keep_place(self) -> None:
+        """After a close, keep the admission queue from letting later writes overtake the client's."""
+        node = self.node
+        if node.admission.is_active and not self.has_given_up and self.id in node.clients:
+            submitters = submitters_of(node, self)
+            if not self._has_input():
+                submitters = list(submitters)  # the router may forget them next
+            node.admission.keep_place(partial(self._has_unsubmitted, submitters))
 
-    def check_output(self) -> None:
-        if self.is_aborted:
+    def _has_unsubmitted(self, submitters: Iterable[Client]) -> bool:
+        if self._has_input() and self._has_requests_left() and not self.closing:
+            return True
+        return any([len(each.held) > 0 for each in submitters])
+
+    def _has_requests_left(self) -> bool:
+        """Return whether requests have yet to run. Those behind a call that has blocked never do."""
+        if self._state == BLOCKED:
+            has_blocked = self.blocked is not None or self.node.replication_waits.has(self)
+            return self._has_input() and not has_blocked
+        return self._state != RUNNING or BACKLOG in self._read_pause_reasons
+
+    def connection_lost(self, error: Exception | None) -> None:
+        """Drop the output after the socket has closed. Requests that have arrived still run."""
+        self._is_lost = True
+        self.replies.clear()
+        self._withheld.clear()
+        self._withheld_bytes = self._unread_streamed_bytes = 0
+        self._streamed.discard()
+        if self.closing or not (self._has_input() and self._has_requests_left()):
+            self._keep_place()
+            self._release()
             return
-        limit = self.output_limit
-        size = self.output_bytes()
-        if size:
-            self.node.stats.samples.output_buffer.note(size)
-        if 0 < limit.hard < size or (self._reads_slowly and self._must_log_in()):
-            self.node.stats.output_limit_closes += 1
-            self.abort()
-        elif not limit.soft or size <= limit.soft:
-            self._over_soft_since = 0.0
-        elif not self._over_soft_since:
-            self._over_soft_since = time.monotonic()
-            self._has_stopped_reading = False
-        elif time.monotonic() - self._over_soft_since > limit.seconds:
-            self.node.stats.output_limit_closes += 1
-            self.abort()
-        if size:
-            self.node.client_memory.update(self)
-
-    def _must_log_in(self) -> bool:
-        return (
-            not (self.authenticated or self._was_authenticated)
-            and self.node.users.requires_password
-        )
-
-    def call_when_answered(self, call: Callable[[], None]) -> None:
-        if self.node.cluster is not None:
-            self._count_wait()
-        self.wait()
-        self._when_answered = partial(self._call_and_resume, call)
-        self._check_answered()
-
-    def _call_and_resume(self, call: Callable[[], None]) -> None:
-        call()
-        if self._streamed.is_pending and self._state == DEFERRED:
-            self._state = STREAMING  # its steps must not see the client's later writes
+        if not self.eof_received():
+            self._release()
+        elif self._state == STREAMING:
+            self.node.call_soon(self._resume_after_long)
         else:
-            self.node.call_soon(self.resume)
+            self._end_reader_wait()
 
-    def _check_answered(self) -> None:
-        call = self._when_answered
-        if call is not None and self.node.router.is_idle(self):
-            self._when_answered = None
-            if self._state == BLOCKED and self._deferred_ms:
-                if self.blocked is None:
-                    self._end_wait()
-                self._deferred_ms = 0  # the client has asked for any other wait
-            call()
+    def _close_transport(self) -> None:
+        if self._is_lost:
+            self.node.call_soon(self._release)
+        else:
+            if self.id not in self.node.clients and self.output_bytes():  # no limit applies now
+                self.node.call_later(LINGER_SECONDS, self.abort)
+            self._transport.close()
+
+    def _release(self) -> None:
+        """Forget the closed client. The commands that it has submitted may still commit.
+
+        No reference cycle may remain, as the server never collects old objects. A blocked call
+        is cancelled without a reply, so nothing may go on waiting for the client to be answered.
+        """
+        if self._is_released:
+            return
+        self.closing = self._is_released = True
+        self._submit_gathered()
+        self._when_answered = self.multi.assumed = None
+        self.multi.end(self)
+        self.replies.clear()
+        self._withheld.clear()
+        self.node.forget(self)
+        if self.blocked is not None:
+            self.unblocked()
 
     def close_unknown(self) -> None:
         """Send the known replies and close, because the next command's outcome is unknown."""
@@ -977,10 +587,6 @@ class Connection(Dispatcher):
         self.node.close_when_answered(self)
         if self._when_answered is None:
             self._when_answered = self._close_if_answered
-
-    def _close_if_answered(self) -> None:
-        """Close right after the last reply, rather than at the node's next tick."""
-        self.node.call_soon(lambda: self.node.close_if_answered(self))
 
     def close_now(self) -> None:
         self.send_replies()
@@ -1009,27 +615,14 @@ class Connection(Dispatcher):
         else:
             self._transport.abort()
 
+    # --- for commands ------------------------------------------------------------------------
+
     def fd(self) -> int:
         connected = None if self._is_lost else self._transport.get_extra_info("socket")
         return -1 if connected is None else int(connected.fileno())
 
     def watched_keys(self) -> set[tuple[int, bytes]]:
         return set(self.multi.watches.positions)
-
-    def input_bytes(self) -> int:
-        return self._parser.buffered_bytes + self._backlog.size
-
-    def output_bytes(self) -> int:
-        long = self._streamed.current
-        return self._encoded_bytes() + (0 if long is None else long.bytes_left)
-
-    def _encoded_bytes(self) -> int:
-        if self._is_lost:
-            return 0
-        size = self._withheld_bytes + int(self._transport.get_write_buffer_size())
-        if self._streamed.is_stalled:  # messages pile up behind it
-            size += sum([len(each) for each in self.replies if isinstance(each, bytes)])
-        return size
 
     def request_bytes(self) -> int:
         size = 0
@@ -1052,8 +645,6 @@ class Connection(Dispatcher):
             size += self._name_sizes.of(self, watched)
         return size + self._encoded_bytes() + self._unread_streamed_bytes
 
-    # --- commands ----------------------------------------------------------------------------
-
     @property
     def endpoint(self) -> ClientEndpoint:
         if self.is_unix:
@@ -1061,20 +652,6 @@ class Connection(Dispatcher):
         host, _, port = self.local.rpartition(":")
         listener = self.node.config["client-listener"].position_of(int(port))
         return ClientEndpoint(host, listener, self.is_tls)
-
-    def wait_with(self, argvs: list[Argv]) -> None:
-        if self.node.cluster is not None or self.node.guarded:
-            self._count_wait()
-        self.wait()
-        waiting = self._waiting
-        if waiting is not None and argvs:
-            waiting.append((argvs, b"".join(map(encode_command, argvs))))
-            self._is_deferred = True
-
-    def push(self, message: bytes) -> None:
-        if not self.replies:
-            self.node.runtime.replies_ready(self)
-        self.replies.append(message)
 
     def authenticate(self) -> None:
         self.authenticated = True

@@ -1,0 +1,1 @@
+"""The buffers of a connection, and estimates of their sizes."""
