@@ -22,6 +22,7 @@ GIVING_UP_MS: Final = 30  # a client that closes sooner after its request has no
 NEWEST_FIRST_MS: Final = 1_000  # after a client has given up
 OLDEST_SHARE: Final = 1 / 8  # of each round, while the newest go first
 LINGER_MS: Final = 1_000  # without a long wait, before the queue is bypassed again
+STANDSTILL_MS: Final = 1_000  # without an admission, as behind a hung disk, which delays writes
 OVERDUE_ROUNDS: Final = 5  # after so many times its length, other partitions do not await a round
 
 
@@ -61,6 +62,8 @@ class AdmissionQueue:
         self._needed_ms = 0  # when a client last waited for longer than a round
         self._newest_first_until_ms = 0
         self._overtaken_ms = 0  # writers from before this time have been overtaken
+        self._admitted_ms = 0  # when a client last left the queue in its turn
+        self._standstill_ms = 0, 0  # the start and the end of the last one
         self._oldest_credit = 0.0  # commands
         # The current round. It ends when these batches are answered.
         self._serials: dict[Replica, int] = {}
@@ -161,6 +164,10 @@ class AdmissionQueue:
         self._commands += commands
 
     def _admit(self, clients: list[Session], now_ms: int) -> None:
+        if clients:
+            if now_ms - self._admitted_ms >= STANDSTILL_MS:
+                self._standstill_ms = self._admitted_ms, now_ms
+            self._admitted_ms = now_ms
         for client in clients:
             writer = self._waiting.get(client)
             if writer is None:
@@ -169,8 +176,10 @@ class AdmissionQueue:
             self._count(writer.commands)
             self._stats.record_wait("admission", writer.commands, writer.since)
             waited_ms = now_ms - writer.since_ms
-            is_overtaken = writer.since_ms < self._overtaken_ms and waited_ms >= DELAYED_MS
-            client.admit(waited_ms if is_overtaken else 0)
+            if writer.since_ms >= self._overtaken_ms:  # only other nodes can have passed it
+                began_ms, ended_ms = self._standstill_ms
+                waited_ms = ended_ms - max(began_ms, writer.since_ms)
+            client.admit(waited_ms if waited_ms >= DELAYED_MS else 0)
 
     # --- rounds ------------------------------------------------------------------------------
 

@@ -76,3 +76,16 @@ def test_a_pipeline_that_advances_in_steps_keeps_its_place_after_a_close(mode):
         enqueue(cluster, node, *["WATCH other", "MULTI", "INCR n", "EXEC"] * 4).close()
         cluster.advance(0.003)
         assert node.call("INCR", "n") == 5
+
+
+def test_a_write_is_late_after_the_queue_of_a_node_with_peers_has_stood_still():
+    with faulty(MODES["replicated"], "--busy-reply-threshold", "0") as (cluster, _):
+        node = cluster.leader()
+        node.call("SET", "load", "slow")
+        script = enqueue(cluster, node, ["EVAL", "while true do end", "0", "x" * 40_000])
+        writer = enqueue(cluster, node, "INCR n")
+        cluster.advance(5.5)
+        assert node.call("SCRIPT", "KILL") == b"OK"
+        script.reply()
+        assert str(writer.reply()).startswith("TRYAGAIN")
+        assert writer.call("INCR", "n") == 1
