@@ -17,13 +17,19 @@ RESERVED_FILES: Final = 12  # with only this many descriptors free, accept one c
 ACCEPTED_PER_TURN: Final = 512
 PAUSE_SECONDS: Final = 0.01
 
+Diverter = Callable[[socket.socket], bool]  # returns whether it has taken over an accepted socket
+
 
 class SocketAcceptor:
     """Accepts connections until `close`, which also closes the socket."""
 
     def __init__(
-        self, listener: socket.socket, factory: Callable[[], asyncio.BaseProtocol]
+        self,
+        listener: socket.socket,
+        factory: Callable[[], asyncio.BaseProtocol],
+        diverts: Diverter | None = None,
     ) -> None:
+        self._diverts = diverts
         self._listener = listener
         self._factory = factory
         self._loop = asyncio.get_running_loop()
@@ -57,9 +63,10 @@ class SocketAcceptor:
                 self._pause()
                 return
             connected.setblocking(False)
-            task = self._loop.create_task(self._set_up(connected))
-            self._setup_tasks.add(task)
-            task.add_done_callback(self._setup_tasks.discard)
+            if self._diverts is None or not self._diverts(connected):
+                task = self._loop.create_task(self._set_up(connected))
+                self._setup_tasks.add(task)
+                task.add_done_callback(self._setup_tasks.discard)
             # A new descriptor gets the lowest free number, so it shows how many are in use.
             if system.sockets_are_files and connected.fileno() >= files_max:
                 self._pause()

@@ -77,6 +77,11 @@ class AdmissionQueue:
     def __len__(self) -> int:
         return len(self._waiting)
 
+    @property
+    def is_newest_first(self) -> bool:
+        """Whether clients have just given up."""
+        return self._runtime.fast_monotonic_ms() < self._newest_first_until_ms
+
     def longest_wait_ms(self) -> int:
         """Return how long the oldest client in the queue has waited."""
         oldest = next(iter(self._waiting.values()), None)
@@ -139,19 +144,23 @@ class AdmissionQueue:
         # The sockets were polled between the last two timers, and the close had not arrived then.
         if self._polls_ms[0] - self._input_ms.get(client, writer.since_ms) >= GIVING_UP_MS:
             client.has_given_up = True
-            self.abandoned += 1
-            self._newest_first_until_ms = self._runtime.monotonic_ms() + NEWEST_FIRST_MS
+            self.note_abandoned()
         else:
             self._count(writer.commands)
         self.forget(client)
         client.admit(0)
+
+    def note_abandoned(self) -> None:
+        """Count a client that has given up."""
+        self.abandoned += 1
+        self._newest_first_until_ms = self._runtime.fast_monotonic_ms() + NEWEST_FIRST_MS
 
     def keep_place(self, has_unsubmitted: Callable[[], bool]) -> None:
         """Hold the writers that arrive from now on, until a closed client's writes are submitted.
 
         A pipeline may advance in steps. It gets `DELAYED_MS`, so that it cannot stall the node.
         """
-        if has_unsubmitted():
+        if self.is_active and has_unsubmitted():
             self._closes.append((self._runtime.monotonic_ms(), has_unsubmitted))
 
     def forget(self, client: Session) -> None:
@@ -250,7 +259,7 @@ class AdmissionQueue:
 
     def _choose(self, now_ms: int) -> list[Session]:
         chosen: dict[Session, int] = {}
-        if now_ms >= self._newest_first_until_ms:
+        if not self.is_newest_first:
             self._take(self._waiting, self._room, chosen)
             return list(chosen)
         self._overtaken_ms = now_ms

@@ -38,6 +38,10 @@ class Stalls:
         runtime.run_waits(self._accepting(stall_ms))
         return stall_ms
 
+    def accepted_since_ms(self) -> int:
+        """Return since when a connection that is accepted now may have waited."""
+        return self._runtime.awake_ms - self.accept_wait_ms
+
     def reading_ahead(self, client: Session, end: Callable[[], None]) -> Waits:
         """Call `end` once a suspended client's input has ceased, or the client has closed.
 

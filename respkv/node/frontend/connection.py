@@ -47,8 +47,9 @@ class Connection(ConnectionOutput):
     `Session` documents the methods that it declares.
     """
 
-    def __init__(self, node: Node) -> None:
+    def __init__(self, node: Node, accept_wait_ms: int = 0) -> None:
         super().__init__(node)
+        self._accept_wait_ms = accept_wait_ms  # see `NewConnections`
         self._unanswered_bytes = 0  # upper bound: bytes read since the last backpressure check
         self._prefetching: list[Run] | None = None  # `_waiting`, while it waits for cold records
         self._awaits_admission = False  # `_waiting` is in the admission queue
@@ -87,8 +88,8 @@ class Connection(ConnectionOutput):
             transport.close()
         elif self.node.cluster is not None:
             self.node.check_stall()
-            wait_ms = self.node.stalls.accept_wait_ms
-            if wait_ms:  # TLS may have read requests together with the end of its handshake
+            wait_ms = max(self.node.stalls.accept_wait_ms, self._accept_wait_ms)
+            if wait_ms >= DELAYED_MS:  # TLS may have read requests with the end of its handshake
                 self._note_delay(wait_ms, self.is_tls or socket_state(transport)[0])
                 self.node.call_soon(partial(self._read_delayed, 0))
 

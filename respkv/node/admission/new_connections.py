@@ -1,0 +1,135 @@
+"""In a retry storm, lets new connections that begin with a write wait as bare sockets.
+
+Every timeout brings a new connection, and most of those will time out too. Setting them all up
+would leave no time for commands. They cannot wait in the listen queue, where probes would wait
+with them, and where a close is not noticed.
+"""
+
+import asyncio
+import re
+import select
+import socket
+from collections import OrderedDict
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Final
+
+from respkv.commands.table import READONLY, SCRIPT, WRITE, lookup
+from respkv.node.admission.queue import GIVING_UP_MS, POLL_SECONDS, AdmissionQueue
+from respkv.node.clients.stalls import Stalls
+
+SOCKETS_MAX: Final = 8_192
+QUEUED_MIN: Final = 16  # with fewer clients in the admission queue, more connections are set up
+_COMMAND_NAME: Final = re.compile(rb"(?:\*\d+\r\n\$\d+\r\n)?([\w.]+)\s")
+
+
+class _Socket:
+    def __init__(self, connected: socket.socket, since_ms: int) -> None:
+        self.connected = connected
+        self.since_ms = since_ms
+        self.input_ms = 0  # when input last arrived; 0: none has
+
+
+class NewConnections:
+    """Applies the rules of `AdmissionQueue` to sockets that have no `Connection` yet."""
+
+    def __init__(
+        self,
+        queue: AdmissionQueue,
+        stalls: Stalls,
+        now_ms: Callable[[], int],
+        factory: Callable[[int], asyncio.BaseProtocol],
+    ) -> None:
+        """`factory` makes the protocol of a connection whose input has waited so long."""
+        self._queue = queue
+        self._stalls = stalls
+        self._now_ms = now_ms
+        self._factory = factory
+        self._sockets: OrderedDict[int, _Socket] = OrderedDict()  # by descriptor
+        self._epoll: select.epoll | None = None  # while there are any
+        self._polled_ms = 0
+        self._tasks: set[asyncio.Task[None]] = set()
+
+    def takes(self, connected: socket.socket) -> bool:
+        """Return whether an accepted socket waits here. That needs Linux."""
+        if not (self._queue.is_newest_first and hasattr(select, "epoll")):
+            return False
+        fd = connected.fileno()
+        try:
+            epoll = self._epoll or self._begin()
+            epoll.register(fd, select.EPOLLIN | select.EPOLLRDHUP | select.EPOLLET)
+        except OSError:
+            return False
+        self._sockets[fd] = _Socket(connected, self._stalls.accepted_since_ms())
+        if len(self._sockets) > SOCKETS_MAX:
+            self._set_up(epoll, next(iter(self._sockets)))
+        return True
+
+    def close(self) -> None:
+        """Close the waiting sockets, because the node stops. None of their commands has run."""
+        while self._sockets:
+            self._sockets.popitem()[1].connected.close()
+
+    def _begin(self) -> "select.epoll":
+        loop, epoll = asyncio.get_running_loop(), select.epoll()
+        self._epoll = epoll
+        loop.add_reader(epoll.fileno(), self._poll, epoll)
+        loop.call_later(POLL_SECONDS, self._advance, epoll)
+        return epoll
+
+    def _advance(self, epoll: "select.epoll") -> None:
+        """Set up the oldest socket, so that none starves, and the newest if there is room."""
+        self._poll(epoll)
+        sockets, loop = self._sockets, asyncio.get_running_loop()
+        if not sockets:
+            loop.remove_reader(epoll.fileno())
+            epoll.close()
+            self._epoll = None
+            return
+        loop.call_later(POLL_SECONDS, self._advance, epoll)
+        self._set_up(epoll, next(iter(sockets)))
+        queued = len(self._queue) if self._queue.is_newest_first else 0
+        for _ in range(min(QUEUED_MIN - queued - len(self._tasks), len(sockets))):
+            self._set_up(epoll, next(reversed(sockets)))
+
+    def _poll(self, epoll: "select.epoll") -> None:
+        open_at_ms, self._polled_ms = self._polled_ms, self._now_ms()
+        for fd, events in epoll.poll(0, len(self._sockets) + 1):
+            waiting = self._sockets[fd]
+            if events == select.EPOLLIN:
+                if not waiting.input_ms and not _begins_with_write(waiting.connected):
+                    self._set_up(epoll, fd)
+                waiting.input_ms = self._polled_ms
+            elif waiting.input_ms and open_at_ms - waiting.input_ms >= GIVING_UP_MS:
+                epoll.unregister(fd)  # a child process may share the socket
+                self._sockets.pop(fd).connected.close()
+                self._queue.note_abandoned()
+            else:
+                self._keep_place(self._set_up(epoll, fd))
+
+    def _keep_place(self, task: "asyncio.Task[None]") -> None:
+        self._queue.keep_place(lambda: not task.done())
+
+    def _set_up(self, epoll: "select.epoll", fd: int) -> "asyncio.Task[None]":
+        epoll.unregister(fd)
+        task = asyncio.create_task(self._connect(self._sockets.pop(fd)))
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        return task
+
+    async def _connect(self, waiting: _Socket) -> None:
+        with suppress(OSError):  # the client has already disconnected
+            await asyncio.get_running_loop().connect_accepted_socket(
+                lambda: self._factory(self._now_ms() - waiting.since_ms), waiting.connected
+            )
+            await asyncio.sleep(0)  # until its input has been read
+
+
+def _begins_with_write(connected: socket.socket) -> bool:
+    try:
+        match = _COMMAND_NAME.match(connected.recv(64, socket.MSG_PEEK))
+    except OSError:
+        return False
+    command = lookup(match[1]) if match else None
+    flags = 0 if command is None else command.flags
+    return flags & (WRITE | SCRIPT) != 0 and not flags & READONLY
