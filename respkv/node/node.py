@@ -153,6 +153,7 @@ class Node:
         self.sharding_pause = Pause(loop, runtime.now_ms, self.update_guard)  # for one commit
         self.stalls = Stalls(runtime, self.clients)
         self.transfer_pause = Pause(loop, runtime.monotonic_ms, self.update_guard)
+        self.polling_hosts: Callable[[], set[str]] = lambda: set()  # see SentinelPort
         self.stop_pause = Pause(loop, runtime.monotonic_ms, self.update_guard)
         self.pauses = [self.stop_pause, self.sharding_pause, self.transfer_pause, self.pause]
         self.replication_waits = ReplicationWaits(loop, self._count_acks, self._answer)

@@ -10,7 +10,7 @@ and `advance`.
 
 import logging
 from bisect import insort
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from operator import itemgetter
 from typing import Final
@@ -265,9 +265,9 @@ class Replica(ProposalPath):
         """Keep pushes from serving this node's blocked calls; return whether that holds yet."""
         return self._blocked.suspend(self)
 
-    def resume_blocked(self) -> None:
-        """End `suspend_blocked`."""
-        self._blocked.resume(self)
+    def resume_blocked(self, excepted: Iterable[Client] = ()) -> None:
+        """End `suspend_blocked`, except for these clients."""
+        self._blocked.resume(self, set(excepted))
         self.log_writer.touch(self)
 
     @property

@@ -13,6 +13,7 @@ class Pause:
     def __init__(self, loop: Loop, now_ms: Callable[[], int], changed: Callable[[], None]) -> None:
         self.active = False
         self._all = False
+        self._applies_to: Callable[[Session], bool] | None = None  # None: to all clients
         self._ends_ms = 0
         self._waiting: dict[int, Session] = {}
         self._timer: Timer | None = None
@@ -27,6 +28,7 @@ class Pause:
         """Pause writes, or with `everything` all commands, until `now_ms` reaches `ends_ms`."""
         self._ends_ms = max(self._ends_ms, ends_ms) if self.active else ends_ms
         self._all = everything or (self.active and self._all)
+        self._applies_to = None
         self.active = True
         self._changed()
         self._set_timer()
@@ -42,6 +44,14 @@ class Pause:
         for client in waiting.values():
             client.resume()
 
+    def limit_to(self, applies_to: Callable[[Session], bool]) -> None:
+        """End the pause for all other clients."""
+        self._applies_to = applies_to
+        for client in list(self._waiting.values()):
+            if not applies_to(client):
+                self.forget(client)
+                client.resume()
+
     def forget(self, client: Session) -> None:
         """Remove a disconnected client."""
         self._waiting.pop(client.id, None)
@@ -51,6 +61,8 @@ class Pause:
         if not self.active or not (self._all or writes):
             return False
         if command.name == b"RESPKV.PROBE":  # a paused node must not look dead
+            return False
+        if self._applies_to is not None and not self._applies_to(client):
             return False
         client.last_command = command.display_name
         self._waiting[client.id] = client

@@ -23,6 +23,9 @@ READING_MS: Final = 50  # for clients to read their last replies
 ELECTION_MS: Final = 2_000  # for a successor to take over
 CLOSING_MS: Final = 500  # for clients to learn of the successor, and close
 CLOSING_WITHOUT_SENTINEL_MS: Final = 100  # if no node publishes +switch-master
+# The whole hold, for a client that polls Sentinel. Redisson asks once a second, connects to the
+# successor, and then closes. After 3 s it would time out, and resend a write that is still held.
+POLLING_HOLD_MS: Final = 2_500
 HOLD_MS_MAX: Final = 60_000  # of the pause, which the phases above end much sooner
 
 
@@ -64,6 +67,7 @@ class WriteHold:
 
     def _phases(self, term: int) -> Waits:
         node, replica, raft = self._node, self._replica, self._replica.raft
+        began_ms = node.runtime.monotonic_ms()
         yield 0  # leave Raft's call first
         if node.clients:
             writes = _WritesInFlight(replica, list(node.clients.values()))
@@ -82,10 +86,25 @@ class WriteHold:
         )
         if raft.term != term:
             yield self._closing_ms() / 1000
-            yield POLL_MS / 1000  # after a stall, timers run before the sockets are read
-            for client in list(node.clients.values()):
-                if node.transfer_pause.holds(client) and client.poll_closed():
-                    client.close_now()
+            yield from self._dropping_closed()
+            yield from self._holding_pollers(began_ms + POLLING_HOLD_MS)
+
+    def _dropping_closed(self) -> Waits:
+        yield POLL_MS / 1000  # after a stall, timers run before the sockets are read
+        for client in list(self._node.clients.values()):
+            if self._node.transfer_pause.holds(client) and client.poll_closed():
+                client.close_now()
+
+    def _holding_pollers(self, ends_ms: int) -> Waits:
+        """Release all clients but those that may be polling Sentinel, and so close later."""
+        node = self._node
+        hosts, left_ms = node.polling_hosts(), ends_ms - node.runtime.monotonic_ms()
+        if hosts and left_ms > 0 and not node.stop_pause.active:
+            may_poll = partial(_is_unnamed_client_of, hosts)
+            self._replica.resume_blocked(excepted=filter(may_poll, node.clients.values()))
+            node.transfer_pause.limit_to(may_poll)
+            yield left_ms / 1000
+            yield from self._dropping_closed()
 
     def _waiting(self, limit_ms: int, is_over: Callable[[], bool]) -> Waits:
         now_ms = self._node.runtime.monotonic_ms
@@ -105,6 +124,10 @@ class WriteHold:
         if not self._node.stop_pause.active:
             self._replica.resume_blocked()
         self._node.transfer_pause.end()
+
+
+def _is_unnamed_client_of(hosts: set[str], client: Session) -> bool:
+    return not client.library and client.peer.rpartition(":")[0].strip("[]") in hosts
 
 
 class _WritesInFlight:

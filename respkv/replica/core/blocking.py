@@ -29,7 +29,7 @@ class BlockedClients:
 
     The call of a client that `is_blocked` is in `_calls` while it is blocked in the keyspace, and
     in `_reblocking` from when it is dropped until its resubmitted command is applied; never in
-    both, and in neither while it is in `_suspended`.
+    both, and in neither while it is in `_suspended` or `_kept`.
 
     Only an applied entry, a refusal or a withdrawal answers a call, never a local timer: otherwise
     a later push could pop an element for a client that already has its reply.
@@ -43,6 +43,7 @@ class BlockedClients:
         self._calls: dict[BlockedCallId, BlockedClientCall] = {}
         self._reblocking: dict[Client, BlockedClientCall] = {}
         self._suspended: list[BlockedClientCall] | None = None  # None unless `suspend` is in effect
+        self._kept: list[BlockedClientCall] = []  # left suspended by the last `resume`
         self._suspending: set[BlockedCallId] = set()  # the calls whose drop has been logged
         self._closed_calls: list[BlockedCallId] = []  # stay in `_calls` until the next tick
         self._unlogged_unblocks: list[tuple[Command, Argv]] = []  # their batch got no entry
@@ -266,12 +267,19 @@ class BlockedClients:
                 self._log_unblock(replica, call_id[0], call_id[1], b"LOST")
         return not (self._calls or self._reblocking)
 
-    def resume(self, replica: ReplicaBase) -> None:
-        """Block the suspended calls again, or answer those that have ended meanwhile."""
-        calls, self._suspended = self._suspended or [], None
+    def resume(self, replica: ReplicaBase, excepted: set[Client]) -> None:
+        """Block the suspended calls again, or answer those that have ended meanwhile.
+
+        The calls of the `excepted` clients stay suspended until the next `resume`.
+        """
+        calls = self._kept + (self._suspended or [])
+        self._kept, self._suspended = [], None
         self._suspending.clear()
         for call in calls:
-            self._answer_call(replica, call, unblock_reply(b"LOST"))
+            if call.client in excepted:
+                self._kept.append(call)
+            else:
+                self._answer_call(replica, call, unblock_reply(b"LOST"))
 
     def _finish_call(self, call: BlockedClientCall, reply: Reply) -> None:
         call.answered(reply)

@@ -192,3 +192,28 @@ def test_replies_are_those_of_redis_sentinel(
             assert replies(port) == replies(reference_port)
         finally:
             reference.kill()
+
+
+@pytest.mark.system
+def test_the_old_leader_waits_longer_for_a_client_that_polls(tmp_path: Path) -> None:
+    """Redisson notices a failover up to a second late, and then closes and resends."""
+    cluster = LocalReplicated(tmp_path)
+    ports = {node: listening_port() for node in cluster.nodes}
+    for node, port in ports.items():
+        node.options += ("--sentinel-port", str(port))
+    with cluster, contextlib.ExitStack() as stack:
+        old = cluster.leader()
+        stack.enter_context(connect(ports[old]))("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster")
+        writer, popper, staying, named = (stack.enter_context(InlineClient(old)) for _ in range(4))
+        named("CLIENT SETINFO lib-name jedis")
+        popper.send_all("BLPOP jobs 0")
+        staying.send_all("BLPOP others 0")
+        wait_until(lambda: old.blocked_clients() == 2)
+        named(FAILOVER)
+        wait_until(lambda: old.call("ROLE")[0] == b"slave")
+        writer.send_all("INCR count")
+        assert named.pipeline("RPUSH jobs job", "RPUSH others other") == [1, 1]
+        writer.close()
+        popper.close()
+        assert staying.reply() == [b"others", b"other"]
+        assert staying.pipeline("INCR count", "LPOP jobs") == [1, b"job"]

@@ -29,6 +29,7 @@ class SentinelPort:
         self._ids = count(1)
         self._instances: list[Instance | None] = []  # at the last tick, without and with TLS
         self._ports = ListeningPorts(self._accept, "--sentinel-port or --bind")
+        node.polling_hosts = self._polling_hosts
 
     def listen(self) -> None:
         """Listen on `sentinel-port`, if it is set.
@@ -63,6 +64,10 @@ class SentinelPort:
         """Close subscribers so that they try another node: this one would miss a failover."""
         for session in list(self._sessions.values()):
             session.close_if_subscribed()
+
+    def _polling_hosts(self) -> set[str]:
+        """Return the hosts with a client that learns of a failover only when it next asks."""
+        return {session.host for session in self._sessions.values() if session.may_poll}
 
     def _accept(self) -> Any:
         tls = self._node.certificates.tls_server

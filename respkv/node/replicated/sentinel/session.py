@@ -63,11 +63,22 @@ class SentinelSession:
         self._endpoint = ClientEndpoint("")
         self._resp = 2
         self._name = b""
+        self._is_identified = False  # as a named library, or as an operator who fails over
+        self.host = ""
+
+    @property
+    def may_poll(self) -> bool:
+        """Whether the client acts like Redisson, which neither subscribes nor names its library.
+
+        It stays connected to all Sentinels and asks a random one, so this one may have no request.
+        """
+        return not (self._is_identified or self._subscriptions)
 
     def connection_made(self, transport: Any) -> None:
         """Accept the client, or refuse it with an error."""
         config = self._node.config
         self._transport = transport
+        self.host = remote_address(transport)[0]
         self._has_tls = transport.get_extra_info("ssl_object") is not None
         # As in Redis, tls-replication selects the TLS port also for clients that ask in plaintext.
         wants_tls = self._has_tls or config["tls-replication"]
@@ -83,7 +94,7 @@ class SentinelSession:
         node = self._node
         if node.config["sentinel-require-tls"] and not self._has_tls:
             return _NEEDS_TLS
-        if node.protected_mode_refuses(is_loopback_client(remote_address(self._transport)[0])):
+        if node.protected_mode_refuses(is_loopback_client(self.host)):
             return PROTECTED_MODE_ERROR
         if len(self._sessions) >= node.config["maxclients"]:
             return b"ERR max number of clients reached"
@@ -178,8 +189,7 @@ class SentinelSession:
             raise NotForSubscribers(quoted(shown[:128]))
         match name:
             case b"SENTINEL":
-                host = remote_address(self._transport)[0]
-                self._node.library_warnings.record_sentinel_request(host)
+                self._node.library_warnings.record_sentinel_request(self.host)
                 return answer_sentinel(self._node, argv, self._endpoint, self._check_failover)
             case b"AUTH" if len(argv) > 3:
                 raise BadSyntax()
@@ -199,6 +209,7 @@ class SentinelSession:
         self._login.authenticate(user, password, self._description().decode().rstrip())
 
     def _check_failover(self) -> None:
+        self._is_identified = True
         self._login.check_failover(self._has_tls, self._description().decode().rstrip())
 
     def _hello(self, argv: Argv) -> Reply:
@@ -234,6 +245,7 @@ class SentinelSession:
     def _client(self, argv: Argv) -> Reply:
         name = argv[1].upper()
         if name in _CLIENT_SETTINGS:
+            self._is_identified |= name == b"SETINFO"
             return OK
         if name not in _CLIENT_ARITIES:
             raise CommandError(
