@@ -5,6 +5,7 @@ import shutil
 import subprocess
 from glob import glob
 
+from tests.applications.clients.programs import build_drivers
 from tests.applications.search.packages import install_search_libraries, installed
 from tests.backup.store.seaweedfs import MISSING, find_weed
 from tests.harness.reference_programs import (
@@ -23,6 +24,8 @@ DEBIAN_PACKAGES = {  # by tier: a program or a pattern of files, and the package
         "openssl": "openssl",
         "node": "nodejs",
         "npm": "npm",
+        "javac": "default-jdk-headless",
+        "mvn": "maven",
         "chromium": "chromium",
         "nginx": "nginx",
         "prometheus-redis-exporter": "prometheus-redis-exporter",
@@ -53,6 +56,7 @@ def fetch_for(tier: str) -> None:
     if tier == "ecosystem":
         for folder in ("tests/node_client", "tests/applications/search/node"):
             _run("npm", "ci", "--prefix", str(ROOT / folder), "--no-audit", "--no-fund")
+        build_drivers()
         install_search_libraries()
         installed(ROOT / "tests/retries/requirements-monitoring.txt")
 

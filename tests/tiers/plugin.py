@@ -15,7 +15,7 @@ from tests.harness.wait import TimedOut
 
 # By precedence: a test with several markers belongs to the first. One without any is `default`.
 TIERS = {
-    "ecosystem": "other people's applications, Node clients, the browser",
+    "ecosystem": "other people's applications, clients in other languages, the browser",
     "reference": "needs redis-server or its tools",
     "system": "real processes: signals, sockets, disks, TLS, the CLI",
     "slow": "simulations, model checks and crash tests that take seconds of CPU time each",
