@@ -1,26 +1,59 @@
 """Clients offer twice the capacity, time out, close and retry."""
 
 import time
+from contextlib import ExitStack
 
 import pytest
 
-from bench.overload import retry_storm
-from bench.overload.retry_storm import measure_capacity, timely_share
+from bench.overload.retry_storm import TIMEOUT_REQUESTS, measure_capacity, timely_share
+from respkv.cluster.info_parser import parse_info
 from tests.harness.client import Client
 from tests.harness.process import ServerProcess
+from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
 
-TIMEOUT_REQUESTS = 60
 
-
-def test_replies_still_come_in_time_and_no_backlog_remains(tmp_path, monkeypatch):
-    # With the benchmark's shorter script, reconnects alone can saturate an interpreted build.
-    monkeypatch.setattr(retry_storm, "REQUEST", retry_storm.REQUEST.replace(b"20000", b"99999"))
-    monkeypatch.setattr(retry_storm, "TIMEOUT_REQUESTS", TIMEOUT_REQUESTS)
+def test_replies_still_come_in_time_and_no_backlog_remains(tmp_path):
     with ServerProcess(tmp_path) as server, Client(server.port) as patient:
         capacity = measure_capacity([server.port], 2)
         assert timely_share([server.port], capacity, timeouts=6) > 0.2
         began = time.monotonic()
         assert patient.call("SET", "after", "1") == b"OK"
         assert time.monotonic() - began < TIMEOUT_REQUESTS / capacity
+
+
+def test_new_connections_follow_the_rules_of_the_queue(tmp_path):
+    with ServerProcess(tmp_path, "--busy-reply-threshold", "0") as server, ExitStack() as stack:
+
+        def send(*argv):
+            client = stack.enter_context(Client(server.port))
+            client.send(*argv)
+            return client
+
+        def figure(name):
+            return int(parse_info(operator.call("INFO", "respkv").decode())[name])
+
+        def let_all_wait():
+            before = figure("admission_longest_wait_ms")
+            wait_until(lambda: figure("admission_longest_wait_ms") > before + 300)
+
+        operator = stack.enter_context(Client(server.port))
+        script = send("EVAL", "while true do end", "0")
+        wait_until(lambda: send("INCR", "patient") and figure("admission_waiting_clients") > 16)
+        first = send("INCR", "abandoned")
+        let_all_wait()
+        first.close()
+        wait_until(lambda: figure("admissions_abandoned") == 1)
+        hasty = [send("INCR", "abandoned") for _ in range(200)]
+        send("RPUSH", "order", "at-once").close()
+        patient = send("RPUSH", "order", "later")
+        assert send("ECHO", "probe").reply() == b"probe"
+        let_all_wait()
+        for client in hasty:
+            client.close()
+        wait_until(lambda: figure("admissions_abandoned") == 201)
+        assert operator.call("SCRIPT", "KILL") == b"OK"
+        script.reply()
+        assert patient.reply() == 2
+        assert operator.call("GET", "abandoned") is None
