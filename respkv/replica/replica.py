@@ -709,6 +709,7 @@ class Replica(ProposalPath):
         return replay
 
     def _finish_entry(self, entry: Entry, batch: Batch | None, is_replayed: bool) -> None:
+        commands = 0 if batch is None else count_commands(batch.items)  # a follower removes them
         speculation = self.state.end_speculation()
         if speculation is not None:
             term, index = speculation.term, speculation.index
@@ -746,9 +747,7 @@ class Replica(ProposalPath):
             self.log_writer.touch(self)
         if batch is not None and not (batch.results is not None and batch.results.has_rest):
             self.proposals.mark_done(batch)
-            self.keyspace.node.command_stats.record_wait(
-                "write", count_commands(batch.items), batch.since
-            )
+            self.keyspace.node.command_stats.record_wait("write", commands, batch.since)
             if batch.serial == self._expirer.sweep_serial:
                 self.sweep(is_continued=True)
         self.resolve_unproposed()

@@ -12,7 +12,7 @@ import socket
 from collections import OrderedDict
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Final
+from typing import Any, Final
 
 from respkv.commands.table import READONLY, SCRIPT, WRITE, lookup
 from respkv.node.admission.queue import GIVING_UP_MS, POLL_SECONDS, AdmissionQueue
@@ -20,6 +20,7 @@ from respkv.node.clients.stalls import Stalls
 
 SOCKETS_MAX: Final = 8_192
 QUEUED_MIN: Final = 16  # with fewer clients in the admission queue, more connections are set up
+OLDEST_ONE_IN: Final = 8  # of the polls, while the oldest is likely to give up next
 _COMMAND_NAME: Final = re.compile(rb"(?:\*\d+\r\n\$\d+\r\n)?([\w.]+)\s")
 
 
@@ -28,6 +29,7 @@ class _Socket:
         self.connected = connected
         self.since_ms = since_ms
         self.input_ms = 0  # when input last arrived; 0: none has
+        self.has_waited = False  # it has stayed open for a while since then
 
 
 class NewConnections:
@@ -38,7 +40,7 @@ class NewConnections:
         queue: AdmissionQueue,
         stalls: Stalls,
         now_ms: Callable[[], int],
-        factory: Callable[[int], asyncio.BaseProtocol],
+        factory: Callable[[int], Any],
     ) -> None:
         """`factory` makes the protocol of a connection whose input has waited so long."""
         self._queue = queue
@@ -47,7 +49,8 @@ class NewConnections:
         self._factory = factory
         self._sockets: OrderedDict[int, _Socket] = OrderedDict()  # by descriptor
         self._epoll: select.epoll | None = None  # while there are any
-        self._polled_ms = 0
+        self._polled_ms = self._advances = 0
+        self._patience_ms = 0  # of the last client that gave up
         self._tasks: set[asyncio.Task[None]] = set()
 
     def takes(self, connected: socket.socket) -> bool:
@@ -87,10 +90,14 @@ class NewConnections:
             self._epoll = None
             return
         loop.call_later(POLL_SECONDS, self._advance, epoll)
-        self._set_up(epoll, next(iter(sockets)))
+        self._advances += 1
+        fd, oldest = next(iter(sockets.items()))
+        is_patient = self._polled_ms - oldest.input_ms > 2 * self._patience_ms
+        if is_patient or self._advances % OLDEST_ONE_IN == 0:
+            self._set_up_open(epoll, fd)
         queued = len(self._queue) if self._queue.is_newest_first else 0
         for _ in range(min(QUEUED_MIN - queued - len(self._tasks), len(sockets))):
-            self._set_up(epoll, next(reversed(sockets)))
+            self._set_up_open(epoll, next(reversed(sockets)))
 
     def _poll(self, epoll: "select.epoll") -> None:
         open_at_ms, self._polled_ms = self._polled_ms, self._now_ms()
@@ -103,12 +110,18 @@ class NewConnections:
             elif waiting.input_ms and open_at_ms - waiting.input_ms >= GIVING_UP_MS:
                 epoll.unregister(fd)  # a child process may share the socket
                 self._sockets.pop(fd).connected.close()
+                self._patience_ms = self._polled_ms - waiting.input_ms
                 self._queue.note_abandoned()
             else:
                 self._keep_place(self._set_up(epoll, fd))
 
     def _keep_place(self, task: "asyncio.Task[None]") -> None:
         self._queue.keep_place(lambda: not task.done())
+
+    def _set_up_open(self, epoll: "select.epoll", fd: int) -> None:
+        waiting = self._sockets[fd]
+        waiting.has_waited = 0 < waiting.input_ms <= self._polled_ms - GIVING_UP_MS
+        self._set_up(epoll, fd)
 
     def _set_up(self, epoll: "select.epoll", fd: int) -> "asyncio.Task[None]":
         epoll.unregister(fd)
@@ -118,10 +131,13 @@ class NewConnections:
         return task
 
     async def _connect(self, waiting: _Socket) -> None:
+        def protocol() -> Any:
+            session = self._factory(self._now_ms() - waiting.since_ms)
+            session.has_waited_for_setup = waiting.has_waited
+            return session
+
         with suppress(OSError):  # the client has already disconnected
-            await asyncio.get_running_loop().connect_accepted_socket(
-                lambda: self._factory(self._now_ms() - waiting.since_ms), waiting.connected
-            )
+            await asyncio.get_running_loop().connect_accepted_socket(protocol, waiting.connected)
             await asyncio.sleep(0)  # until its input has been read
 
 

@@ -91,8 +91,13 @@ class AdmissionQueue:
 
     def tick(self) -> None:
         """Follow the latency of commits, and check for a backlog of expired keys."""
-        self._size.tick()
-        self._runtime.behind_ms = int(2 * self._size.target_ms)
+        replicas = self._replicas()
+        # In replicated mode a reply also waits for the rounds of the other nodes.
+        is_shared = (
+            self.is_newest_first and len(replicas) == 1 and replicas[0].routing.forwards_writes
+        )
+        self._size.tick(len(replicas[0].raft.voters) if is_shared else 1)
+        self._runtime.behind_ms = 2 * self._size.whole_ms
         self._cleanup.tick()
         if self._cleanup.exists:
             self.activate()
@@ -127,8 +132,11 @@ class AdmissionQueue:
         if replica is not None and _fails_commands(replica):
             return False
         has_room = self._room > 0 and replica not in self._overdue and not self._closes
-        if has_room or client.poll_closed():
-            self._count(commands)
+        if client.has_waited_for_setup and client.poll_closed():
+            client.has_given_up = True
+            self.note_abandoned()
+        if client.has_given_up or has_room or client.poll_closed():
+            self._count(0 if client.has_given_up else commands)
             return False
         now_ms = self._runtime.monotonic_ms()
         self._waiting[client] = QueuedWriter(commands, replica, now_ms, self._stats.clock())
@@ -142,7 +150,8 @@ class AdmissionQueue:
         """Drop the writes of a client that gave up, or submit them before any can overtake them."""
         writer = self._waiting[client]
         # The sockets were polled between the last two timers, and the close had not arrived then.
-        if self._polls_ms[0] - self._input_ms.get(client, writer.since_ms) >= GIVING_UP_MS:
+        waited_ms = self._polls_ms[0] - self._input_ms.get(client, writer.since_ms)
+        if waited_ms >= GIVING_UP_MS or client.has_waited_for_setup:
             client.has_given_up = True
             self.note_abandoned()
         else:

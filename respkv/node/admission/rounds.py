@@ -20,7 +20,8 @@ class RoundSize:
 
     def __init__(self, runtime: NodeRuntime) -> None:
         self.commands = FIRST_SIZE
-        self.target_ms: float = ROUND_MS
+        self.whole_ms = ROUND_MS
+        self.target_ms: float = ROUND_MS  # this node's share of that
         self._runtime = runtime
         self._syncs, self._sync_seconds, self._sync_ms = 0, 0.0, 0.0
         self._recent_commands = self._recent_ms = 0.0  # decaying sums
@@ -30,8 +31,11 @@ class RoundSize:
         self.commands = FIRST_SIZE
         self._recent_commands = self._recent_ms = 0.0
 
-    def tick(self) -> None:
-        """Lengthen the rounds by the latency of a commit, during which the node would be idle."""
+    def tick(self, nodes: int) -> None:
+        """Lengthen the rounds by the latency of a commit, during which the node would be idle.
+
+        So many `nodes` share that time.
+        """
         runtime = self._runtime
         if runtime.syncs > self._syncs:
             seconds = (runtime.sync_seconds - self._sync_seconds) / (runtime.syncs - self._syncs)
@@ -39,7 +43,8 @@ class RoundSize:
             self._sync_ms += (sync_ms - self._sync_ms) / 4
             self._syncs, self._sync_seconds = runtime.syncs, runtime.sync_seconds
         latency_ms = min(self._sync_ms + runtime.peer_clocks.round_trip_ms(), LATENCY_MS_MAX)
-        self.target_ms = ROUND_MS + 2 * latency_ms
+        self.whole_ms = int(ROUND_MS + 2 * latency_ms)
+        self.target_ms = self.whole_ms / max(nodes, 1)
 
     def record(self, commands: int, work_ms: int, elapsed_ms: int) -> None:
         """Adapt to a round that has been answered."""

@@ -82,6 +82,7 @@ class Session(Client):
         self.peer = ""
         self.local = ""
         self.closing = False
+        self.has_waited_for_setup = False  # with its first input, which is all so far
         self.is_aborted = False  # its buffers are about to be freed
         self.no_evict = False
         self.rdb_content = ""  # what REPLCONF has asked SYNC to send: "keys" or "functions"

@@ -103,6 +103,8 @@ class Connection(ConnectionOutput):
             return
         self.node.stats.input_bytes += len(data)
         self.node.stats.socket_reads += 1
+        if self.has_waited_for_setup and self.input_serial:
+            self.has_waited_for_setup = False
         if self.node.cluster is not None:
             runtime = self.node.runtime
             if runtime.fast_monotonic_ms() - runtime.awake_ms >= DELAYED_MS:
