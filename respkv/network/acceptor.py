@@ -9,7 +9,7 @@ import asyncio
 import contextlib
 import socket
 from collections.abc import Callable
-from typing import Final
+from typing import Any, Final
 
 from respkv.system import system
 
@@ -17,7 +17,8 @@ RESERVED_FILES: Final = 12  # with only this many descriptors free, accept one c
 ACCEPTED_PER_TURN: Final = 512
 PAUSE_SECONDS: Final = 0.01
 
-Diverter = Callable[[socket.socket], bool]  # returns whether it has taken over an accepted socket
+# Gets an accepted socket and its remote address, and returns whether it has taken the socket over.
+Diverter = Callable[[socket.socket, Any], bool]
 
 
 class SocketAcceptor:
@@ -56,15 +57,15 @@ class SocketAcceptor:
         files_max = system.files_max() - RESERVED_FILES
         for _ in range(ACCEPTED_PER_TURN):
             try:
-                connected, _ = self._listener.accept()
+                connected, address = self._listener.accept()
             except (BlockingIOError, ConnectionAbortedError):
                 return
             except OSError:  # the process or the system is out of file descriptors
                 self._pause()
                 return
             connected.setblocking(False)
-            if self._diverts is None or not self._diverts(connected):
-                task = self._loop.create_task(self._set_up(connected))
+            if self._diverts is None or not self._diverts(connected, address):
+                task = self._loop.create_task(self._set_up(connected, address))
                 self._setup_tasks.add(task)
                 task.add_done_callback(self._setup_tasks.discard)
             # A new descriptor gets the lowest free number, so it shows how many are in use.
@@ -72,6 +73,12 @@ class SocketAcceptor:
                 self._pause()
                 return
 
-    async def _set_up(self, connected: socket.socket) -> None:
+    async def _set_up(self, connected: socket.socket, address: Any) -> None:
+        def protocol() -> asyncio.BaseProtocol:
+            made = self._factory()
+            if hasattr(made, "accepted_from"):  # after a reset, the socket no longer tells
+                made.accepted_from = address
+            return made
+
         with contextlib.suppress(OSError):  # the client has already disconnected
-            await self._loop.connect_accepted_socket(self._factory, connected)
+            await self._loop.connect_accepted_socket(protocol, connected)

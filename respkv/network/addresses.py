@@ -7,13 +7,13 @@ UNKNOWN: Final = ("?", 0)
 KEEPALIVE_SECONDS_MAX: Final = 32_767  # Linux rejects larger values, which Redis then ignores
 
 
-def remote_address(transport: Any) -> tuple[str, int]:
+def remote_address(transport: Any, accepted_from: object = None) -> tuple[str, int]:
     """Return the remote host and port.
 
-    Returns `UNKNOWN` if the connection was already reset. Data received before the reset can still
-    be read.
+    If the connection was already reset, that is the address that `accept` returned, or else
+    `UNKNOWN`. Data received before the reset can still be read.
     """
-    return _host_and_port(transport.get_extra_info("peername"))
+    return _host_and_port(transport.get_extra_info("peername") or accepted_from)
 
 
 def local_address(transport: Any) -> tuple[str, int]:

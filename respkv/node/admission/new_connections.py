@@ -25,8 +25,9 @@ _COMMAND_NAME: Final = re.compile(rb"(?:\*\d+\r\n\$\d+\r\n)?([\w.]+)\s")
 
 
 class _Socket:
-    def __init__(self, connected: socket.socket, since_ms: int) -> None:
+    def __init__(self, connected: socket.socket, address: object, since_ms: int) -> None:
         self.connected = connected
+        self.address = address
         self.since_ms = since_ms
         self.input_ms = 0  # when input last arrived; 0: none has
         self.has_waited = False  # it has stayed open for a while since then
@@ -53,7 +54,7 @@ class NewConnections:
         self._patience_ms = 0  # of the last client that gave up
         self._tasks: set[asyncio.Task[None]] = set()
 
-    def takes(self, connected: socket.socket) -> bool:
+    def takes(self, connected: socket.socket, address: object) -> bool:
         """Return whether an accepted socket waits here. That needs Linux."""
         if not (self._queue.is_newest_first and hasattr(select, "epoll")):
             return False
@@ -63,7 +64,7 @@ class NewConnections:
             epoll.register(fd, select.EPOLLIN | select.EPOLLRDHUP | select.EPOLLET)
         except OSError:
             return False
-        self._sockets[fd] = _Socket(connected, self._stalls.accepted_since_ms())
+        self._sockets[fd] = _Socket(connected, address, self._stalls.accepted_since_ms())
         if len(self._sockets) > SOCKETS_MAX:
             self._set_up(epoll, next(iter(self._sockets)))
         return True
@@ -134,6 +135,7 @@ class NewConnections:
         def protocol() -> Any:
             session = self._factory(self._now_ms() - waiting.since_ms)
             session.has_waited_for_setup = waiting.has_waited
+            session.accepted_from = waiting.address
             return session
 
         with suppress(OSError):  # the client has already disconnected

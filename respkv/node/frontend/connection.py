@@ -49,6 +49,7 @@ class Connection(ConnectionOutput):
 
     def __init__(self, node: Node, accept_wait_ms: int = 0) -> None:
         super().__init__(node)
+        self.accepted_from: object = None  # set by `SocketAcceptor`
         self._accept_wait_ms = accept_wait_ms  # see `NewConnections`
         self._unanswered_bytes = 0  # upper bound: bytes read since the last backpressure check
         self._prefetching: list[Run] | None = None  # `_waiting`, while it waits for cold records
@@ -73,7 +74,7 @@ class Connection(ConnectionOutput):
         self._writer = SocketWriter(transport, is_only_writer=True)
         path = transport.get_extra_info("sockname")
         is_unix = self.is_unix = isinstance(path, (str, bytes))
-        peer, local = remote_address(transport), local_address(transport)
+        peer, local = remote_address(transport, self.accepted_from), local_address(transport)
         self.peer = f"{path}:0" if is_unix else f"{peer[0]}:{peer[1]}"
         self.local = f"{path}:0" if is_unix else f"{local[0]}:{local[1]}"
         self.is_tls = transport.get_extra_info("ssl_object") is not None
