@@ -91,7 +91,11 @@ class Process(LifeCycle):
         super().__init__(config, environment)
         node, storage = self.node, runtime.storage
         self._new_connections = NewConnections(
-            node.admission, node.stalls, node.runtime.fast_monotonic_ms, self._connection
+            node.admission,
+            node.stalls,
+            node.runtime.fast_monotonic_ms,
+            self._connection,
+            lambda: node.cluster is not None,
         )
         self._ports = ClientPorts(
             self._connection, config, node.certificates.tls_server, self._new_connections.takes

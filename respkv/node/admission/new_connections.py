@@ -21,6 +21,7 @@ from respkv.node.clients.stalls import Stalls
 SOCKETS_MAX: Final = 8_192
 QUEUED_MIN: Final = 16  # with fewer clients in the admission queue, more connections are set up
 OLDEST_ONE_IN: Final = 8  # of the polls, while the oldest is likely to give up next
+WAIT_MS_MAX: Final = 3_000  # on a node with peers, where a longer wait would make the write late
 _COMMAND_NAME: Final = re.compile(rb"(?:\*\d+\r\n\$\d+\r\n)?([\w.]+)\s")
 
 
@@ -42,12 +43,14 @@ class NewConnections:
         stalls: Stalls,
         now_ms: Callable[[], int],
         factory: Callable[[int], Any],
+        has_peers: Callable[[], bool],
     ) -> None:
         """`factory` makes the protocol of a connection whose input has waited so long."""
         self._queue = queue
         self._stalls = stalls
         self._now_ms = now_ms
         self._factory = factory
+        self._has_peers = has_peers
         self._sockets: OrderedDict[int, _Socket] = OrderedDict()  # by descriptor
         self._epoll: select.epoll | None = None  # while there are any
         self._polled_ms = self._advances = 0
@@ -95,6 +98,11 @@ class NewConnections:
         fd, oldest = next(iter(sockets.items()))
         is_patient = self._polled_ms - oldest.input_ms > 2 * self._patience_ms
         if is_patient or self._advances % OLDEST_ONE_IN == 0:
+            self._set_up_open(epoll, fd)
+        while sockets and self._has_peers():
+            fd, oldest = next(iter(sockets.items()))
+            if self._polled_ms - oldest.since_ms < WAIT_MS_MAX:
+                break
             self._set_up_open(epoll, fd)
         queued = len(self._queue) if self._queue.is_newest_first else 0
         for _ in range(min(QUEUED_MIN - queued - len(self._tasks), len(sockets))):

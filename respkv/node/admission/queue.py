@@ -21,6 +21,7 @@ POLL_SECONDS: Final = 0.005
 GIVING_UP_MS: Final = 30  # a client that closes sooner after its request has not waited for it
 NEWEST_FIRST_MS: Final = 1_000  # after a client has given up
 OLDEST_SHARE: Final = 1 / 8  # of each round, while the newest go first
+OVERTAKING_MS_MAX: Final = 2_000  # between two arrivals; well below the age of a late write
 LINGER_MS: Final = 1_000  # without a long wait, before the queue is bypassed again
 STANDSTILL_MS: Final = 1_000  # without an admission, as behind a hung disk, which delays writes
 OVERDUE_ROUNDS: Final = 5  # after so many times its length, other partitions do not await a round
@@ -61,6 +62,8 @@ class AdmissionQueue:
         self._polls_ms: deque[int] = deque([0], 2)
         self._needed_ms = 0  # when a client last waited for longer than a round
         self._newest_first_until_ms = 0
+        self._patience_ms = 0  # the longest wait of the clients that have just given up
+        self._patience_until_ms = 0
         self._overtaken_ms = 0  # writers from before this time have been overtaken
         self._admitted_ms = 0  # when a client last left the queue in its turn
         self._standstill_ms = 0, 0  # the start and the end of the last one
@@ -154,10 +157,16 @@ class AdmissionQueue:
         if waited_ms >= GIVING_UP_MS or client.has_waited_for_setup:
             client.has_given_up = True
             self.note_abandoned()
+            self._note_patience(waited_ms)
         else:
             self._count(writer.commands)
         self.forget(client)
         client.admit(0)
+
+    def _note_patience(self, waited_ms: int) -> None:
+        now_ms = self._runtime.fast_monotonic_ms()
+        if waited_ms >= self._patience_ms or now_ms >= self._patience_until_ms:
+            self._patience_ms, self._patience_until_ms = waited_ms, now_ms + NEWEST_FIRST_MS
 
     def note_abandoned(self) -> None:
         """Count a client that has given up."""
@@ -193,10 +202,10 @@ class AdmissionQueue:
             self.forget(client)
             self._count(writer.commands)
             self._stats.record_wait("admission", writer.commands, writer.since)
-            waited_ms = now_ms - writer.since_ms
-            if writer.since_ms >= self._overtaken_ms:  # only other nodes can have passed it
-                began_ms, ended_ms = self._standstill_ms
-                waited_ms = ended_ms - max(began_ms, writer.since_ms)
+            began_ms, ended_ms = self._standstill_ms
+            waited_ms = ended_ms - max(began_ms, writer.since_ms)
+            if writer.since_ms < self._overtaken_ms:  # otherwise only other nodes have passed it
+                waited_ms = max(waited_ms, min(now_ms - writer.since_ms, OVERTAKING_MS_MAX))
             client.admit(waited_ms if waited_ms >= DELAYED_MS else 0)
 
     # --- rounds ------------------------------------------------------------------------------
@@ -268,23 +277,34 @@ class AdmissionQueue:
 
     def _choose(self, now_ms: int) -> list[Session]:
         chosen: dict[Session, int] = {}
-        if not self.is_newest_first:
+        waited_ms = self.longest_wait_ms()
+        is_patient = waited_ms > max(OVERTAKING_MS_MAX, self._patience_ms + OVERTAKING_MS_MAX // 2)
+        if not self.is_newest_first or is_patient:
             self._take(self._waiting, self._room, chosen)
             return list(chosen)
         self._overtaken_ms = now_ms
         oldest = self._take(self._waiting, self._oldest_credit, chosen)
-        newest = self._take(reversed(self._waiting), self._room - oldest, chosen)
+        last_ms = now_ms - waited_ms + OVERTAKING_MS_MAX
+        newest = self._take(reversed(self._waiting), self._room - oldest, chosen, last_ms)
+        self._take(self._waiting, self._room - oldest - newest, chosen)
         credit = self._oldest_credit - oldest + OLDEST_SHARE * (oldest + newest)
         self._oldest_credit = min(credit, self._room)
         return list(chosen)
 
-    def _take(self, clients: Iterable[Session], room: float, chosen: dict[Session, int]) -> int:
-        """Add clients to `chosen` until they fill `room`; return the number of their commands."""
+    def _take(
+        self, clients: Iterable[Session], room: float, chosen: dict[Session, int], last_ms: int = 0
+    ) -> int:
+        """Add clients to `chosen` until they fill `room`; return the number of their commands.
+
+        Those that arrived after `last_ms` are skipped, unless it is 0.
+        """
         taken = 0
         for client in clients:
             if taken >= room:
                 break
             writer = self._waiting[client]
+            if 0 < last_ms < writer.since_ms:
+                continue
             if self._closes and writer.since_ms >= self._closes[0][0]:
                 continue
             if client not in chosen and writer.replica not in self._overdue:

@@ -89,3 +89,19 @@ def test_a_write_is_late_after_the_queue_of_a_node_with_peers_has_stood_still():
         script.reply()
         assert str(writer.reply()).startswith("TRYAGAIN")
         assert writer.call("INCR", "n") == 1
+
+
+def test_patient_writers_are_not_overtaken_until_they_are_late():
+    with faulty(MODES["replicated"]) as (cluster, _):
+        node = cluster.leader()
+        fall_behind(cluster, node, 0.2)
+        # Each of these writes fills a round.
+        patient = [enqueue(cluster, node, ["SET", "k" * 40_000, "v"]) for _ in range(12)]
+        for _ in range(40):
+            for each in cluster.nodes:
+                each.hang_disk(0.15)
+            hasty = [enqueue(cluster, node, ["SET", "k" * 40_000, "slow"]) for _ in range(3)]
+            cluster.advance(0.08)
+            hasty[0].close()
+            cluster.advance(0.1)
+        assert [each.reply() for each in patient] == [b"OK"] * 12

@@ -1,5 +1,6 @@
 """Clients offer twice the capacity, time out, close and retry."""
 
+import signal
 import time
 from contextlib import ExitStack
 
@@ -8,6 +9,7 @@ import pytest
 from bench.overload.retry_storm import TIMEOUT_REQUESTS, measure_capacity, timely_share
 from respkv.cluster.info_parser import parse_info
 from tests.harness.client import Client
+from tests.harness.local_cluster import reset
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
@@ -57,3 +59,13 @@ def test_new_connections_follow_the_rules_of_the_queue(tmp_path):
         script.reply()
         assert patient.reply() == 2
         assert operator.call("GET", "abandoned") is None
+
+
+def test_a_write_runs_if_its_connection_is_reset_before_it_is_accepted(tmp_path):
+    with ServerProcess(tmp_path) as server, Client(server.port) as reader:
+        server.process.send_signal(signal.SIGSTOP)
+        writer = Client(server.port)
+        writer.send("INCR", "n")
+        reset(writer.socket)
+        server.process.send_signal(signal.SIGCONT)
+        wait_until(lambda: reader.call("GET", "n") == b"1")
