@@ -18,6 +18,8 @@ from respkv.replica.replica import Replica
 
 BURST_BYTES: Final = 512 << 10  # of pipelines in one turn, whose cost is not known yet
 POLL_SECONDS: Final = 0.005
+HOLD_IDLE_POLLS: Final = 50  # see `keep_place`
+HOLD_MS_MAX: Final = 2_000
 GIVING_UP_MS: Final = 30  # a client that closes sooner after its request has not waited for it
 NEWEST_FIRST_MS: Final = 1_000  # after a client has given up
 OLDEST_SHARE: Final = 1 / 8  # of each round, while the newest go first
@@ -58,7 +60,8 @@ class AdmissionQueue:
         self._cleanup = CleanupLag(replicas, memory)
         self._waiting: OrderedDict[Session, QueuedWriter] = OrderedDict()
         self._input_ms: dict[Session, int] = {}  # of the writers that have sent more since
-        self._closes: deque[tuple[int, Callable[[], bool]]] = deque()  # see `keep_place`
+        self._closes: deque[tuple[int, int, Callable[[], bool]]] = deque()  # see `keep_place`
+        self._idle_polls = 0  # at which no full round was running
         self._polls_ms: deque[int] = deque([0], 2)
         self._needed_ms = 0  # when a client last waited for longer than a round
         self._newest_first_until_ms = 0
@@ -176,10 +179,11 @@ class AdmissionQueue:
     def keep_place(self, has_unsubmitted: Callable[[], bool]) -> None:
         """Hold the writers that arrive from now on, until a closed client's writes are submitted.
 
-        A pipeline may advance in steps. It gets `DELAYED_MS`, so that it cannot stall the node.
+        A pipeline may advance in steps. So that it cannot stall the node, it gets only
+        `HOLD_IDLE_POLLS`, or `HOLD_MS_MAX` while its steps wait for rounds.
         """
         if self.is_active and has_unsubmitted():
-            self._closes.append((self._runtime.monotonic_ms(), has_unsubmitted))
+            self._closes.append((self._runtime.monotonic_ms(), self._idle_polls, has_unsubmitted))
 
     def forget(self, client: Session) -> None:
         """Remove a client, whether or not it waits."""
@@ -213,6 +217,8 @@ class AdmissionQueue:
     def _poll(self) -> None:
         now_ms = self._runtime.monotonic_ms()
         self._polls_ms.append(now_ms)
+        if not self._serials:
+            self._idle_polls += 1
         if self.longest_wait_ms() >= self._size.target_ms or self._cleanup.exists:
             self._needed_ms = now_ms
         elif now_ms - self._needed_ms >= LINGER_MS and not (self._waiting or self._serials):
@@ -236,7 +242,11 @@ class AdmissionQueue:
         """Fill the current round. Once it is full and answered, begin the next one."""
         now_ms = self._runtime.monotonic_ms()
         closes = self._closes
-        while closes and (now_ms - closes[0][0] >= DELAYED_MS or not closes[0][1]()):
+        while closes:
+            closed_ms, idle_polls, has_unsubmitted = closes[0]
+            has_polls_left = self._idle_polls - idle_polls < HOLD_IDLE_POLLS
+            if has_polls_left and now_ms - closed_ms < HOLD_MS_MAX and has_unsubmitted():
+                break
             closes.popleft()
         if self._overdue:
             self._overdue = _unanswered(self._overdue)

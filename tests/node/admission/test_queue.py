@@ -105,3 +105,12 @@ def test_patient_writers_are_not_overtaken_until_they_are_late():
             hasty[0].close()
             cluster.advance(0.1)
         assert [each.reply() for each in patient] == [b"OK"] * 12
+
+
+def test_a_closed_pipeline_keeps_its_place_behind_a_long_round():
+    with faulty(SimulatedServer) as (cluster, _):
+        node = cluster.leader()
+        fall_behind(cluster, node, 0.6)
+        enqueue(cluster, node, *["WATCH other", "MULTI", "INCR n", "EXEC"] * 4).close()
+        cluster.advance(0.003)
+        assert node.call("INCR", "n") == 5
