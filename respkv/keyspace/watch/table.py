@@ -52,7 +52,10 @@ class WatchTable:
 
     def size(self) -> int:
         """Return the number of keys."""
-        return sum([len(keys) for keys in self._by_db.values()])
+        size = 0
+        for keys in self._by_db.values():
+            size += len(keys)
+        return size
 
     def add(self, db: int, key: bytes, counter: int) -> WatchedKey:
         """Add a watcher of a key whose counter is now `counter`. It must release the entry."""

@@ -12,7 +12,12 @@ from respkv.network.socket_writer import SocketWriter
 from respkv.node.clients.session import UNKNOWN
 from respkv.node.frontend.admission import awaits_admission, submitters_of
 from respkv.node.frontend.buffers.name_sizes import NameSizes
-from respkv.node.frontend.buffers.pacing import UNREAD_BYTES_MAX, Pacer, without_reads
+from respkv.node.frontend.buffers.pacing import (
+    LARGE_REPLY_BYTES,
+    UNREAD_BYTES_MAX,
+    Pacer,
+    without_reads,
+)
 from respkv.node.frontend.buffers.query_buffer import CHUNK_BYTES
 from respkv.node.frontend.input import BLOCKED, DEFERRED, RUNNING, STREAMING
 from respkv.node.frontend.lookahead import asks_peers, uses_keyspace
@@ -32,7 +37,7 @@ BACKLOG: Final = "backlog"
 RECORDS: Final = "records"  # there is a backlog behind requests that wait for the device
 ADMISSION: Final = "admission"  # likewise, behind requests that wait in the admission queue
 PACING: Final = "pacing"  # the backlog behind paced requests nears client-query-buffer-limit
-PACED_BYTES_MIN: Final = 6 * COMMANDS_MAX  # shorter input cannot be a long pipeline of reads
+LONG_BYTES_MIN: Final = 6 * COMMANDS_MAX  # shorter input cannot be a long pipeline of reads
 PARSED_COMMAND_BYTES: Final = 200  # of memory, besides its RESP form
 COMMAND_BYTES_MAX: Final = 1 << 30  # unless client-query-buffer-limit is higher
 LINGER_SECONDS: Final = 1  # for a killed client to read its last replies
@@ -167,7 +172,7 @@ class Connection(ConnectionOutput):
         is_idle = node.router.is_idle(self)
         if is_idle:
             self._submitted_bytes = 0
-        may_pile_up = len(data) > PACED_BYTES_MIN or not is_idle or self._reads_slowly
+        may_pile_up = not is_idle or self._reads_slowly or len(data) >= LARGE_REPLY_BYTES
         parser.bulk_bytes_max = node.bulk_bytes_max
         parsed_bytes = parser.buffered_bytes + len(data)
         runs = parser.feed(data)
@@ -180,7 +185,9 @@ class Connection(ConnectionOutput):
                 self._prefetch(runs)
             if self._waiting is not None:
                 self._waiting.extend(runs)
-            elif may_pile_up and self._needs_pacing(runs):
+            elif (
+                may_pile_up or (len(data) > LONG_BYTES_MIN and _is_long(runs))
+            ) and self._needs_pacing(runs):
                 self._dispatch_paced(runs)
             elif len(runs) > 1 or len(runs[0][0]) > 1 or self.has_held_message:
                 self._dispatch_all(runs)
@@ -289,7 +296,7 @@ class Connection(ConnectionOutput):
         """Suspend the connection if these requests would read cold records."""
         probe = probe_requests(self.node.router, self, runs)
         if probe.cold:
-            if not self._backlog.size and sum([len(run[0]) for run in runs]) <= COMMANDS_MAX:
+            if not (self._backlog.size or _is_long(runs)):
                 self._count_wait()  # a long pipeline waits for its own reads
             self.wait()
             self._prefetching = self._waiting
@@ -681,3 +688,10 @@ class Connection(ConnectionOutput):
         self.muted = False
         self._reset_authentication()
         self.node.users.assign_default_user(self)
+
+
+def _is_long(runs: list[Run]) -> bool:
+    commands = 0
+    for run in runs:
+        commands += len(run[0])
+    return commands > COMMANDS_MAX

@@ -79,6 +79,7 @@ INDIRECT_WRITES: Final = frozenset(b"ACL|DELUSER ACL|LOAD ACL|SETUSER CONFIG|SET
 LATER: Final = object()  # returned by a handler that replies later, and then calls `resume`
 LATER_UNTIMED: Final = object()  # likewise, and the handler records its own duration
 _ONCE: Final = once.ONCE
+_CHECKED_BYTES_MIN: Final = CHECKED_BYTES_MIN
 _clock: Final = perf_counter  # compiled code would look it up each time
 
 
@@ -146,7 +147,7 @@ class Dispatcher(Session):
 
     def dispatch(self, argvs: list[Argv], raw: bytes) -> None:
         """Run commands that have the same name and argument count. `raw` is their RESP form."""
-        if len(raw) > CHECKED_BYTES_MIN and self._refuses_oversized(argvs):
+        if len(raw) > _CHECKED_BYTES_MIN and self._refuses_oversized(argvs):
             return
         command = TABLE.get(argvs[0][0])
         if command is not None and self.passes_checks(command, argvs):
