@@ -73,7 +73,8 @@ USE_SOURCE = (
 )
 # Runs in one process, because the simulator's workers exit without writing a profile.
 TRAINING = """
-from tests.simulation.runs import Cluster, run_seed
+from tests.simulation.model.cluster import Cluster
+from tests.simulation.runs import run_seed
 for seed in range(1, 13):
     failure = run_seed(Cluster, seed, 40).failure
     assert not failure, f'seed {seed} fails in the compiled simulator: {failure}'

@@ -102,6 +102,7 @@ class Forwarder:
                 replica.log_writer.touch_soon(replica)
                 return False
             batch.sent_messages = sent
+        self.window.begin_term(replica.raft.term)  # a saved state may include the start of the term
         batch.mark_sent(replica.raft.term, self.window.next_number())
         self._sent_us = now_us
         self._send(replica, batch, self._deadline(replica, now_ms))

@@ -236,3 +236,19 @@ def test_a_real_process_drops_what_closed_clients_have_left_in_its_sockets(tmp_p
         group.resume(node)
         wait_until(lambda: node.call("SET", "ready", "1") == b"OK")
         assert node.call("EXISTS", *clients) == 0
+
+
+def test_a_follower_that_has_started_from_a_checkpoint_of_this_term_resends_a_lost_batch():
+    with SimulatedReplicatedCluster() as group:
+        node = group.followers()[0]
+        assert node.call("INCR", "n") == 1
+        node.call("BGSAVE")
+        wait_until(lambda: node.info("respkv")["snapshot_index"] != "0")
+        node.kill()
+        group.start(node)
+        client = connect(node)
+        group.cut(node, inbound=False)
+        client.send("INCR", "n")
+        group.advance(0.05)
+        group.heal()
+        assert client.reply() == 2
