@@ -95,7 +95,7 @@ BUGS = [
     PlantedBug(
         "admission: a closed client loses its place",
         "node/admission/queue.py",
-        [("if has_unsubmitted():", "if False:")],
+        [("if self.is_active and has_unsubmitted():", "if False:")],
         simulation="tests overload",
     ),
 ]

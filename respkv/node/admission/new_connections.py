@@ -54,7 +54,7 @@ class NewConnections:
         self._sockets: OrderedDict[int, _Socket] = OrderedDict()  # by descriptor
         self._epoll: select.epoll | None = None  # while there are any
         self._polled_ms = self._advances = 0
-        self._patience_ms = 0  # of the last client that gave up
+        self._timeout_ms = 0  # of the last client that gave up
         self._tasks: set[asyncio.Task[None]] = set()
 
     def takes(self, connected: socket.socket, address: object) -> bool:
@@ -96,7 +96,7 @@ class NewConnections:
         loop.call_later(POLL_SECONDS, self._advance, epoll)
         self._advances += 1
         fd, oldest = next(iter(sockets.items()))
-        is_patient = self._polled_ms - oldest.input_ms > 2 * self._patience_ms
+        is_patient = self._polled_ms - oldest.input_ms > 2 * self._timeout_ms
         if is_patient or self._advances % OLDEST_ONE_IN == 0:
             self._set_up_open(epoll, fd)
         while sockets and self._has_peers():
@@ -119,7 +119,7 @@ class NewConnections:
             elif waiting.input_ms and open_at_ms - waiting.input_ms >= GIVING_UP_MS:
                 epoll.unregister(fd)  # a child process may share the socket
                 self._sockets.pop(fd).connected.close()
-                self._patience_ms = self._polled_ms - waiting.input_ms
+                self._timeout_ms = self._polled_ms - waiting.input_ms
                 self._queue.note_abandoned()
             else:
                 self._keep_place(self._set_up(epoll, fd))

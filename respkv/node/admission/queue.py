@@ -65,8 +65,8 @@ class AdmissionQueue:
         self._polls_ms: deque[int] = deque([0], 2)
         self._needed_ms = 0  # when a client last waited for longer than a round
         self._newest_first_until_ms = 0
-        self._patience_ms = 0  # the longest wait of the clients that have just given up
-        self._patience_until_ms = 0
+        self._timeout_ms = 0  # the longest wait of the clients that have just given up
+        self._timeout_until_ms = 0
         self._overtaken_ms = 0  # writers from before this time have been overtaken
         self._admitted_ms = 0  # when a client last left the queue in its turn
         self._standstill_ms = 0, 0  # the start and the end of the last one
@@ -160,16 +160,16 @@ class AdmissionQueue:
         if waited_ms >= GIVING_UP_MS or client.has_waited_for_setup:
             client.has_given_up = True
             self.note_abandoned()
-            self._note_patience(waited_ms)
+            self._note_timeout(waited_ms)
         else:
             self._count(writer.commands)
         self.forget(client)
         client.admit(0)
 
-    def _note_patience(self, waited_ms: int) -> None:
+    def _note_timeout(self, waited_ms: int) -> None:
         now_ms = self._runtime.fast_monotonic_ms()
-        if waited_ms >= self._patience_ms or now_ms >= self._patience_until_ms:
-            self._patience_ms, self._patience_until_ms = waited_ms, now_ms + NEWEST_FIRST_MS
+        if waited_ms >= self._timeout_ms or now_ms >= self._timeout_until_ms:
+            self._timeout_ms, self._timeout_until_ms = waited_ms, now_ms + NEWEST_FIRST_MS
 
     def note_abandoned(self) -> None:
         """Count a client that has given up."""
@@ -288,7 +288,7 @@ class AdmissionQueue:
     def _choose(self, now_ms: int) -> list[Session]:
         chosen: dict[Session, int] = {}
         waited_ms = self.longest_wait_ms()
-        is_patient = waited_ms > max(OVERTAKING_MS_MAX, self._patience_ms + OVERTAKING_MS_MAX // 2)
+        is_patient = waited_ms > max(OVERTAKING_MS_MAX, self._timeout_ms + OVERTAKING_MS_MAX // 2)
         if not self.is_newest_first or is_patient:
             self._take(self._waiting, self._room, chosen)
             return list(chosen)
