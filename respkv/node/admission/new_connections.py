@@ -59,16 +59,22 @@ class NewConnections:
 
     def takes(self, connected: socket.socket, address: object) -> bool:
         """Return whether an accepted socket waits here. That needs Linux."""
-        if not (self._queue.is_newest_first and hasattr(select, "epoll")):
+        is_behind = self._queue.is_active or self._queue.is_newest_first
+        if not (is_behind and hasattr(select, "epoll")):
             return False
         fd = connected.fileno()
+        has_closed = _has_closed(fd)
+        if not (has_closed or self._queue.is_newest_first):
+            return False
         try:
             epoll = self._epoll or self._begin()
             epoll.register(fd, select.EPOLLIN | select.EPOLLRDHUP | select.EPOLLET)
         except OSError:
             return False
         self._sockets[fd] = _Socket(connected, address, self._stalls.accepted_since_ms())
-        if len(self._sockets) > SOCKETS_MAX:
+        if has_closed:  # later writes may be read in this very turn
+            self._keep_place(self._set_up(epoll, fd))
+        elif len(self._sockets) > SOCKETS_MAX:
             self._set_up(epoll, next(iter(self._sockets)))
         return True
 
@@ -149,6 +155,12 @@ class NewConnections:
         with suppress(OSError):  # the client has already disconnected
             await asyncio.get_running_loop().connect_accepted_socket(protocol, waiting.connected)
             await asyncio.sleep(0)  # until its input has been read
+
+
+def _has_closed(fd: int) -> bool:
+    poll = select.poll()
+    poll.register(fd, select.POLLRDHUP)
+    return bool(poll.poll(0))
 
 
 def _begins_with_write(connected: socket.socket) -> bool:

@@ -69,3 +69,18 @@ def test_a_write_runs_if_its_connection_is_reset_before_it_is_accepted(tmp_path)
         reset(writer.socket)
         server.process.send_signal(signal.SIGCONT)
         wait_until(lambda: reader.call("GET", "n") == b"1")
+
+
+def test_a_connection_that_closed_before_it_was_accepted_keeps_its_place(tmp_path):
+    with ServerProcess(tmp_path) as server, Client(server.port) as later:
+        slow = ["EVAL", "for _ = 1, 3e6 do end return redis.call('INCR', 'n')", "0"]
+        later.pipeline(*[slow] * 8)  # the queue stays active for a second
+        later.call("INCR", "n")
+        with Client(server.port) as other:  # epoll reports the socket that was last read first
+            other.call("PING")
+        server.process.send_signal(signal.SIGSTOP)
+        with Client(server.port) as first:
+            first.send("RPUSH", "order", "first")
+        later.send("RPUSH", "order", "later")
+        server.process.send_signal(signal.SIGCONT)
+        assert later.reply() == 2
