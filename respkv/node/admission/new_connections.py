@@ -17,6 +17,7 @@ from typing import Any, Final
 from respkv.commands.table import READONLY, SCRIPT, WRITE, lookup
 from respkv.node.admission.queue import GIVING_UP_MS, POLL_SECONDS, AdmissionQueue
 from respkv.node.clients.stalls import Stalls
+from respkv.system import system
 
 SOCKETS_MAX: Final = 8_192
 QUEUED_MIN: Final = 16  # with fewer clients in the admission queue, more connections are set up
@@ -63,7 +64,7 @@ class NewConnections:
         if not (is_behind and hasattr(select, "epoll")):
             return False
         fd = connected.fileno()
-        has_closed = _has_closed(fd)
+        has_closed = system.poll_socket(fd)[1]
         if not (has_closed or self._queue.is_newest_first):
             return False
         try:
@@ -155,12 +156,6 @@ class NewConnections:
         with suppress(OSError):  # the client has already disconnected
             await asyncio.get_running_loop().connect_accepted_socket(protocol, waiting.connected)
             await asyncio.sleep(0)  # until its input has been read
-
-
-def _has_closed(fd: int) -> bool:
-    poll = select.poll()
-    poll.register(fd, select.POLLRDHUP)
-    return bool(poll.poll(0))
 
 
 def _begins_with_write(connected: socket.socket) -> bool:
