@@ -114,7 +114,7 @@ def _fail_leader(deployment: Deployment, fault: Fault) -> list[str]:
     ):
         wait_until(lambda: first.keys and second.keys)
         with deployment.client_of(leader) as client:
-            if client.role()[0] != b"master":
+            if client.info("partitions")["partition0"]["role"] != "leader":
                 return []
         with fault(leader, followers):
             in_effect = time.monotonic()
