@@ -20,8 +20,9 @@ ELEMENTS = 400_000
 
 
 def rss_bytes() -> int:
-    """Return the resident set size of this process."""
-    return int(Path("/proc/self/statm").read_text().split()[1]) * 4096
+    """Return the resident set size of this process, without the code that it has paged in."""
+    _, resident, of_files = Path("/proc/self/statm").read_text().split()[:3]
+    return (int(resident) - int(of_files)) * 4096
 
 
 def fresh(value: bytes) -> bytes:
