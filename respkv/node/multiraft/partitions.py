@@ -52,6 +52,7 @@ from respkv.wire.run import Argv
 logger = logging.getLogger("respkv")
 
 BALANCE_TICKS: Final = 5  # interval between two leadership transfers for balancing
+LOWEST_FIRST_TRIES: Final = 3  # see `_balance`
 ANNOUNCE_TICKS: Final = 10
 
 
@@ -130,6 +131,7 @@ class Partitions:
         self._node = node
         self._runtime = node.runtime
         self._ticks = 0
+        self._lowest_tries = 0  # since this node last led a partition
         self._voting: list[int] = []  # the partitions in which this node voted at the last tick
 
     def open(
@@ -361,6 +363,13 @@ class Partitions:
             and not replica.leads
             and replica.applied_index == replica.raft.commit_index
         ]
+        # Redisson drops a master for good if two of its slot maps in a row share no slot of it.
+        if any([replica.leads for replica in self.replicas.values()]):
+            self._lowest_tries = 0
+        elif wanted and self._lowest_tries < LOWEST_FIRST_TRIES:
+            self._lowest_tries += 1
+            lowest = min([each for each in self.replicas if self._is_preferred(each)])
+            wanted = [each for each in wanted if each == lowest]
         if wanted:  # rotate, so that one stuck transfer does not block the others
             replica = self.replicas[wanted[self._ticks // BALANCE_TICKS % len(wanted)]]
             replica.raft.ask_for_transfer()

@@ -164,3 +164,21 @@ def test_a_hash_tag_is_listed_in_one_call_also_by_its_former_master(
         for key in keys:
             assert node.call("SCAN", "0", "MATCH", key + b"*", "COUNT", "100") == [b"0", [key]]
             assert node.call("KEYS", key + b"*") == [key]
+
+
+def test_a_node_that_has_lost_all_slots_always_regains_the_same_ones_first():
+    with SimulatedCluster("--cluster-partitions", "6") as cluster:
+        node, other = cluster.nodes[:2]
+
+        def first_slots():
+            cluster.advance(0.05)
+            return [first for first, _, port in node.led_slots() if port == node.port]
+
+        lowest = first_slots()[:1]
+        for _ in range(2):
+            assert other.call("CLUSTER", "FAILOVER") == b"OK"
+            wait_until(lambda: not first_slots())
+            wait_until(first_slots)
+            assert first_slots() == lowest
+            cluster.wait_settled()
+            cluster.advance(0.5)
