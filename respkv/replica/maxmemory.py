@@ -202,17 +202,21 @@ class MemoryGuard:
         if excess <= 0:
             return
         shares = _shares(replicas, excess)
-        wanted = 0
+        own = wanted = logged = 0
         for replica, share in shares:
-            if not replica.serving:
-                self._expected[replica.raft.leader_id].add(share, now_ms)
-            elif not self._is_evicting(replica):
-                wanted += share
+            if replica.serving:
+                own += share
+                if not self._is_evicting(replica):
+                    wanted += share
         for replica, share in shares:
-            if wanted > 0 and _may_remove(replica) and not self._is_evicting(replica):
-                evicting_bytes = self._evict_from(replica, min(share, wanted))
+            if wanted > logged and _may_remove(replica) and not self._is_evicting(replica):
+                evicting_bytes = self._evict_from(replica, min(share, wanted - logged))
                 self._evicting_bytes[replica.partition] = evicting_bytes
-                wanted -= evicting_bytes
+                logged += evicting_bytes
+        # Only in proportion, or every leader would come to expect the whole excess from the others.
+        for replica, share in shares:
+            if logged and not replica.serving:
+                self._expected[replica.raft.leader_id].add(share * min(logged, own) // own, now_ms)
 
     def _is_evicting(self, replica: Replica) -> bool:
         return replica.is_evicting or replica.partition in self._prefetching
