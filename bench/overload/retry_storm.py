@@ -18,6 +18,7 @@ SCRIPT = (
     b"local n = 0 for i = 1, 20000 do n = n + i % 7 end return redis.call('INCRBY', KEYS[1], 1)"
 )
 REQUEST = encode_command([b"EVAL", SCRIPT, b"1", b"storm"])
+LOGIN = encode_command([b"SELECT", b"0"])
 TIMEOUT_REQUESTS = 200  # a client waits as long as the servers need for so many
 CAPACITY_CLIENTS = 20
 POLL_SECONDS = 0.003
@@ -27,10 +28,11 @@ OPEN_FILES = 8_192
 class _Pool:
     """A request takes an idle connection or opens one, which counts against its timeout."""
 
-    def __init__(self, ports: Sequence[int], timeout_seconds: float) -> None:
+    def __init__(self, ports: Sequence[int], timeout_seconds: float, logs_in: bool = False) -> None:
         self.busy: OrderedDict[socket.socket, tuple[float, bool]] = OrderedDict()
         self._ports = itertools.cycle(ports)
         self._timeout_seconds = timeout_seconds
+        self._first_request = LOGIN if logs_in else REQUEST
         self._idle: list[socket.socket] = []
         self._selector = selectors.DefaultSelector()
 
@@ -43,12 +45,12 @@ class _Pool:
 
     def begin(self, may_retry: bool = True) -> None:
         if self._idle:
-            link = self._idle.pop()
+            link, request = self._idle.pop(), REQUEST
         else:
-            link = socket.socket()
+            link, request = socket.socket(), self._first_request
             link.setblocking(False)
             link.connect_ex(("127.0.0.1", next(self._ports)))
-        self._selector.register(link, selectors.EVENT_WRITE)
+        self._selector.register(link, selectors.EVENT_WRITE, request)
         self.busy[link] = time.monotonic() + self._timeout_seconds, may_retry
 
     def poll(self) -> int:
@@ -64,12 +66,15 @@ class _Pool:
             link = key.fileobj
             assert isinstance(link, socket.socket)
             if events & selectors.EVENT_WRITE:
-                link.sendall(REQUEST)
+                link.sendall(key.data)
                 self._selector.modify(link, selectors.EVENT_READ)
+                continue
+            if (reply := link.recv(1_000)) == b"+OK\r\n":
+                link.sendall(REQUEST)
                 continue
             self._selector.unregister(link)
             del self.busy[link]
-            if reply := link.recv(1_000):
+            if reply:
                 self._idle.append(link)
             else:
                 link.close()
@@ -99,10 +104,12 @@ def measure_capacity(ports: Sequence[int], seconds: float) -> float:
         return _timely_rate(pool, seconds, clients=CAPACITY_CLIENTS)
 
 
-def timely_share(ports: Sequence[int], capacity: float, timeouts: int, pooled: int = 0) -> float:
+def timely_share(
+    ports: Sequence[int], capacity: float, timeouts: int, pooled: int = 0, logs_in: bool = False
+) -> float:
     """Offer twice the capacity for so many timeouts; return the timely replies as a share of it."""
     system.allow_files(OPEN_FILES)
     timeout_seconds = TIMEOUT_REQUESTS / capacity
-    with closing(_Pool(ports, timeout_seconds)) as pool:
+    with closing(_Pool(ports, timeout_seconds, logs_in)) as pool:
         pool.warm(pooled)
         return _timely_rate(pool, timeouts * timeout_seconds, rate=2 * capacity) / capacity

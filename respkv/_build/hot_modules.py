@@ -50,7 +50,7 @@ MODULES = {
     "network/tls/": ("transport",),
     "node/": ("node", "script_control"),
     "node/acl/": ("conditional",),
-    "node/admission/": ("queue",),
+    "node/admission/": ("queue", "round_size", "rounds"),
     "node/clients/": ("internal_client", "memory", "session", "wait"),
     "node/commands/": ("connection",),
     "node/frontend/": (

@@ -65,7 +65,7 @@ class SocketAcceptor:
                 return
             connected.setblocking(False)
             if self._diverts is None or not self._diverts(connected, address):
-                task = self._loop.create_task(self._set_up(connected, address))
+                task = self._loop.create_task(set_up_accepted(connected, address, self._factory))
                 self._setup_tasks.add(task)
                 task.add_done_callback(self._setup_tasks.discard)
             # A new descriptor gets the lowest free number, so it shows how many are in use.
@@ -73,12 +73,17 @@ class SocketAcceptor:
                 self._pause()
                 return
 
-    async def _set_up(self, connected: socket.socket, address: Any) -> None:
-        def protocol() -> asyncio.BaseProtocol:
-            made = self._factory()
-            if hasattr(made, "accepted_from"):  # after a reset, the socket no longer tells
-                made.accepted_from = address
-            return made
 
-        with contextlib.suppress(OSError):  # the client has already disconnected
-            await self._loop.connect_accepted_socket(protocol, connected)
+async def set_up_accepted(
+    connected: socket.socket, address: object, factory: Callable[[], asyncio.BaseProtocol]
+) -> None:
+    """Give an accepted socket its transport and protocol."""
+
+    def protocol() -> asyncio.BaseProtocol:
+        made = factory()
+        if hasattr(made, "accepted_from"):  # after a reset, the socket no longer tells
+            made.accepted_from = address
+        return made
+
+    with contextlib.suppress(OSError):  # the client has already disconnected
+        await asyncio.get_running_loop().connect_accepted_socket(protocol, connected)

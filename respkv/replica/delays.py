@@ -12,6 +12,7 @@ from respkv.replica.client import Client
 DELAYED_MS: Final = 250  # after this wait, a write is dropped if its client has closed
 LATE_MS: Final = 5_000  # after this wait it is refused anyway, since the close may have been lost
 BYTES_PER_MS: Final = 4 << 10  # large writes get time to be transferred at this rate
+FULL_SOCKET_BYTES_MIN: Final = 16 << 10  # less input than this cannot have filled a socket
 READINGS_MAX: Final = 3  # of one peer's clock
 
 TOO_LATE: Final = b"TRYAGAIN this write has waited too long in the server; " + NOTHING_CHANGED

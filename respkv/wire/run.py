@@ -11,6 +11,9 @@ Argv = list[bytes]
 # Consecutive commands with one name and argument count, and the RESP bytes of all of them.
 Run = tuple[list[Argv], bytes]
 
+MULTI: Final = b"*1\r\n$5\r\nMULTI\r\n"
+EXEC: Final = b"*1\r\n$4\r\nEXEC\r\n"
+
 # A join costs more for each piece than for its bytes, so a line's end goes with the next header.
 _COUNTS: Final = [b"*%d" % count for count in range(SHORT_ARRAY_ITEMS)]
 _SEPARATORS: Final = [CRLF + header for header in BULK_HEADERS]

@@ -19,6 +19,7 @@ from respkv.network.tls.handshake_queue import HandshakeQueue
 
 HANDSHAKE_SECONDS: Final = 10.0
 READ_BYTES: Final = 16 << 10  # the maximum TLS record size, so no read splits a record
+HANDSHAKE_RECORD: Final = 22  # the type of an unencrypted handshake message
 
 
 class TlsTransport:
@@ -46,6 +47,7 @@ class TlsTransport:
         self._outgoing = ssl.MemoryBIO()
         self._ssl = context.wrap_bio(self._incoming, self._outgoing, server_side=is_server)
         self._early_input = b""  # that the handshake has not taken yet
+        self._has_replied = False  # to the peer's first message, which is the expensive step
         self._is_open = False
         self._has_failed = False
         self._has_eof = False  # EOF was received
@@ -69,7 +71,8 @@ class TlsTransport:
             self._read(data)
             return
         self._early_input += data
-        if self._handshakes is None:
+        # Requests and a close may follow a client's last message at once, and must not be passed.
+        if self._handshakes is None or (self._has_replied and data[0] != HANDSHAKE_RECORD):
             self._do_handshake()
         else:
             self._handshakes.add(self._do_handshake)
@@ -183,6 +186,7 @@ class TlsTransport:
                 self._ssl.do_handshake()
                 break
             except ssl.SSLWantReadError:
+                self._has_replied |= self._outgoing.pending > 0
                 self._flush()
             except OSError as error:
                 self._fail(error)

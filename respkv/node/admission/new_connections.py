@@ -1,4 +1,4 @@
-"""In a retry storm, lets new connections that begin with a write wait as bare sockets.
+"""In a retry storm, lets the new connections of writers wait as bare sockets.
 
 Every timeout brings a new connection, and most of those will time out too. Setting them all up
 would leave no time for commands. They cannot wait in the listen queue, where probes would wait
@@ -11,10 +11,10 @@ import select
 import socket
 from collections import OrderedDict
 from collections.abc import Callable
-from contextlib import suppress
 from typing import Any, Final
 
 from respkv.commands.table import READONLY, SCRIPT, WRITE, lookup
+from respkv.network.acceptor import set_up_accepted
 from respkv.node.admission.queue import GIVING_UP_MS, POLL_SECONDS, AdmissionQueue
 from respkv.node.clients.stalls import Stalls
 from respkv.system import system
@@ -23,6 +23,8 @@ SOCKETS_MAX: Final = 8_192
 QUEUED_MIN: Final = 16  # with fewer clients in the admission queue, more connections are set up
 OLDEST_ONE_IN: Final = 8  # of the polls, while the oldest is likely to give up next
 WAIT_MS_MAX: Final = 3_000  # on a node with peers, where a longer wait would make the write late
+LOGINS: Final = (b"AUTH", b"CLIENT", b"HELLO", b"SELECT")  # what libraries send first
+LOGINS_PER_POLL: Final = 2
 _COMMAND_NAME: Final = re.compile(rb"(?:\*\d+\r\n\$\d+\r\n)?([\w.]+)\s")
 
 
@@ -54,7 +56,7 @@ class NewConnections:
         self._has_peers = has_peers
         self._sockets: OrderedDict[int, _Socket] = OrderedDict()  # by descriptor
         self._epoll: select.epoll | None = None  # while there are any
-        self._polled_ms = self._advances = 0
+        self._polled_ms = self._advances = self._logins = 0
         self._timeout_ms = 0  # of the last client that gave up
         self._tasks: set[asyncio.Task[None]] = set()
 
@@ -101,7 +103,7 @@ class NewConnections:
             self._epoll = None
             return
         loop.call_later(POLL_SECONDS, self._advance, epoll)
-        self._advances += 1
+        self._advances, self._logins = self._advances + 1, 0
         fd, oldest = next(iter(sockets.items()))
         is_patient = self._polled_ms - oldest.input_ms > 2 * self._timeout_ms
         if is_patient or self._advances % OLDEST_ONE_IN == 0:
@@ -120,7 +122,7 @@ class NewConnections:
         for fd, events in epoll.poll(0, len(self._sockets) + 1):
             waiting = self._sockets[fd]
             if events == select.EPOLLIN:
-                if not waiting.input_ms and not _begins_with_write(waiting.connected):
+                if not waiting.input_ms and not self._must_wait(waiting.connected):
                     self._set_up(epoll, fd)
                 waiting.input_ms = self._polled_ms
             elif waiting.input_ms and open_at_ms - waiting.input_ms >= GIVING_UP_MS:
@@ -150,19 +152,21 @@ class NewConnections:
         def protocol() -> Any:
             session = self._factory(self._now_ms() - waiting.since_ms)
             session.has_waited_for_setup = waiting.has_waited
-            session.accepted_from = waiting.address
             return session
 
-        with suppress(OSError):  # the client has already disconnected
-            await asyncio.get_running_loop().connect_accepted_socket(protocol, waiting.connected)
-            await asyncio.sleep(0)  # until its input has been read
+        await set_up_accepted(waiting.connected, waiting.address, protocol)
+        await asyncio.sleep(0)  # until its input has been read
 
-
-def _begins_with_write(connected: socket.socket) -> bool:
-    try:
-        match = _COMMAND_NAME.match(connected.recv(64, socket.MSG_PEEK))
-    except OSError:
-        return False
-    command = lookup(match[1]) if match else None
-    flags = 0 if command is None else command.flags
-    return flags & (WRITE | SCRIPT) != 0 and not flags & READONLY
+    def _must_wait(self, connected: socket.socket) -> bool:
+        """Decide by the first command. A login may be a writer's, so only a few go ahead."""
+        try:
+            match = _COMMAND_NAME.match(connected.recv(64, socket.MSG_PEEK))
+        except OSError:
+            return False
+        command = lookup(match[1]) if match else None
+        if command is None:
+            return False
+        if command.name in LOGINS:
+            self._logins += 1
+            return self._logins > LOGINS_PER_POLL
+        return command.flags & (WRITE | SCRIPT) != 0 and not command.flags & READONLY

@@ -9,7 +9,8 @@ from typing import Final, NamedTuple
 
 from respkv.keyspace.command_stats import CommandStats
 from respkv.node.admission.cleanup import CleanupLag
-from respkv.node.admission.rounds import RoundSize
+from respkv.node.admission.round_size import RoundSize, Work
+from respkv.node.admission.rounds import Rounds, fails_commands
 from respkv.node.clients.session import Session
 from respkv.node.runtime.node_runtime import NodeRuntime
 from respkv.replica.delays import DELAYED_MS
@@ -26,13 +27,12 @@ OLDEST_SHARE: Final = 1 / 8  # of each round, while the newest go first
 OVERTAKING_MS_MAX: Final = 2_000  # between two arrivals; well below the age of a late write
 LINGER_MS: Final = 1_000  # without a long wait, before the queue is bypassed again
 STANDSTILL_MS: Final = 1_000  # without an admission, as behind a hung disk, which delays writes
-OVERDUE_ROUNDS: Final = 5  # after so many times its length, other partitions do not await a round
 
 
 class QueuedWriter(NamedTuple):
     """A client's requests in the queue."""
 
-    commands: int
+    work: Work
     replica: Replica | None  # of its first write
     since_ms: int
     since: float  # by the clock of `CommandStats`
@@ -58,6 +58,7 @@ class AdmissionQueue:
         self._is_paused = is_paused
         self._size = RoundSize(runtime)
         self._cleanup = CleanupLag(replicas, memory)
+        self._rounds = Rounds(replicas, self._size, self._cleanup)
         self._waiting: OrderedDict[Session, QueuedWriter] = OrderedDict()
         self._input_ms: dict[Session, int] = {}  # of the writers that have sent more since
         self._closes: deque[tuple[int, int, Callable[[], bool]]] = deque()  # see `keep_place`
@@ -70,15 +71,7 @@ class AdmissionQueue:
         self._overtaken_ms = 0  # writers from before this time have been overtaken
         self._admitted_ms = 0  # when a client last left the queue in its turn
         self._standstill_ms = 0, 0  # the start and the end of the last one
-        self._oldest_credit = 0.0  # commands
-        # The current round. It ends when these batches are answered.
-        self._serials: dict[Replica, int] = {}
-        self._overdue: dict[Replica, int] = {}  # likewise, of earlier rounds
-        self._room = 0  # commands that may still join it
-        self._commands = 0  # that have joined it
-        self._is_full = False
-        self._full_ms = 0
-        self._measured: dict[Replica, int] = {}  # their `work_ms` when it began
+        self._oldest_credit = 0.0  # a share of a round
 
     def __len__(self) -> int:
         return len(self._waiting)
@@ -117,35 +110,34 @@ class AdmissionQueue:
     def note_behind(self) -> None:
         """Handle a write that has waited for much work of this node's clients."""
         self.activate()
-        self._room = 0  # its commands may cost more than those of the last round
+        self._rounds.use_up()  # its commands may cost more than those of the last round
 
     def activate(self) -> None:
         """Begin to queue writers; what is in flight counts as the first round."""
         if self.is_active:
             return
-        self.is_active = self._is_full = True
-        self._size.reset()
-        self._room = self._commands = 0
-        self._needed_ms = self._full_ms = self._runtime.monotonic_ms()
-        self._cleanup.begin_round()
-        self._await_submitted()
+        self.is_active = True
+        self._needed_ms = self._runtime.monotonic_ms()
+        self._rounds.start(self._needed_ms)
         self._runtime.call_later(POLL_SECONDS, self._poll)
 
     # --- clients -----------------------------------------------------------------------------
 
-    def holds(self, client: Session, commands: int, replica: Replica | None) -> bool:
+    def holds(self, client: Session, work: Work, replica: Replica | None) -> bool:
         """Return whether requests with a write must wait. If so, `client.admit` follows."""
-        if replica is not None and _fails_commands(replica):
+        if replica is not None and fails_commands(replica):
             return False
-        has_room = self._room > 0 and replica not in self._overdue and not self._closes
+        has_room = self._rounds.room > 0 and not (self._closes or self._rounds.is_overdue(replica))
         if client.has_waited_for_setup and client.poll_closed():
             client.has_given_up = True
             self.note_abandoned()
-        if client.has_given_up or has_room or client.poll_closed():
-            self._count(0 if client.has_given_up else commands)
+        if client.has_given_up:
+            return False
+        if has_room or client.poll_closed():
+            self._rounds.add(work)
             return False
         now_ms = self._runtime.monotonic_ms()
-        self._waiting[client] = QueuedWriter(commands, replica, now_ms, self._stats.clock())
+        self._waiting[client] = QueuedWriter(work, replica, now_ms, self._stats.clock())
         return True
 
     def note_input(self, client: Session) -> None:
@@ -162,7 +154,7 @@ class AdmissionQueue:
             self.note_abandoned()
             self._note_timeout(waited_ms)
         else:
-            self._count(writer.commands)
+            self._rounds.add(writer.work)
         self.forget(client)
         client.admit(0)
 
@@ -190,10 +182,6 @@ class AdmissionQueue:
         self._waiting.pop(client, None)
         self._input_ms.pop(client, None)
 
-    def _count(self, commands: int) -> None:
-        self._room -= commands
-        self._commands += commands
-
     def _admit(self, clients: list[Session], now_ms: int) -> None:
         if clients:
             if now_ms - self._admitted_ms >= STANDSTILL_MS:
@@ -204,8 +192,9 @@ class AdmissionQueue:
             if writer is None:
                 continue  # an earlier client has killed it
             self.forget(client)
-            self._count(writer.commands)
-            self._stats.record_wait("admission", writer.commands, writer.since)
+            self._rounds.add(writer.work)
+            commands = sum([count for _, count in writer.work])
+            self._stats.record_wait("admission", commands, writer.since)
             began_ms, ended_ms = self._standstill_ms
             waited_ms = ended_ms - max(began_ms, writer.since_ms)
             if writer.since_ms < self._overtaken_ms:  # otherwise only other nodes have passed it
@@ -217,19 +206,20 @@ class AdmissionQueue:
     def _poll(self) -> None:
         now_ms = self._runtime.monotonic_ms()
         self._polls_ms.append(now_ms)
-        if not self._serials:
+        is_running = self._rounds.is_running
+        if not is_running:
             self._idle_polls += 1
         if self.longest_wait_ms() >= self._size.target_ms or self._cleanup.exists:
             self._needed_ms = now_ms
-        elif now_ms - self._needed_ms >= LINGER_MS and not (self._waiting or self._serials):
+        elif now_ms - self._needed_ms >= LINGER_MS and not (self._waiting or is_running):
             self.is_active = False
-            self._measured, self._overdue = {}, {}
+            self._rounds.stop()
             self._closes.clear()
             return
         self._runtime.call_later(POLL_SECONDS, self._poll)
         if self._is_paused():  # the pause decides about them
             self._admit(list(self._waiting), now_ms)
-        elif failing := [each for each in self._replicas() if _fails_commands(each)]:
+        elif failing := [each for each in self._replicas() if fails_commands(each)]:
             self._admit([c for c, w in self._waiting.items() if w.replica in failing], now_ms)
         # These may not be read any more, so their close would go unnoticed.
         for client in [each for each in self._input_ms if each.poll_closed()]:
@@ -248,67 +238,40 @@ class AdmissionQueue:
             if has_polls_left and now_ms - closed_ms < HOLD_MS_MAX and has_unsubmitted():
                 break
             closes.popleft()
-        if self._overdue:
-            self._overdue = _unanswered(self._overdue)
-        if self._is_full:
-            if not self._is_answered(now_ms):
-                return
-            if self._commands and self._measured:
-                works = [
-                    r.work_ms - ms for r, ms in self._measured.items() if r not in self._overdue
-                ]
-                self._size.record(self._commands, sum(works), now_ms - self._full_ms)
-            self._commands = 0
-            if self._cleanup.holds_next_round():
-                return
-            self._is_full, self._room = False, self._size.commands
-            self._measured = {each: each.work_ms for each in self._replicas()}
-            self._cleanup.begin_round()
-        if self._room > 0 and self._waiting:
-            self._admit(self._choose(now_ms), now_ms)
-        if self._room <= 0:
-            self._is_full, self._full_ms = True, now_ms
-            self._await_submitted()
-
-    def _is_answered(self, now_ms: int) -> bool:
-        self._serials = _unanswered(self._serials)
-        is_overdue = now_ms - self._full_ms >= OVERDUE_ROUNDS * self._size.target_ms
-        if self._serials and is_overdue and len(self._replicas()) > 1:
-            self._overdue.update(self._serials)
-            self._serials = {}
-        return not self._serials
-
-    def _await_submitted(self) -> None:
-        for replica in self._replicas():
-            proposals = replica.proposals
-            serial = proposals.current.serial - (0 if proposals.current.items else 1)
-            if serial > proposals.done_serial and replica not in self._overdue:
-                self._serials[replica] = serial
+        rounds = self._rounds
+        if rounds.open_next(now_ms):
+            if rounds.room > 0 and self._waiting:
+                self._admit(self._choose(now_ms), now_ms)
+            rounds.close_if_full(now_ms)
 
     def _choose(self, now_ms: int) -> list[Session]:
-        chosen: dict[Session, int] = {}
-        waited_ms = self.longest_wait_ms()
+        chosen: dict[Session, float] = {}
+        room, waited_ms = self._rounds.room, self.longest_wait_ms()
         is_patient = waited_ms > max(OVERTAKING_MS_MAX, self._timeout_ms + OVERTAKING_MS_MAX // 2)
         if not self.is_newest_first or is_patient:
-            self._take(self._waiting, self._room, chosen)
+            self._take(self._waiting, room, chosen)
             return list(chosen)
         self._overtaken_ms = now_ms
         oldest = self._take(self._waiting, self._oldest_credit, chosen)
         last_ms = now_ms - waited_ms + OVERTAKING_MS_MAX
-        newest = self._take(reversed(self._waiting), self._room - oldest, chosen, last_ms)
-        self._take(self._waiting, self._room - oldest - newest, chosen)
+        newest = self._take(reversed(self._waiting), room - oldest, chosen, last_ms)
+        self._take(self._waiting, room - oldest - newest, chosen)
         credit = self._oldest_credit - oldest + OLDEST_SHARE * (oldest + newest)
-        self._oldest_credit = min(credit, self._room)
+        self._oldest_credit = min(credit, room)
         return list(chosen)
 
     def _take(
-        self, clients: Iterable[Session], room: float, chosen: dict[Session, int], last_ms: int = 0
-    ) -> int:
-        """Add clients to `chosen` until they fill `room`; return the number of their commands.
+        self,
+        clients: Iterable[Session],
+        room: float,
+        chosen: dict[Session, float],
+        last_ms: int = 0,
+    ) -> float:
+        """Add clients to `chosen` until they fill `room`; return their share of a round.
 
         Those that arrived after `last_ms` are skipped, unless it is 0.
         """
-        taken = 0
+        taken = 0.0
         for client in clients:
             if taken >= room:
                 break
@@ -317,21 +280,7 @@ class AdmissionQueue:
                 continue
             if self._closes and writer.since_ms >= self._closes[0][0]:
                 continue
-            if client not in chosen and writer.replica not in self._overdue:
-                chosen[client] = writer.commands
-                taken += writer.commands
+            if client not in chosen and not self._rounds.is_overdue(writer.replica):
+                share = chosen[client] = self._size.share_of(writer.work)
+                taken += share
         return taken
-
-
-def _fails_commands(replica: Replica) -> bool:
-    """Return whether a replica's clients are due an error or a redirect, which must not wait."""
-    has_no_leader = replica.redirects or not replica.raft.leader_id
-    return has_no_leader or replica.is_dropped or bool(replica.refusals.busy)
-
-
-def _unanswered(serials: dict[Replica, int]) -> dict[Replica, int]:
-    return {
-        replica: serial
-        for replica, serial in serials.items()
-        if replica.proposals.done_serial < serial and not _fails_commands(replica)
-    }

@@ -1,55 +1,109 @@
-"""Sizes the rounds in which writers are admitted, by the time that their commands take to run."""
+"""The rounds in which writers are admitted: the next one begins when the last is answered."""
 
+from collections.abc import Callable
 from typing import Final
 
-from respkv.node.runtime.node_runtime import NodeRuntime
+from respkv.node.admission.cleanup import CleanupLag
+from respkv.node.admission.round_size import RoundSize, Work
+from respkv.replica.replica import Replica
 
-ROUND_MS: Final = 20  # of execution, with a fast disk and near peers
-LATENCY_MS_MAX: Final = 100  # a disk that hangs must not cause huge rounds afterwards
-FIRST_SIZE: Final = 32  # commands
-GROWTH_MAX: Final = 4
-WORK_SHARE_MIN: Final = 0.1  # a round that mostly waits, as for a peer's disk, may be larger
+OVERDUE_ROUNDS: Final = 5  # after so many times its length, other partitions do not await a round
+CLEANUP_MS_MAX: Final = 800  # between two rounds: other nodes' writers may take what cleanup frees
 
 
-class RoundSize:
-    """The number of commands that a round admits.
+class Rounds:
+    """The current round is open until it is full, and then running until it is answered."""
 
-    It follows execution time, not the time until the replies: that includes the disk, the network
-    and the rounds of other nodes, none of which a smaller round would shorten.
-    """
+    def __init__(
+        self, replicas: Callable[[], list[Replica]], size: RoundSize, cleanup: CleanupLag
+    ) -> None:
+        self.room = 0.0  # the share of the current round that is free
+        self._replicas = replicas
+        self._size = size
+        self._cleanup = cleanup
+        self._serials: dict[Replica, int] = {}  # of the batches that a full round awaits
+        self._overdue: dict[Replica, int] = {}  # likewise, of earlier rounds
+        self._is_full = False
+        self._full_ms = 0
+        self._measured: dict[Replica, int] = {}  # their `work_ms` when the round began
 
-    def __init__(self, runtime: NodeRuntime) -> None:
-        self.commands = FIRST_SIZE
-        self.whole_ms = ROUND_MS
-        self.target_ms: float = ROUND_MS  # this node's share of that
-        self._runtime = runtime
-        self._syncs, self._sync_seconds, self._sync_ms = 0, 0.0, 0.0
-        self._recent_commands = self._recent_ms = 0.0  # decaying sums
+    @property
+    def is_running(self) -> bool:
+        """Whether a full round awaits replies."""
+        return len(self._serials) > 0
 
-    def reset(self) -> None:
-        """Forget what commands cost: the next overload may have others."""
-        self.commands = FIRST_SIZE
-        self._recent_commands = self._recent_ms = 0.0
+    def is_overdue(self, replica: Replica | None) -> bool:
+        """Return whether a replica has yet to answer an earlier round."""
+        return replica in self._overdue
 
-    def tick(self, nodes: int) -> None:
-        """Lengthen the rounds by the latency of a commit, during which the node would be idle.
+    def start(self, now_ms: int) -> None:
+        """Count what is in flight as the first round."""
+        self._size.reset()
+        self._cleanup.begin_round()
+        self.room = 0.0
+        self.close_if_full(now_ms)
 
-        So many `nodes` share that time.
-        """
-        runtime = self._runtime
-        if runtime.syncs > self._syncs:
-            seconds = (runtime.sync_seconds - self._sync_seconds) / (runtime.syncs - self._syncs)
-            sync_ms = min(1000 * seconds, LATENCY_MS_MAX) * runtime.log_writer.wait_for_sync
-            self._sync_ms += (sync_ms - self._sync_ms) / 4
-            self._syncs, self._sync_seconds = runtime.syncs, runtime.sync_seconds
-        latency_ms = min(self._sync_ms + runtime.peer_clocks.round_trip_ms(), LATENCY_MS_MAX)
-        self.whole_ms = int(ROUND_MS + 2 * latency_ms)
-        self.target_ms = self.whole_ms / max(nodes, 1)
+    def stop(self) -> None:
+        """Drop the references to replicas."""
+        self._measured, self._overdue = {}, {}
 
-    def record(self, commands: int, work_ms: int, elapsed_ms: int) -> None:
-        """Adapt to a round that has been answered."""
-        self._recent_commands = self._recent_commands / 2 + commands
-        self._recent_ms = self._recent_ms / 2 + work_ms
-        wanted_ms = max(self.target_ms, min(WORK_SHARE_MIN * elapsed_ms, LATENCY_MS_MAX))
-        fitting = int(self._recent_commands * wanted_ms / max(self._recent_ms, 1))
-        self.commands = max(1, min(fitting, max(self.commands, GROWTH_MAX * commands)))
+    def add(self, work: Work) -> None:
+        """Count admitted commands."""
+        self.room -= self._size.count(work)
+
+    def use_up(self) -> None:
+        """Let no more commands join the current round."""
+        self.room = 0.0
+
+    def open_next(self, now_ms: int) -> bool:
+        """Begin a round if the last one has ended. Return whether one is open."""
+        if self._overdue:
+            self._overdue = _unanswered(self._overdue)
+        if not self._is_full:
+            return True
+        if not self._is_answered(now_ms):
+            return False
+        if self._measured:
+            works = [r.work_ms - ms for r, ms in self._measured.items() if r not in self._overdue]
+            self._size.record(sum(works), now_ms - self._full_ms)
+        self._size.begin_round()
+        if now_ms - self._full_ms < CLEANUP_MS_MAX and self._cleanup.holds_next_round():
+            self._measured = {}
+            return False
+        self._is_full, self.room = False, 1.0
+        self._measured = {each: each.work_ms for each in self._replicas()}
+        self._cleanup.begin_round()
+        return True
+
+    def close_if_full(self, now_ms: int) -> None:
+        """Begin to await the replies of a round that has no room left."""
+        if self.room > 0:
+            return
+        self._is_full, self._full_ms = True, now_ms
+        for replica in self._replicas():
+            proposals = replica.proposals
+            serial = proposals.current.serial - (0 if proposals.current.items else 1)
+            if serial > proposals.done_serial and replica not in self._overdue:
+                self._serials[replica] = serial
+
+    def _is_answered(self, now_ms: int) -> bool:
+        self._serials = _unanswered(self._serials)
+        is_overdue = now_ms - self._full_ms >= OVERDUE_ROUNDS * self._size.target_ms
+        if self._serials and is_overdue and len(self._replicas()) > 1:
+            self._overdue.update(self._serials)
+            self._serials = {}
+        return not self._serials
+
+
+def fails_commands(replica: Replica) -> bool:
+    """Return whether a replica's clients are due an error or a redirect, which must not wait."""
+    has_no_leader = replica.redirects or not replica.raft.leader_id
+    return has_no_leader or replica.is_dropped or bool(replica.refusals.busy)
+
+
+def _unanswered(serials: dict[Replica, int]) -> dict[Replica, int]:
+    return {
+        replica: serial
+        for replica, serial in serials.items()
+        if replica.proposals.done_serial < serial and not fails_commands(replica)
+    }

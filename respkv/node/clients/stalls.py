@@ -5,14 +5,13 @@ from typing import Final
 
 from respkv.node.clients.session import Session
 from respkv.node.runtime.node_runtime import NodeRuntime
-from respkv.replica.delays import DELAYED_MS
+from respkv.replica.delays import DELAYED_MS, FULL_SOCKET_BYTES_MIN
 from respkv.steps import Waits
 
 ACCEPTING_TURNS: Final = 16  # enough to set up the connections of a full listen queue
 READ_AHEAD_BYTES_MAX: Final = 64 << 20  # of all clients together
 READ_AHEAD_POLL_SECONDS: Final = 0.05  # a sender with more data goes on within a round trip
 READ_AHEAD_POLLS_MAX: Final = 10
-FULL_SOCKET_BYTES_MIN: Final = 16 << 10  # less input than this cannot have filled a socket
 
 
 class Stalls:

@@ -3,12 +3,15 @@
 from collections.abc import Iterable
 from typing import Final
 
+from respkv.commands.table import SCRIPT, lookup
+from respkv.keyspace.positions.requests import ONCE_WORDS
 from respkv.node.clients.session import Session
 from respkv.node.frontend.lookahead import first_write, written_slots
+from respkv.node.frontend.once import ONCE
 from respkv.node.node import Node
 from respkv.node.routing.router import UNROUTED, ClusterRouter
 from respkv.replica.client import Client
-from respkv.wire.run import Run
+from respkv.wire.run import Argv, Run
 
 COMMAND_BYTES: Final = 1_024  # a longer command counts as several
 
@@ -18,17 +21,28 @@ def awaits_admission(node: Node, client: Session, runs: list[Run]) -> bool:
     write = first_write(client, runs)
     if write is None:
         return False
-    commands = sum([len(argvs) + len(raw) // COMMAND_BYTES for argvs, raw in runs])
+    work = [(_kind_of(argvs[0]), len(argvs) + len(raw) // COMMAND_BYTES) for argvs, raw in runs]
     if client.transaction is not None:
-        commands += len(client.transaction.commands)
+        work += [(_kind_of(queued[1]), 1) for queued in client.transaction.commands]
     router = node.router
     if not isinstance(router, ClusterRouter):
-        return node.admission.holds(client, commands, router)
+        return node.admission.holds(client, work, router)
     slot = (written_slots([([write], b"")]) or [UNROUTED])[0]
     replica = None if slot == UNROUTED else router.replica_of(slot)
     if replica is None and slot != UNROUTED:
         return False  # it is due a redirect
-    return node.admission.holds(client, commands, replica)
+    return node.admission.holds(client, work, replica)
+
+
+def _kind_of(argv: Argv) -> int:
+    """Return a hash of the script that a call runs, or else of its command's name."""
+    command = lookup(argv[0])
+    if command is ONCE and len(argv) > ONCE_WORDS:
+        argv = argv[ONCE_WORDS : ONCE_WORDS + 2]
+        command = lookup(argv[0])
+    if command is None:
+        return 0
+    return hash(argv[1] if command.flags & SCRIPT and len(argv) > 1 else command.name)
 
 
 def submitters_of(node: Node, client: Session) -> Iterable[Client]:

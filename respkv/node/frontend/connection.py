@@ -25,7 +25,7 @@ from respkv.node.frontend.output import COUNTED_BYTES_MIN, ConnectionOutput
 from respkv.node.frontend.prefetch import probe_requests
 from respkv.node.node import Node
 from respkv.replica.client import Client
-from respkv.replica.delays import DELAYED_MS
+from respkv.replica.delays import DELAYED_MS, FULL_SOCKET_BYTES_MIN
 from respkv.replica.pipeline import COMMANDS_MAX
 from respkv.wire.run import Argv, Run
 
@@ -41,6 +41,7 @@ LONG_BYTES_MIN: Final = 6 * COMMANDS_MAX  # shorter input cannot be a long pipel
 PARSED_COMMAND_BYTES: Final = 200  # of memory, besides its RESP form
 COMMAND_BYTES_MAX: Final = 1 << 30  # unless client-query-buffer-limit is higher
 LINGER_SECONDS: Final = 1  # for a killed client to read its last replies
+QUEUED_BYTES_MAX: Final = 1 << 20  # read on during a wait for admission, to see a close behind them
 BURST_BYTES_MIN: Final = 512  # shorter input takes about as long to read as to run
 # Timeout after EOF: a half-closed client may have gone unnoticed
 HALF_CLOSED_SECONDS_MAX: Final = 5
@@ -66,7 +67,8 @@ class Connection(ConnectionOutput):
         self._unread_streamed_bytes = 0  # of a streamed reply that it has stopped reading
         self._submitted_bytes = 0  # of large input, since the client was last found idle
         self._name_sizes: NameSizes | None = None
-        self._has_eof = False  # EOF has arrived, and its handling is deferred
+        self._has_read_all = False  # EOF has arrived,
+        self._has_eof = False  # and its handling is deferred
         self._is_released = False  # the node has forgotten the client
         # A barrier holds a pipeline's commands back, because one of them waits for the peers.
         self._gathers = False
@@ -117,6 +119,8 @@ class Connection(ConnectionOutput):
                 self._note_delay(self.node.check_stall(), True)
         if self._delayed_unread:
             self._read_delayed(len(data))
+        if len(data) >= FULL_SOCKET_BYTES_MIN and self.node.admission.is_active:
+            self.node.admission.keep_place(partial(self._may_have_closed, self.input_serial))
         if self._waiting is None and not self._read_pause_reasons:
             if len(data) <= CHUNK_BYTES or self._parser.in_long_argument:
                 self.node.runtime.begin_input(self)
@@ -141,7 +145,8 @@ class Connection(ConnectionOutput):
 
     def _note_queued_input(self) -> None:
         self.node.admission.note_input(self)
-        if self._backlog.size > CHUNK_BYTES:
+        is_tight = self.node.client_memory.is_tight
+        if self._backlog.size > (CHUNK_BYTES if is_tight else QUEUED_BYTES_MAX):
             self._pause_reading(ADMISSION)
 
     def _check_input(self) -> None:
@@ -494,6 +499,7 @@ class Connection(ConnectionOutput):
 
     def eof_received(self) -> bool:
         """Handle a half-close. Return True to stay open until all requests are answered."""
+        self._has_read_all = True
         if self._awaits_admission and self.id in self.node.clients:
             self.node.admission.client_closed(self)
         self.send_replies()
@@ -517,6 +523,19 @@ class Connection(ConnectionOutput):
                 submitters = list(submitters)  # the router may forget them next
             node.admission.keep_place(partial(self._has_unsubmitted, submitters))
 
+    def _may_have_closed(self, input_serial: int) -> bool:
+        """Return whether writes are unsubmitted that a close follows, or may follow unseen.
+
+        A close arrives only once the socket has had room for the input before it.
+        """
+        if self.closing or self.has_given_up or not self.authenticated:
+            return False
+        if self._has_read_all:
+            return self._has_unsubmitted(submitters_of(self.node, self))
+        has_unread, has_closed = socket_state(self._transport)
+        may_write = self._awaits_admission or self.input_serial == input_serial
+        return has_closed or (has_unread and may_write and self._read_pause_reasons <= {BACKLOG})
+
     def _has_unsubmitted(self, submitters: Iterable[Client]) -> bool:
         if self._has_input() and self._has_requests_left() and not self.closing:
             return True
@@ -531,7 +550,7 @@ class Connection(ConnectionOutput):
 
     def connection_lost(self, error: Exception | None) -> None:
         """Drop the output after the socket has closed. Requests that have arrived still run."""
-        self._is_lost = True
+        self._is_lost = self._has_read_all = True
         self.replies.clear()
         self._withheld.clear()
         self._withheld_bytes = self._unread_streamed_bytes = 0

@@ -5,11 +5,10 @@ from functools import partial
 from typing import Any, Final
 
 from respkv.network.socket_state import socket_state
-from respkv.node.clients.stalls import FULL_SOCKET_BYTES_MIN
 from respkv.node.frontend.buffers.query_buffer import QueryBuffer
 from respkv.node.frontend.dispatch import Dispatcher
 from respkv.node.node import Node
-from respkv.replica.delays import DELAYED_MS
+from respkv.replica.delays import DELAYED_MS, FULL_SOCKET_BYTES_MIN
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Argv, Run, encode_command
 

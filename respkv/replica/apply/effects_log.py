@@ -12,13 +12,11 @@ from respkv.commands.table import BLOCKING, Argv, lookup
 from respkv.errors import CommandError
 from respkv.keyspace.context import Effects
 from respkv.keyspace.keyspace import Keyspace, Watched
-from respkv.wire.run import encode_command
+from respkv.wire.run import EXEC, MULTI, encode_command
 
 COMMANDS_MAX: Final = 1_000_000  # script calls per entry; applying this many takes several seconds
 TOO_LONG: Final = b"ERR a script may not write more than %d bytes at once"
 TOO_MANY: Final = b"ERR a script may not call more than %d commands that write"
-_MULTI: Final = b"*1\r\n$5\r\nMULTI\r\n"
-_EXEC: Final = b"*1\r\n$4\r\nEXEC\r\n"
 
 
 class EntryEffects(Effects):
@@ -104,9 +102,9 @@ class EntryEffects(Effects):
                 1  # the single call has already advanced the position
             )
             return True
-        self._put(_MULTI)
+        self._put(MULTI)
         self.payload += called
-        self._put(_EXEC)
+        self._put(EXEC)
         return True
 
     def _select(self, db: int) -> None:

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 from functools import partial
-from typing import Final
 
 from respkv.errors import CommandError
 from respkv.replica.batch import COLLECTING, COMPOSED, LOCAL, LOGGED, READ, Batch, replying
@@ -10,9 +9,7 @@ from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaBase
 from respkv.replica.delays import BYTES_PER_MS, DELAYED_MS, TOO_LATE, must_drop
 from respkv.replica.principal import PRINCIPAL_COMMAND
-
-MULTI: Final = b"*1\r\n$5\r\nMULTI\r\n"
-EXEC: Final = b"*1\r\n$4\r\nEXEC\r\n"
+from respkv.wire.run import EXEC, MULTI
 
 
 def limit_ms(replica: ReplicaBase) -> int:

@@ -40,13 +40,13 @@ from respkv.replica.batch import COMPOSED, LOGGED, Argv, database_number, select
 from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaParts
 from respkv.replica.core.blocking import BlockedClients
-from respkv.replica.core.late_writes import EXEC, MULTI, hold_write, limit_ms
+from respkv.replica.core.late_writes import hold_write, limit_ms
 from respkv.replica.core.reads import ReadPath
 from respkv.replica.delays import TOO_LATE, must_drop
 from respkv.replica.node_storage import AMPLE
 from respkv.replica.pipeline import Pipeline
 from respkv.replica.prefetch import refusal_for_read_error
-from respkv.wire.run import encode_command
+from respkv.wire.run import EXEC, MULTI, encode_command
 from respkv.wire.streamed_reply import LONG_ITEMS
 
 ENTRY_BYTES_MAX: Final = 1 << 20  # a batch is sealed here; a larger command is sent alone

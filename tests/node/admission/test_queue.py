@@ -114,3 +114,18 @@ def test_a_closed_pipeline_keeps_its_place_behind_a_long_round():
         enqueue(cluster, node, *["WATCH other", "MULTI", "INCR n", "EXEC"] * 4).close()
         cluster.advance(0.003)
         assert node.call("INCR", "n") == 5
+
+
+def test_many_cheap_writes_make_no_room_for_many_expensive_ones():
+    with faulty(SimulatedServer) as (cluster, _):
+        node = cluster.leader()
+        fall_behind(cluster, node, 0.02).replies(40)
+        for count in (40, 200):
+            enqueue(cluster, node, *["INCR n"] * count).replies(count)
+        node.hang_disk(0.1)
+        expensive = [node.raw_client() for _ in range(60)]
+        for client in expensive:
+            client.send_all("APPEND k slow")
+        cluster.advance(0.01)
+        assert int(node.info("respkv")["admission_waiting_clients"]) > 20
+        assert sorted(client.reply() for client in expensive) == list(range(4, 244, 4))

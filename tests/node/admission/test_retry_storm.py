@@ -1,6 +1,7 @@
 """Clients offer twice the capacity, time out, close and retry."""
 
 import signal
+import socket
 import time
 from contextlib import ExitStack
 
@@ -15,11 +16,15 @@ from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
 
+# A few of these keep the queue active for a second.
+SLOW = ["EVAL", "for _ = 1, 3e6 do end return redis.call('INCR', 'n')", "0"]
 
-def test_replies_still_come_in_time_and_no_backlog_remains(tmp_path):
+
+@pytest.mark.parametrize("logs_in", [False, True])
+def test_replies_still_come_in_time_and_no_backlog_remains(tmp_path, logs_in):
     with ServerProcess(tmp_path) as server, Client(server.port) as patient:
         capacity = measure_capacity([server.port], 2)
-        assert timely_share([server.port], capacity, timeouts=6) > 0.2
+        assert timely_share([server.port], capacity, timeouts=6, logs_in=logs_in) > 0.2
         began = time.monotonic()
         assert patient.call("SET", "after", "1") == b"OK"
         assert time.monotonic() - began < TIMEOUT_REQUESTS / capacity
@@ -73,8 +78,7 @@ def test_a_write_runs_if_its_connection_is_reset_before_it_is_accepted(tmp_path)
 
 def test_a_connection_that_closed_before_it_was_accepted_keeps_its_place(tmp_path):
     with ServerProcess(tmp_path) as server, Client(server.port) as later:
-        slow = ["EVAL", "for _ = 1, 3e6 do end return redis.call('INCR', 'n')", "0"]
-        later.pipeline(*[slow] * 8)  # the queue stays active for a second
+        later.pipeline(*[SLOW] * 8)
         later.call("INCR", "n")
         with Client(server.port) as other:  # epoll reports the socket that was last read first
             other.call("PING")
@@ -84,3 +88,20 @@ def test_a_connection_that_closed_before_it_was_accepted_keeps_its_place(tmp_pat
         later.send("RPUSH", "order", "later")
         server.process.send_signal(signal.SIGCONT)
         assert later.reply() == 2
+
+
+def test_a_write_keeps_its_place_if_its_close_is_behind_much_input(tmp_path):
+    with ServerProcess(tmp_path) as server, Client(server.port) as later:
+        first = Client(server.port)
+        first.socket.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1 << 20)
+        later.pipeline(*[SLOW] * 8)
+        first.call("INCR", "n")
+        server.process.send_signal(signal.SIGSTOP)
+        for _ in range(15):
+            first.send("SET", "filler", "x" * 20_000)
+        first.send("RPUSH", "order", "first")
+        first.socket.shutdown(socket.SHUT_WR)
+        later.send("RPUSH", "order", "later")
+        server.process.send_signal(signal.SIGCONT)
+        with first:
+            assert later.reply() == 2

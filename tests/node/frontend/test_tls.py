@@ -11,6 +11,7 @@ import pytest
 import redis
 
 from tests.harness.certificates import Authority, openssl
+from tests.harness.local_cluster import reset
 from tests.harness.ports import listening_port
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
@@ -316,3 +317,23 @@ def test_an_expiring_certificate_is_logged(
     assert len(lines) == 1
     assert own.cert in lines[0]
     assert "SIGHUP" in lines[0]
+
+
+def test_a_write_and_a_close_may_arrive_with_the_end_of_the_handshake(shared):
+    context = ssl.create_default_context(cafile=shared.authority.cert)
+    context.load_cert_chain(shared.client.cert, shared.client.key)
+    incoming, outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+    tls = context.wrap_bio(incoming, outgoing, server_hostname="localhost")
+    with shared.connect() as later:
+        later.ping()
+        plain = socket.create_connection(("127.0.0.1", shared.tls_port), 30)
+        while True:
+            try:
+                tls.write(b"RPUSH order first\r\n")
+                break
+            except ssl.SSLWantReadError:
+                plain.sendall(outgoing.read())
+                incoming.write(plain.recv(65_536))
+        plain.sendall(outgoing.read())
+        reset(plain)
+        assert later.rpush("order", "later") == 2

@@ -9,7 +9,7 @@ from respkv.keyspace.cache import value_records
 from respkv.keyspace.slots import PARTITIONS_MAX
 from respkv.keyspace.snapshots import unsaved
 from respkv.keyspace.watch import recent_changes
-from respkv.node.admission import rounds
+from respkv.node.admission import round_size
 from respkv.node.split import leader
 from respkv.replica.apply import poison_entries
 from respkv.replica.core import execution, writes
@@ -27,7 +27,7 @@ SPLIT_KEYS = leader.STEP_KEYS
 PAGES_SEMANTICS = checkpointer.PAGES_SEMANTICS
 RETRY_TICKS = poison_entries.RETRY_TICKS
 REPLAY_MS = threshold.REPLAY_MS
-ROUND_MS, FIRST_ROUND = rounds.ROUND_MS, rounds.FIRST_SIZE
+ROUND_MS, FIRST_ROUND = round_size.ROUND_MS, round_size.FIRST_SIZE
 CHANGES_KEPT = recent_changes.CHANGES_KEPT
 
 
@@ -63,7 +63,7 @@ class Limits:
         vars(threshold)["REPLAY_MS"] = self.replay_ms
         for module in (keyspace, recent_changes):
             vars(module)["CHANGES_KEPT"] = self.changes_kept
-        vars(rounds).update(ROUND_MS=self.round_ms, FIRST_SIZE=self.first_round)
+        vars(round_size).update(ROUND_MS=self.round_ms, FIRST_SIZE=self.first_round)
         vars(leader)["STEP_KEYS"] = self.split_keys
         vars(topology)["PARTITIONS_MAX"] = self.partitions
         vars(lua_state)["READ_CHECKPOINTS_MAX"] = self.read_checks
