@@ -8,8 +8,9 @@ from contextvars import ContextVar
 from typing import Final
 
 from respkv.http.problems import unavailable
+from respkv.replica.delays import DELAYED_MS
 
-DELAYED_SECONDS: Final = 0.25  # as in `replica/delays.py`
+DELAYED_SECONDS: Final = DELAYED_MS / 1000
 LATE_SECONDS: Final = 5.5  # above `RETRY_SECONDS`, whose errors name the cause
 
 

@@ -16,7 +16,7 @@ _NOT: Final = b"NOT-"
 _TEXTS: Final[dict[bytes, Callable[[Session], bytes]]] = {
     b"ADDR": lambda client: client.peer.encode(),
     b"LADDR": lambda client: client.local.encode(),
-    b"IP": lambda client: client.peer.rpartition(":")[0].encode(),
+    b"IP": lambda client: client.host.encode(),
     b"NAME": lambda client: client.name,
     b"LIB-NAME": lambda client: client.library,
     b"LIB-VER": lambda client: client.library_version,

@@ -113,9 +113,9 @@ class LibraryWarnings:
             known.last_seen_ms = now_ms
             return known
         name = f" named {_escaped(client.name)}" if client.name else ""
-        description = f"the {_escaped(client.library)} client{name} at {_host(client)}"
+        description = f"the {_escaped(client.library)} client{name} at {client.host}"
         self._applications[identity] = _Application(
-            description, _host(client), client.library not in _GO, now_ms, now_ms
+            description, client.host, client.library not in _GO, now_ms, now_ms
         )
         if len(self._applications) > APPLICATIONS_MAX:
             del self._applications[next(iter(self._applications))]
@@ -203,12 +203,8 @@ def _identity(client: Session) -> bytes:
     """
     return b"%d %b" % (
         client.library in _GO,
-        client.name[:TEXT_BYTES_MAX] or _host(client).encode(),
+        client.name[:TEXT_BYTES_MAX] or client.host.encode(),
     )
-
-
-def _host(client: Session) -> str:
-    return client.peer.rpartition(":")[0].strip("[]")
 
 
 def _escaped(text: bytes) -> str:

@@ -111,6 +111,11 @@ class Session(Client):
         self.barrier_input = 0  # the last `input_serial` that waited for the messages in flight
 
     @property
+    def host(self) -> str:
+        """The client's IP address, or the path of the Unix socket."""
+        return self.peer.rpartition(":")[0]
+
+    @property
     def endpoint(self) -> ClientEndpoint:
         """The endpoint that the client connected to, which selects the advertised addresses."""
         raise NotImplementedError

@@ -51,8 +51,8 @@ def answer(session: Connection, argv: Argv) -> Reply:
     cluster = session.node.cluster
     if not isinstance(cluster, ClusterCoordinator):
         raise CommandError(b"ERR the node runs standalone, with cluster-enabled no")
-    host = session.peer.rpartition(":")[0]
-    fields: Reply = cluster.bootstrapper.answer(argv, session.node.runtime.monotonic_ms(), host)
+    now_ms = session.node.runtime.monotonic_ms()
+    fields: Reply = cluster.bootstrapper.answer(argv, now_ms, session.host)
     return fields or OK
 
 

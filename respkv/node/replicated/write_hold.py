@@ -127,7 +127,7 @@ class WriteHold:
 
 
 def _is_unnamed_client_of(hosts: set[str], client: Session) -> bool:
-    return not client.library and client.peer.rpartition(":")[0].strip("[]") in hosts
+    return not client.library and client.host in hosts
 
 
 class _WritesInFlight:

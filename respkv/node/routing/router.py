@@ -793,7 +793,7 @@ def _needs_slot_map(command: Command, argv: Argv) -> bool:
 
 
 def _client_key(connection: Session) -> ClientKey:
-    return connection.peer.rpartition(":")[0], connection.library
+    return connection.host, connection.library
 
 
 def _uses_libraries(argv: Argv) -> bool:

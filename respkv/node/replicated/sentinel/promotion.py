@@ -46,7 +46,7 @@ class PromotionNotice:
         self._notified, self._uninformed = set(), {}
         for client in self._node.clients.values():
             if client.library == LIBRARY:
-                self._uninformed.setdefault(_host(client.peer), []).append(client.id)
+                self._uninformed.setdefault(client.host, []).append(client.id)
 
     def _notify_subscribers(self) -> None:
         for client in self._node.clients.values():
@@ -56,7 +56,7 @@ class PromotionNotice:
                 if channel.endswith(CONFIGURATION_CHANNEL):
                     client.push(encode(Push([CHANNEL.message, channel, b"*"]), client.resp))
                     self._notified.add(client.id)
-                    self._uninformed.pop(_host(client.peer), None)
+                    self._uninformed.pop(client.host, None)
 
     def _close_uninformed(self) -> None:
         """The channel can be renamed, turned off, or denied by the ACL."""
@@ -64,7 +64,3 @@ class PromotionNotice:
             for client in filter(None, map(self._node.clients.get, ids)):
                 if not (client.subscriptions or client.is_tracking or client.is_waiting):
                     client.quit()
-
-
-def _host(address: str) -> str:
-    return address.rpartition(":")[0]
