@@ -1,6 +1,6 @@
 """`python -m bench.publish`: measures every figure of the README and the manual, and writes them.
 
-It takes over an hour and a half, on a machine that does nothing else. Name runs to repeat only those.
+It takes over two hours, on a machine that does nothing else. Name runs to repeat only those.
 """
 
 import argparse
@@ -34,6 +34,7 @@ RUNS = {
     "many-keys": f"many-keys {_PEERS} --keys 10000000",
     "misses": f"misses {_PEERS} --seconds 1",
     "elements": f"elements {_PEERS}",
+    "overload": "overload --builds 'valkey-server,respkv compiled' --rounds 3",
     "large": f"huge-commands {_PEERS}",
     "search": f"json,search,search-vectors,search-restart {_ALONE} --keys 100000",
     "features": f"retries,feed,http,fixtures {_ALONE}",
