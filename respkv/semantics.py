@@ -78,6 +78,7 @@ READ_REPORT_SEMANTICS: Final = 8  # replicas tell each other which keys were rea
 # A forwarded batch carries its pub/sub messages, and a follower can wait for the leader's messages.
 MESSAGE_ORDER_SEMANTICS: Final = 8
 SCRIPT_DIGEST_SEMANTICS: Final = 8  # a forwarded batch names its scripts by their digests
+WORD_TABLE_SEMANTICS: Final = 8  # peers compress the frames of forwarded scripts
 SCRIPT_READS_SEMANTICS: Final = 8  # forwarded results list the keys that a tracked script has read
 DEADLINE_SEMANTICS: Final = 8  # writes between nodes have deadlines, by the recipient's clock
 SHARD_RELAY_SEMANTICS: Final = 8  # all replicas of a slot get the messages of its shard channels

@@ -46,7 +46,7 @@ MODULES = {
     "keyspace/watch/": ("recent_changes", "table"),
     "log/": ("durable_end", "entry_index", "file_io", "partition", "records", "segment", "wal"),
     "network/": ("socket_writer",),
-    "network/peer/": ("fault_hook", "link", "protocol", "publish_queue", "send_queue", "transport"),
+    "network/peer/": ("fault_hook", "link", "protocol", "publish_queue", "send_queue", "transport", "word_table"),
     "network/tls/": ("transport",),
     "node/": ("node", "script_control"),
     "node/acl/": ("conditional",),

@@ -11,16 +11,18 @@ import pytest
 import uvloop
 
 from respkv.consensus.messages import APPEND, HEARTBEAT, Message
-from respkv.entry import Entry
+from respkv.entry import FORWARDED, Entry
 from respkv.network.peer import protocol
 from respkv.network.peer.handshake import NONCE_BYTES, Acceptor, Dialer, Identity
 from respkv.network.peer.protocol import CHALLENGE, HELLO, PROOF, REFUSAL, SLICE_BYTES, WELCOME
-from respkv.network.peer.send_queue import CHUNK, MESSAGES, PeerQueue, message_bounds
+from respkv.network.peer.send_queue import CHUNK, COMPRESSED, MESSAGES, PeerQueue, message_bounds
 from respkv.network.peer.transport import UNAUTHENTICATED_MAX
 from respkv.replica.protocol.codec import PeerMessage, decode_message
+from respkv.replica.protocol.forward import with_origin
 from respkv.replica.protocol.snapshot_transfer import SnapshotChunk
-from respkv.semantics import SEMANTICS
+from respkv.semantics import SEMANTICS, WORD_TABLE_SEMANTICS
 from respkv.wire.frames import MORE, Frame, FrameSplitter, pack_frame
+from respkv.wire.run import encode_command
 from tests.network.peers import peer_network
 
 HOST = "127.0.0.1"
@@ -653,6 +655,7 @@ async def test_invalid_input_is_refused_and_the_node_keeps_working(
         (MESSAGES, b"\1\0\0\0\x63"),
         (CHUNK, b"\x63"),
         (CHUNK, b""),
+        (COMPRESSED, b"\0\1"),
         (HELLO, b""),
         (99, b""),
     ],
@@ -728,3 +731,27 @@ async def test_a_message_cut_off_by_the_end_of_a_connection_is_not_delivered(
         queue.add(0, heartbeat(2, 1))
         raw.writer.write(b"".join(queue.pop_frames(1 << 20)))
         await cluster.until(lambda: node.delivered == [("heartbeat", 1)])
+
+
+@pytest.mark.parametrize("semantics", [WORD_TABLE_SEMANTICS - 1, WORD_TABLE_SEMANTICS])
+async def test_script_effects_are_compressed_after_the_upgrade_and_across_reconnects(
+    cluster: Cluster, semantics: int
+) -> None:
+    a, b = await cluster.pair()
+    effects = encode_command([b"DEL", *(b"bull:mail:%d:dependencies" % at for at in range(50))])
+    payload = with_origin(2, 1, 1, effects, results=b":0")
+    entry = Entry(1, 1, 0, payload, kind=FORWARDED, semantics=semantics)
+    counters = a.network.counters
+    for reconnects in 1, 2:
+        before = counters.bytes_sent
+        for _ in range(10):
+            a.send(Message(APPEND, 1, 2, 1, entries=[entry]))
+        await cluster.until(lambda: len(b.inbox) == 10)
+        assert {entry_of(message).payload for _, message in b.inbox} == {payload}
+        share = (counters.bytes_sent - before) / (10 * len(payload))
+        assert share < 0.6 if semantics == WORD_TABLE_SEMANTICS else share > 1
+        b.inbox.clear()
+        a.network.links[2].disconnect()
+        async with asyncio.timeout(TIMEOUT_SECONDS):
+            while counters.reconnects < reconnects:
+                await asyncio.sleep(0)

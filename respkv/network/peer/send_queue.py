@@ -14,13 +14,16 @@ from librt.strings import BytesWriter, read_u32_le, write_u32_le
 
 from respkv.consensus.messages import APPEND, Message
 from respkv.errors import FrameError
+from respkv.network.peer.word_table import COMPRESSED_BODY_BYTES_MAX, WordTable
 from respkv.replica.protocol.codec import PeerMessage, encode_message
-from respkv.replica.protocol.forward import Forward
+from respkv.replica.protocol.forward import Forward, has_results
 from respkv.replica.protocol.snapshot_transfer import SnapshotChunk
+from respkv.semantics import WORD_TABLE_SEMANTICS
 from respkv.wire.frames import BODY_BYTES_MAX, MORE, frame_parts
 
 MESSAGES: Final = 16  # frame types: complete messages, each with a length prefix
 CHUNK: Final = 17  # a part of one message
+COMPRESSED: Final = 19  # the body of a MESSAGES frame; see `word_table.py`
 
 EXPRESS_BYTES_MAX: Final = 64 << 10
 # Extra capacity for control messages, beyond the bound for entries and snapshots: a slow peer must
@@ -39,6 +42,7 @@ class _Body:
         self.buffer = BytesWriter()
         self.messages = 0
         self.bytes = 0  # including length prefixes
+        self.has_scripts = False
 
 
 class PeerQueue:
@@ -55,6 +59,7 @@ class PeerQueue:
         self._bulk: deque[_Bulk] = deque()
         self._bulk_partitions: dict[int, int] = {}  # partition → its messages in the bulk queue
         self._sent_of_first = 0  # bytes of the first bulk message that are sent
+        self._words = WordTable()
 
     def add(self, partition: int, message: PeerMessage) -> bool:
         """Queue a message; return False if the queue is full."""
@@ -77,11 +82,11 @@ class PeerQueue:
             self._bulk.append((partition, size, deque(encoded)))
             self._bulk_partitions[partition] = self._bulk_partitions.get(partition, 0) + 1
         else:
-            self._add_express(encoded, size)
+            self._add_express(encoded, size, _has_forwarded_script(message))
         self.bytes += size
         return True
 
-    def _add_express(self, encoded: list[bytes], size: int) -> None:
+    def _add_express(self, encoded: list[bytes], size: int, has_script: bool) -> None:
         express = self._express
         if not express or express[-1].bytes + SIZE_BYTES + size > BODY_BYTES_MAX:
             express.append(_Body())
@@ -89,6 +94,8 @@ class PeerQueue:
         write_u32_le(body.buffer, size)
         for part in encoded:
             body.buffer.write(part)
+        if has_script:
+            body.has_scripts = True
         body.messages += 1
         body.bytes += SIZE_BYTES + size
 
@@ -98,7 +105,8 @@ class PeerQueue:
         return sum([body.messages for body in self._express]) + len(self._bulk)
 
     def clear(self) -> None:
-        """Drop all messages, including a partly sent one."""
+        """Drop all messages, including a partly sent one, when the connection is lost."""
+        self._words = WordTable()
         self._express.clear()
         self._bulk.clear()
         self._bulk_partitions.clear()
@@ -120,7 +128,10 @@ class PeerQueue:
         body = self._express.pop(0)
         self.bytes -= body.bytes - SIZE_BYTES * body.messages
         self.messages_dequeued += body.messages
-        parts.extend(frame_parts(MESSAGES, 0, body.buffer.getvalue()))
+        if body.has_scripts and body.bytes <= COMPRESSED_BODY_BYTES_MAX:
+            parts.extend(frame_parts(COMPRESSED, 0, self._words.compress(body.buffer.getvalue())))
+        else:
+            parts.extend(frame_parts(MESSAGES, 0, body.buffer.getvalue()))
         return body.bytes
 
     def _pop_chunk(self, parts: list[bytes]) -> int:
@@ -150,6 +161,16 @@ class PeerQueue:
             else:
                 del self._bulk_partitions[partition]
         return chunk_size
+
+
+def _has_forwarded_script(message: PeerMessage) -> bool:
+    """Return whether it has such a call or its effects, in semantics that allow compression."""
+    if isinstance(message, Message):
+        for entry in message.entries:
+            if has_results(entry) and entry.semantics >= WORD_TABLE_SEMANTICS:
+                return True
+        return False
+    return isinstance(message, Forward) and len(message.scripts) > 0  # new in the same semantics
 
 
 def message_bounds(body: bytes) -> list[tuple[int, int]]:

@@ -30,8 +30,9 @@ from respkv.network.peer.protocol import (
     RefusalLog,
 )
 from respkv.network.peer.publish_queue import PUBLISHED, decode_publications, encode_publication
-from respkv.network.peer.send_queue import CHUNK, MESSAGES, message_bounds
+from respkv.network.peer.send_queue import CHUNK, COMPRESSED, MESSAGES, message_bounds
 from respkv.network.peer.tls import PeerTls, accepting
+from respkv.network.peer.word_table import WordTable
 from respkv.network.resolver import NameResolver, Resolve
 from respkv.replica.protocol.codec import PeerMessage, decode_message
 from respkv.steps import Waits
@@ -54,6 +55,7 @@ class AcceptedProtocol(PeerProtocol):
         self._expected = HELLO
         self._joiner = ChunkJoiner()
         self._publication_joiner = ChunkJoiner()
+        self._words = WordTable()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Wait for HELLO, unless too many connections are unauthenticated."""
@@ -63,6 +65,12 @@ class AcceptedProtocol(PeerProtocol):
     def handle_frame(self, kind: int, flags: int, body: bytes) -> None:
         """Deliver a frame of an authenticated peer, or advance the handshake."""
         if self.number:
+            if kind == COMPRESSED:  # before the hook, which may drop the frame
+                try:
+                    kind, body = MESSAGES, self._words.expand(body)
+                except FrameError as error:
+                    self.protocol_error(error)
+                    return
             intercept = self._network.fault_hook.intercept
             if intercept is None:
                 self._handle_messages(kind, flags, body)

@@ -13,6 +13,8 @@ accepts nothing of the earlier epochs, so the follower may drop late writes befo
 import struct
 from typing import Final
 
+from librt.strings import read_u32_le
+
 from respkv.entry import FORWARDED, Entry
 from respkv.errors import NOTHING_CHANGED
 from respkv.replica.protocol.script_sources import ScriptSources
@@ -50,6 +52,7 @@ _DEADLINE: Final = struct.Struct("<Iq")
 _LENGTH: Final = struct.Struct("<I")
 # An entry's origin: node, start count, number, whether the batch continues, length of the results.
 _ORIGIN: Final = struct.Struct("<QQQBI")
+_RESULTS_LENGTH_AT: Final = 25
 
 
 class Forward:
@@ -215,6 +218,11 @@ def with_origin(
 ) -> bytes:
     """Return the payload of a FORWARDED entry."""
     return _ORIGIN.pack(node, start, number, has_rest, len(results)) + results + commands
+
+
+def has_results(entry: Entry) -> bool:
+    """Return whether an entry is a forwarded batch that the leader has run, as it does scripts."""
+    return entry.kind == FORWARDED and read_u32_le(entry.payload, _RESULTS_LENGTH_AT) != 0
 
 
 def commands_of(entry: Entry) -> bytes:
