@@ -6,7 +6,8 @@ from typing import Any, Final
 
 from respkv.keyspace.cache.attachments import AttachmentReader
 from respkv.keyspace.cache.backing import Backing
-from respkv.keyspace.cache.cache import CLEAN, Cache, CachedKey
+from respkv.keyspace.cache.cache import CLEAN, CachedKey
+from respkv.keyspace.cache.keys import KeyCache
 from respkv.keyspace.cache.origins import REMOVED_MAX, Origins
 from respkv.keyspace.cache.subtables import Subtable, Subtables
 from respkv.keyspace.cache.value_records import decode
@@ -22,7 +23,7 @@ from respkv.steps import Steps
 from respkv.storage.damage import RecordLost
 from respkv.storage.prefetch import Probe
 from respkv.storage.records import SMALL_BYTES_MAX, size_at
-from respkv.storage.table import Table, payload_in
+from respkv.storage.table import Table, key_in, payload_in
 
 COLUMNS: Final = 2  # of a table: the arrays of `Deadlines`
 
@@ -45,7 +46,7 @@ class Database:
         self.deadlines = Deadlines(table.columns[0], table.columns[1])
         self.registry: Subtables = backing.subtables
         self._expiring_hashes = ExpiringHashes(self.registry)  # stale for the `uncounted` keys
-        self.cache = Cache(table, self.deadlines, backing.budget, self._expiring_hashes.update)
+        self.cache = KeyCache(table, self.deadlines, backing.budget, self._expiring_hashes.update)
         self.origins: Origins | None = None  # from an entry's first removal to its end
         self.misplaced: dict[
             bytes, None
@@ -103,7 +104,7 @@ class Database:
     def subtables(self) -> list[Subtable]:
         """Return those of the paged values, and that of the index of expiring hashes."""
         found = self._expiring_hashes.subtables()
-        for cached in self.cache.paged():
+        for cached in self.cache.pinned.paged.keys:
             found += cached.value.subtables() if isinstance(cached.value, Container) else []
         return found
 
@@ -156,19 +157,37 @@ class Database:
 
     def rewrite_bytes(self, key: bytes) -> int:
         """Estimate how much must be written if `key` is renamed, without reading it."""
-        return self.cache.rewrite_bytes(key)
+        cached = self.cache.by_key.get(key)
+        if cached is None:
+            return self.likely_bytes(key)
+        return cached.size if cached.dirty_in == CLEAN and not cached.is_pinned else 0
 
     def disk_bytes(self, key: bytes) -> int:
         """Estimate how much more the disk must hold if `key` changes, without reading it."""
-        return self.cache.disk_bytes(key)
+        cached = self.cache.by_key.get(key)
+        if cached is None:
+            return self.likely_bytes(key)
+        if key in self.cache.pinned.files:
+            return cached.size
+        return size_at(self.cache.table.address(cached.position)) if cached.dirty_in == CLEAN else 0
 
     def key_at(self, position: int) -> bytes | None:
         """Return the key at a position below `size()`; None if its name is lost."""
-        return self.cache.key_at(position)
+        cached = self.cache.by_position.get(position)
+        if cached is not None:
+            return cached.key
+        try:
+            return key_in(self.cache.table.read_head(position).data)
+        except RecordLost as loss:
+            return loss.key
 
     def item_at(self, position: int) -> tuple[bytes, Value]:
         """Return the key and the value at a position below `size()`."""
-        return self.cache.item_at(position)
+        cached = self.cache.by_position.get(position)
+        if cached is not None:
+            return cached.key, cached.value
+        body = self.cache.table.read(position)
+        return key_in(body), decode(body[0], payload_in(body))
 
     def probe_key(self, key: bytes, probe: Probe, needs_value: bool) -> Container | None:
         """Probe the record or the head that a lookup of `key` would read; return a paged value."""
@@ -214,7 +233,7 @@ class Database:
     def copy_keys(self, start: int = 0, end: int | None = None) -> list[bytes]:
         """Return a new list of the keys at `start` <= position < `end` that have a name."""
         stop = self.size() if end is None else min(end, self.size())
-        return [key for at in range(start, stop) if (key := self.cache.key_at(at)) is not None]
+        return [key for at in range(start, stop) if (key := self.key_at(at)) is not None]
 
     def scan_end(self) -> int:
         """Return the cursor at which a scan begins."""
@@ -230,19 +249,19 @@ class Database:
 
     def page_keys(self, start: int, end: int) -> list[bytes]:
         """Return the keys at the `page_positions` that have a name."""
-        keys = [self.cache.key_at(position) for position in self.page_positions(start, end)]
+        keys = [self.key_at(position) for position in self.page_positions(start, end)]
         return [key for key in keys if key is not None]
 
     def iter_keys(self) -> Iterator[bytes]:
         """Iterate over the keys by position; none may be added or removed meanwhile."""
         for position in range(self.size()):
-            if (key := self.cache.key_at(position)) is not None:
+            if (key := self.key_at(position)) is not None:
                 yield key
 
     def iter_items(self) -> Iterator[tuple[bytes, Value, int | None]]:
         """Like `iter_keys`, with each key's value and deadline."""
         for position in range(self.size()):
-            key, value = self.cache.item_at(position)
+            key, value = self.item_at(position)
             deadline_ms = self.deadlines.at(position)
             yield key, value, None if deadline_ms < 0 else deadline_ms
 
@@ -427,8 +446,8 @@ class Database:
         return len(self.cache.by_key)
 
     def pinned_bytes(self) -> int:
-        """Return the memory of the values that the cache never evicts."""
-        return self.cache.pinned_bytes()
+        """Return the memory of the values that are never evicted; paged ones take nearly none."""
+        return self.cache.pinned.whole.size
 
     def index_bytes(self) -> int:
         """Return the memory of the index, the deadlines and the LRU/LFU data."""

@@ -16,12 +16,8 @@ from respkv.errors import LogTimeBehind
 from respkv.keyspace import packing, paging
 from respkv.keyspace.blocked import BlockedCall, BlockedCallId, BlockedCalls
 from respkv.keyspace.cache.backing import Backing
-from respkv.keyspace.cache.cache import (
-    BYPASSING,
-    Cache,
-    CacheBudget,
-    CachedKey,
-)
+from respkv.keyspace.cache.cache import BYPASSING, CacheBudget, CachedKey
+from respkv.keyspace.cache.keys import KeyCache
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.indexes import IndexDefinitions
 from respkv.keyspace.cluster_wide.settings import Settings
@@ -204,7 +200,7 @@ class Keyspace:
         self.db_index: int = db
         # Cache the selected database's containers as attributes: saves 20 ns per command.
         self.database: Database = database
-        self._cache: Cache = database.cache
+        self._cache: KeyCache = database.cache
         self._cached: dict[bytes, CachedKey] = database.cache.by_key
         self._uncounted: dict[bytes, None] = database.uncounted
         self._misplaced: dict[bytes, None] = database.misplaced

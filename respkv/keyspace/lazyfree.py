@@ -107,7 +107,9 @@ class LazyFreeQueue:
                 self._subtables += database.subtables()
                 self._dicts += (database.unpacked_earlier, database.unpacked_lately)
                 return freed + 1
-            self.add_value(database.cache.pop_value())
+            cached = database.cache.pop_cached()
+            if cached.key not in database.cache.given_away:
+                self.add_value(cached.value)
         return items
 
     def _free_cached(self, items: int) -> int:
@@ -116,7 +118,7 @@ class LazyFreeQueue:
             if not subtable.by_key:
                 self._indexes.append(self._subtables.pop().table)
                 return freed + 1
-            value = subtable.pop_value()
+            value = subtable.pop_cached().value
             freed += len(value) + 1 if isinstance(value, Page) else 1
         return freed
 

@@ -63,6 +63,11 @@ BUGS = [
         test=POWER_LOSS,
     ),
     PlantedBug(
+        "storage: the growth of a value is not charged to the budget",
+        "keyspace/cache/cache.py",
+        [("        self.budget.used_bytes += growth\n", "")],
+    ),
+    PlantedBug(
         "pages: a leaf is freed while it has items",
         "keyspace/paged/tree.py",
         [("            if high - low == count:", "            if high - low >= count - 1 > 0:")],

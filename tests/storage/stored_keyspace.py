@@ -9,6 +9,7 @@ from respkv.keyspace.snapshots.checkpoints import KeyspaceCheckpoint, opening_ch
 from respkv.keyspace.snapshots.state import state_digest
 from respkv.steps import Work, finish
 from respkv.storage.table import Table
+from tests.simulation.checkers.cache_counters import check_cache_counters
 from tests.storage.driver import Driver
 
 
@@ -46,6 +47,7 @@ class StoredKeyspace(Driver):
     def _begin(self, name: str) -> tuple[KeyspaceCheckpoint, Work]:
         self._digests[name] = state_digest(self.keyspace)
         checkpoint = KeyspaceCheckpoint(self.keyspace, self.is_portable)
+        check_cache_counters(self.keyspace)
         return checkpoint, checkpoint.writing(name)
 
     def check_saved(self) -> None:

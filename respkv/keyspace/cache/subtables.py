@@ -12,25 +12,17 @@ from respkv.errors import InvariantViolation
 from respkv.keyspace.cache.cache import BYPASSING, CLEAN, UNLIMITED, Cache, CacheBudget, CachedKey
 from respkv.keyspace.cache.page import NAME_BYTES
 from respkv.keyspace.cache.value_records import STRING, decode, memory_size
-from respkv.keyspace.expires import Deadlines
-from respkv.keyspace.types.field_deadlines import FieldDeadlines
 from respkv.keyspace.types.indexed_set import ORDERED_MAX
 from respkv.keyspace.types.values import Container, Value, copy_value
 from respkv.storage.damage import RecordDamaged, RecordLost
 from respkv.storage.prefetch import Probe
-from respkv.storage.records import Records
+from respkv.storage.records import Fetched, Records
 from respkv.storage.store import FileHold, Store
 from respkv.storage.table import Table, key_in, payload_in
-from respkv.storage.word_array import WordArray
 
 RECENT_PAGES_MAX: Final = 64  # that a subtable without a budget keeps
 SLACK_PAGES: Final = 256  # beside an eighth of the cache; see `Subtable.relieve`
 SAMPLED_ROWS: Final = 4
-_NO_DEADLINES: Final = Deadlines(WordArray(), WordArray())
-
-
-def _ignore(key: bytes, deadlines: FieldDeadlines) -> None:
-    """Do nothing: no value of a subtable is a hash."""
 
 
 class Subtable(Cache):
@@ -42,7 +34,7 @@ class Subtable(Cache):
     def __init__(
         self, registry: "Subtables", number: int, table: Table, budget: CacheBudget
     ) -> None:
-        super().__init__(table, _NO_DEADLINES, budget, _ignore)
+        super().__init__(table, budget)
         self.registry = registry
         self.number = number  # 0: a view
         self.last_page: int = 0
@@ -51,9 +43,6 @@ class Subtable(Cache):
         self._recent: dict[bytes, CachedKey] = {}
         self._last: CachedKey | None = None  # has bypassed the cache in `get`; often written next
         self.add_stored(0)
-
-    def _pins(self, value: Value, size: int) -> bool:
-        return False
 
     def _bypasses(self, position: int, size: int) -> bool:
         return self.budget.limit_bytes == UNLIMITED or super()._bypasses(position, size)
@@ -71,12 +60,12 @@ class Subtable(Cache):
         """Evict own records if the cache is far above its limit, as one command can touch them all."""
         budget = self.budget
         slack = (budget.limit_bytes >> 3) + SLACK_PAGES * budget.page_bytes
-        while budget.used_bytes - slack > budget.limit_bytes and self._evictable_bytes > slack >> 1:
+        while budget.used_bytes - slack > budget.limit_bytes and self._evictable.size > slack >> 1:
             self.evict_some()
 
-    def _load(self, key: bytes, may_bypass: bool) -> CachedKey | None:
+    def _record(self, key: bytes, needs_value: bool) -> Fetched | None:
         try:
-            return self.load(key, 0, may_bypass)
+            return None if self.is_complete() else self.table.find(key, needs_value)
         except RecordLost as loss:
             raise self._named(loss) from None
 
@@ -90,10 +79,10 @@ class Subtable(Cache):
             return cached
         if self.budget.limit_bytes == UNLIMITED:
             return self._recent_page(name)
-        cached = self._load(name, False)
-        if cached is None:
+        record = self._record(name, True)
+        if record is None:
             raise InvariantViolation("a page of a collection is missing")
-        return cached
+        return self._loaded(name, record, False)
 
     def _recent_page(self, name: bytes) -> CachedKey:
         cached = self._recent.get(name)
@@ -182,9 +171,10 @@ class Subtable(Cache):
         cached = self.by_key.get(key)
         if cached is None:
             self.relieve()
-            cached = self._load(key, True)
-            if cached is None:
+            record = self._record(key, True)
+            if record is None:
                 return None
+            cached = self._loaded(key, record, True)
             self._last = cached if cached.slot == BYPASSING else None
         else:
             cached.is_used = True
@@ -235,11 +225,11 @@ class Subtable(Cache):
         self._close_gap(self._located(key))
 
     def _head(self, key: bytes) -> CachedKey | None:
-        cached = self.load_head(key, True, False)
-        loss = None if cached is None else cached.loss()
-        if loss is not None:
-            raise self._named(loss)
-        return cached
+        record = self._record(key, False)
+        if record is None:
+            return None
+        self._count_miss(key, record)
+        return self._uncached(key, record)
 
     def _close_gap(self, cached: CachedKey) -> None:
         self._last = None
@@ -317,7 +307,7 @@ class Subtable(Cache):
 
     def _copy_to(self, other: "Subtable") -> "Subtable":
         other.last_page, other.owner = self.last_page, self.owner
-        for cached in self._evictable if self.dirty_count else []:
+        for cached in self._evictable.keys if self.dirty_count else []:
             if cached.dirty_in != CLEAN:
                 other._add_dirty(cached, cached.position)
         return other
@@ -338,7 +328,7 @@ class Subtable(Cache):
         cached = CachedKey(original.key, copy_value(original.value), position)
         cached.dirty_in = self.epoch
         self.dirty_count += 1
-        self._admit(cached, original.size - len(original.key))
+        self._admit(cached)
 
     def drop(self) -> None:
         self.registry.by_number.pop(self.number, None)

@@ -6,7 +6,7 @@
                       In place of the first mark a stream has its length, or 0 if release 0.4 wrote it
     PACKED + code     the bytes of the packed form
     ATTACHED          the weight u64, and the name of the file with the value (`attachments.py`)
-    PAGED             the weight u64, the type code u8, and the `paged_head` (`subtables.py`)
+    PAGED             the weight u64, the type code u8, and the `paged_head` (`pinned.py`)
     PAGE, NODE        in a subtable: the dump of a `Page`, or of a stream's `Node`
 
 The *weight* is what a value counts towards `maxmemory` while it is not cached.

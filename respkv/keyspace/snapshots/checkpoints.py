@@ -53,8 +53,10 @@ class KeyspaceCheckpoint:
         tables.update({} if is_portable else {-each.number: each.table for each in subtables})
         self._checkpoint = Checkpoint(store, tables)
         self._first_chunks = freeze_first_chunks(keyspace, self._checkpoint.on_close, is_portable)
+        for key_cache in self._key_caches.values():
+            key_cache.begin_checkpoint(self._checkpoint, is_portable)
         for cache in self._caches:
-            cache.begin_checkpoint(self._checkpoint, is_portable)
+            cache.make_pending()
 
     def writing(self, name: str) -> Work[int]:
         """Make it durable under this name.
@@ -75,7 +77,9 @@ class KeyspaceCheckpoint:
     def close(self) -> None:
         """End the checkpoint, complete or not."""
         for cache in self._caches:
-            cache.end_checkpoint(self._checkpoint.is_committed)
+            cache.pending_count = 0
+        for key_cache in self._key_caches.values():
+            key_cache.end_checkpoint(self._checkpoint.is_committed)
         self._checkpoint.close()
 
     def _chunks(self) -> Iterator[bytes]:
@@ -87,7 +91,7 @@ class KeyspaceCheckpoint:
         if self._last_subtable:
             fields["subtables"] = self._last_subtable
             fields["hashes"] = {
-                db: [self._indexes[db].hex(), sorted(cache.saved_pinned)]
+                db: [self._indexes[db].hex(), sorted(cache.pinned.saved_positions)]
                 for db, cache in caches
                 if self._indexes[db]
             }

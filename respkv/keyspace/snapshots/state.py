@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from respkv.errors import InvariantViolation
 from respkv.keyspace.cache.backing import Backing
-from respkv.keyspace.cache.cache import paged_head
+from respkv.keyspace.cache.pinned import paged_head
 from respkv.keyspace.cluster_wide.versioned import VersionedState
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.paged.forms import open_paged

@@ -10,12 +10,9 @@ from respkv.storage.table import Table
 def dirty_bytes(keyspace: Keyspace) -> int:
     """Estimate the size of the values that have no current record."""
     is_portable = keyspace.context.semantics < PAGES_SEMANTICS
-    return sum([cache.dirty_bytes(is_portable) for cache in _caches(keyspace)])
-
-
-def _caches(keyspace: Keyspace) -> list[Cache]:
-    caches = [database.cache for database in keyspace.databases.values()]
-    return [*caches, *keyspace.backing.subtables.by_number.values()]
+    subtables = keyspace.backing.subtables.by_number.values()
+    size = sum([each.typical_bytes(each.dirty_count) for each in subtables])
+    return size + sum([each.cache.dirty_bytes(is_portable) for each in keyspace.databases.values()])
 
 
 def detached_bytes(keyspace: Keyspace) -> int:
@@ -23,16 +20,16 @@ def detached_bytes(keyspace: Keyspace) -> int:
     store = keyspace.backing.store
     if store is None or not store.attachments:
         return 0
-    kept = {
-        name for database in keyspace.databases.values() for name in database.cache.attachments()
-    }
+    kept = {name for at in keyspace.databases.values() for name in at.cache.pinned.files.values()}
     size = sum([size for name, size in store.attachments.items() if name not in kept])
     return size and max(size - dirty_bytes(keyspace), 0)
 
 
 def rewrite_record(keyspace: Keyspace, table: Table, position: int) -> bool:
     """Replace a damaged record; return False if its value is not cached."""
-    return any([cache.rewrite(position) for cache in _caches(keyspace) if cache.table is table])
+    caches: list[Cache] = [database.cache for database in keyspace.databases.values()]
+    caches += keyspace.backing.subtables.by_number.values()
+    return any([cache.rewrite(position) for cache in caches if cache.table is table])
 
 
 def lost_values(keyspace: Keyspace) -> list[tuple[int, LogDamaged, bytes | None]]:
@@ -40,7 +37,7 @@ def lost_values(keyspace: Keyspace) -> list[tuple[int, LogDamaged, bytes | None]
     found: list[tuple[int, LogDamaged, bytes | None]] = []
     for db, database in keyspace.databases.items():
         found += [(db, *loss) for loss in database.cache.table.lost.values()]
-        losses = [database.paged_loss_of(cached.key) for cached in database.cache.paged()]
+        losses = [database.paged_loss_of(cached.key) for cached in database.cache.pinned.paged.keys]
         found += [(db, loss.damage, loss.key) for loss in losses if loss is not None]
     losses = [subtable.loss() for subtable in keyspace.feed.stream.subtables()]
     return found + [(0, loss.damage, keyspace.feed.name) for loss in losses if loss is not None]
@@ -52,4 +49,4 @@ def rewrite_files(keyspace: Keyspace) -> None:
     assert store is not None
     store.use_files({}, store.attachments)
     for database in keyspace.databases.values():
-        database.cache.rewrite_attached()
+        database.cache.rewrite_attached(list(database.cache.pinned.files))

@@ -334,7 +334,7 @@ def _largest_value_bytes(replicas: list[Replica]) -> int:
     databases = [
         database for replica in replicas for database in replica.keyspace.databases.values()
     ]
-    return max([each.cache.largest_pinned_bytes() for each in databases], default=0)
+    return max([at.size for each in databases for at in each.cache.pinned.whole.keys], default=0)
 
 
 def unevictable_bytes(replicas: list[Replica], scale: int = 1) -> int:

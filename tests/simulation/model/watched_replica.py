@@ -29,6 +29,7 @@ from respkv.replica.replica import Replica
 from respkv.simulation.violation import Violation
 from respkv.wire.run import Run
 from tests.keyspace.forms import change_forms
+from tests.simulation.checkers.cache_counters import check_cache_counters
 from tests.simulation.model.connection import ObservedConnection
 
 if TYPE_CHECKING:
@@ -65,6 +66,7 @@ class WatchedReplica(Replica):
         self._invariants = invariants
         self._truncations = self.raft.truncations
         self._unchecked = 0
+        self._recounted_index = 0  # of the last checkpoint
         # A generator of its own, so that the forms of values do not shift the world's draws.
         self._forms_rng = SeededRng(seed_of(node.world.seed, node.id, self.partition))
 
@@ -72,6 +74,9 @@ class WatchedReplica(Replica):
         """Also change the forms of values, as a node may during a script or a checkpoint."""
         super().tick()
         self._change_forms()
+        if self.snapshot_index != self._recounted_index:
+            self._recounted_index = self.snapshot_index
+            check_cache_counters(self.keyspace)
 
     def _change_forms(self) -> None:
         """Pack and unpack small values at random, differently on each replica."""
@@ -93,6 +98,9 @@ class WatchedReplica(Replica):
         elif was_copying and split.halves is None:
             self._host.world.count("splits aborted")
         self._change_forms()
+        if self.snapshot_index != self._recounted_index:
+            self._recounted_index = self.snapshot_index
+            check_cache_counters(self.keyspace)
         self._check_proposal_queue()
         self._check_open_batches()
         # A digest would find flipped bits. Within a wave, the keyspace has later entries too.
