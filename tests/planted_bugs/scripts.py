@@ -88,9 +88,9 @@ BUGS = [
         [
             (
                 """\
-        self._put(_MULTI)
+        self._put(MULTI)
         self.payload += called
-        self._put(_EXEC)
+        self._put(EXEC)
 """,
                 "        self.payload += called\n",
             )

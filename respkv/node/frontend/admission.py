@@ -4,10 +4,9 @@ from collections.abc import Iterable
 from typing import Final
 
 from respkv.commands.table import SCRIPT, lookup
-from respkv.keyspace.positions.requests import ONCE_WORDS
 from respkv.node.clients.session import Session
 from respkv.node.frontend.lookahead import first_write, written_slots
-from respkv.node.frontend.once import ONCE
+from respkv.node.frontend.once import ONCE, wrapped_calls
 from respkv.node.node import Node
 from respkv.node.routing.router import UNROUTED, ClusterRouter
 from respkv.replica.client import Client
@@ -37,8 +36,8 @@ def awaits_admission(node: Node, client: Session, runs: list[Run]) -> bool:
 def _kind_of(argv: Argv) -> int:
     """Return a hash of the script that a call runs, or else of its command's name."""
     command = lookup(argv[0])
-    if command is ONCE and len(argv) > ONCE_WORDS:
-        argv = argv[ONCE_WORDS : ONCE_WORDS + 2]
+    if command is ONCE and (calls := wrapped_calls([argv])):
+        argv = calls[0]
         command = lookup(argv[0])
     if command is None:
         return 0
