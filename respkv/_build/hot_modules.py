@@ -79,7 +79,7 @@ MODULES = {
         *("base", "blocking", "execution", "expiry", "forwarding", "keyspace_state"),
         *("log_clock", "proposal_queue", "read_index_queue", "reads", "routing"),
         *("deferred_calls", "wake_notices"),
-        *("late_writes", "message_forwarding", "proposing", "wave_timing", "writes"),
+        *("late_writes", "message_forwarding", "proposing", "wave", "writes"),
     ),
     "replica/protocol/": ("codec", "forward", "forwarded_messages", "script_sources"),
     "scripts/": (

@@ -87,7 +87,6 @@ class Batch:
         self.messages: list[ForwardedMessage] | None = None  # on the leader, until published
         self.versions = _NO_VERSIONS  # on the leader: the RESP version of each item's client
         self.continues = _NO_CONTINUES  # likewise: whether it is the previous item's client
-        self.is_announced = False  # on the leader: BEGUN was sent for it, and ENDED not yet
         self.is_probed = False  # on the leader: for cold records, before its scripts run
         self.reports_changes = False  # on the leader: one of the follower's clients is tracking
 

@@ -538,7 +538,7 @@ class Replica(ProposalPath):
                 is_shared = (
                     len(self.state.wave) > 1 or len(last.outcomes) > 1 or self._has_waiting()
                 )
-                self._wave_timing.committed(self._executor.proposed_us, is_shared)
+                self.state.wave.mark_committed(is_shared)
         self._time_slice.begin()
         try:
             self._apply_for_one_turn()
@@ -554,7 +554,7 @@ class Replica(ProposalPath):
         while self.applied_index < self.raft.commit_index:
             if self.state.is_lost or self.awaits_record:
                 return
-            may_pause = not self.state.wave
+            may_pause = not self.state.wave.speculations
             if may_pause and self.raft.role != LEADER and self._is_backlogged():
                 return  # a leader refuses writes instead, and must apply those that free space
             has_begun = self.applied_index > first_index
@@ -697,7 +697,7 @@ class Replica(ProposalPath):
         self.resolve_unproposed()
         if entry.term > self.applied_term:
             self._requeue_lost(entry.term)
-        if self.state.wave:
+        if self.state.wave.speculations:
             return None
         batch = self._match_own_batch(entry)
         if batch is not None and batch.origin is None:
@@ -879,7 +879,7 @@ class Replica(ProposalPath):
     def abandon_proposals(self) -> None:
         """Close the clients of in-flight batches and blocked calls, and refuse queued batches."""
         self.resolve_unproposed()
-        for speculation in self.state.wave:
+        for speculation in self.state.wave.speculations:
             speculation.abandon()
         for batch in list(self.proposals.sealed):
             if batch.is_in_flight:

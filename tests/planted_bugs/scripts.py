@@ -79,7 +79,7 @@ BUGS = [
     PlantedBug(
         "each forwarded script takes a commit",
         "replica/core/proposing.py",
-        [("self._wave_timing.begin_growth(self.state.wave)", "pass")],
+        [("self.state.wave.begin_growth()", "pass")],
         test="tests/latency/test_round_trips.py::test_clients_that_repeat_a_script_are_in_every_wave",
     ),
     PlantedBug(

@@ -193,7 +193,7 @@ class MessageSequencer:
 
     def _complete_terms(self) -> None:
         """Raise `reported_term`. A former leader may have yet to publish for its last entries."""
-        wave, term = self._replica.state.wave, self._raft.term
+        wave, term = self._replica.state.wave.speculations, self._raft.term
         if term > self._completing[0] and not (
             (wave and wave[0].term < term) or self._replica.owes_messages(term)
         ):

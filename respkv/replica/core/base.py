@@ -137,7 +137,7 @@ class ReplicaBase(LogClient):
 
     def is_script_running(self) -> bool:
         """Return whether a long script is in mid-run, paused so that other clients are served."""
-        wave = self.state.wave
+        wave = self.state.wave.speculations
         return len(wave) > 0 and not wave[-1].is_logged
 
     def followers_holding(self, index: int) -> int:

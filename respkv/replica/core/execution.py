@@ -63,7 +63,6 @@ class Executor:
         self.libraries_before_run = Libraries()  # the committed ones, while the keyspace is ahead
         self.settings_before_run = Settings()  # likewise
         self.items_begun = 0  # by `run_items`
-        self.proposed_us = 0  # when the last batch of the wave had run
         self._runtime = runtime
         self._publish: Callable[[bytes, bytes, bool], None] = partial(_publish, runtime)
         self._blocked = blocked
@@ -162,12 +161,13 @@ class Executor:
                 drop_aborted(batch, replay.transactions)
         self._count_work(replica, batch, began_ms)
         speculation.withhold()
-        self.proposed_us = self._runtime.monotonic_us()
+        replica.state.wave.mark_proposed()
         announce_end(replica, batch)
 
     def _begin(self, replica: ReplicaBase, batch: Batch, index: int) -> Speculation:
         """Add a batch to the wave, and notify the follower that sent it."""
-        if batch.origin is not None and not batch.is_announced:
+        if batch.origin is not None and batch not in replica.state.wave.announced:
+            replica.state.wave.forget_dropped(replica.proposals.sealed)
             announce_run(replica, batch, batch.origin)
         if not replica.is_ahead:
             replica.keyspace.begin_wave()
@@ -244,7 +244,7 @@ class Executor:
             return False
         speculation.withhold()
         if replica.routing.forwards_writes:  # only that mode pauses between waves
-            self.proposed_us = self._runtime.monotonic_us()
+            replica.state.wave.mark_proposed()
         payload, kind, node = b"".join(effects.payload), COMMANDS, 0
         origin = batch.origin
         messages = None if batch.messages is None else add_to_outcomes(batch, speculation.outcomes)

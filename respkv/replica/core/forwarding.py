@@ -350,16 +350,16 @@ def announce_run(replica: ReplicaBase, batch: Batch, origin: Forward) -> None:
         message = each.origin
         if message is None or message.sender != origin.sender:
             break
-        each.is_announced = True
+        replica.state.wave.mark_announced(each)
         answer_forward(replica, message, BEGUN)
     replica.runtime.send_messages()
 
 
 def announce_end(replica: ReplicaBase, batch: Batch) -> None:
     """Tell a follower that its batch is no longer about to run, if it was."""
-    if batch.is_announced and batch.origin is not None:
+    if batch.origin is not None and batch in replica.state.wave.announced:
         answer_forward(replica, batch.origin, ENDED)
-    batch.is_announced = False
+        replica.state.wave.mark_ended(batch)
 
 
 def _is_exempt(replica: ReplicaBase, message: Forward) -> bool:

@@ -6,6 +6,7 @@ from respkv.consensus.raft import UNLIMITED, Raft
 from respkv.log.damage import LogDamaged
 from respkv.replica.apply.replay import EntryReplay
 from respkv.replica.apply.speculation import Speculation
+from respkv.replica.core.wave import Wave
 from respkv.replica.runtime import Runtime
 
 COMMITTED: Final = 0  # it is the result of the applied entries, and may be read
@@ -27,9 +28,7 @@ class KeyspaceState:
 
     def __init__(self, raft: Raft, runtime: Runtime) -> None:
         self.value = COMMITTED
-        # The batches that have run as the entries after the last applied one, oldest first. Only the
-        # last may still be executing. They outlast SPECULATIVE if the state is lost.
-        self.wave: list[Speculation] = []
+        self.wave = Wave(runtime)  # its batches outlast SPECULATIVE if the state is lost
         self.replay: EntryReplay | None = None  # exactly while PARTIAL
         self.damage: LogDamaged | None = None  # until the local files are known to avoid it
         # Caches that the state is COMMITTED on a serving sole voter, whose reads need no quorum.
@@ -40,7 +39,7 @@ class KeyspaceState:
     @property
     def speculation(self) -> Speculation | None:
         """The last batch of the wave."""
-        return self.wave[-1] if self.wave else None
+        return self.wave.speculations[-1] if self.wave.speculations else None
 
     @property
     def is_lost(self) -> bool:
@@ -55,7 +54,8 @@ class KeyspaceState:
     @property
     def has_withheld_messages(self) -> bool:
         """Whether scripts of the wave have published, which subscribers hear of at the commit."""
-        return any([len(outcome.messages) > 0 for each in self.wave for outcome in each.outcomes])
+        wave = self.wave.speculations
+        return any([len(outcome.messages) > 0 for each in wave for outcome in each.outcomes])
 
     def update_reads(self, serves_alone: bool) -> None:
         """Recompute `reads_without_quorum`. Every transition clears it until the next call."""
@@ -63,14 +63,14 @@ class KeyspaceState:
 
     def begin_speculation(self, speculation: Speculation) -> None:
         """COMMITTED becomes SPECULATIVE, or the wave grows."""
-        self.wave.append(speculation)
+        self.wave.add(speculation)
         self._enter(SPECULATIVE)
 
     def end_speculation(self) -> Speculation | None:
         """Remove and return the oldest speculation, whose entry is being applied."""
-        if not self.wave:
+        if not self.wave.speculations:
             return None
-        speculation = self.wave.pop(0)
+        speculation = self.wave.pop_oldest()
         if self.value == SPECULATIVE and not self.wave:
             self._enter(COMMITTED)
         return speculation
@@ -121,7 +121,7 @@ class KeyspaceState:
     def _discard_wave(self) -> None:
         if self.has_withheld_messages:
             self._runtime.notifier.messages_lost()
-        self.wave = []
+        self.wave.discard()
 
     def _lose(self, value: int) -> None:
         self._raft.release_notices(UNLIMITED)

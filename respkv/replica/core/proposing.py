@@ -19,7 +19,6 @@ from respkv.replica.core.execution import Executor, may_run_ahead
 from respkv.replica.core.forwarding import Forwarder, announce_end, may_forward
 from respkv.replica.core.routing import ROUTED
 from respkv.replica.core.wake_notices import await_pushes
-from respkv.replica.core.wave_timing import WaveTiming
 from respkv.replica.core.writes import ENTRY_BYTES_MAX, WritePath
 from respkv.replica.prefetch import CommandProbe, PrefetchWait, probe_entry
 from respkv.replica.protocol.forward import with_origin
@@ -37,7 +36,6 @@ class ProposalPath(WritePath):
         self._fence_serial = self._fence_index = 0  # see `Replica.log_fence`
         self._entry_wait = PrefetchWait(runtime)
         self._script_wait = PrefetchWait(runtime)
-        self._wave_timing = WaveTiming(runtime)
         self.poison = PoisonEntries(partition, raft)
 
     def _propose_unless_busy(self) -> None:
@@ -66,7 +64,7 @@ class ProposalPath(WritePath):
 
     def _postpones_proposal(self) -> bool:
         """Return whether to wait for more commands; if so, another `flush` is scheduled."""
-        if self._wave_timing.is_paused():
+        if self.state.wave.is_paused():
             self.log_writer.touch_soon(self)
             return True
         return self.log_writer.postpones(self, not self.is_sole_voter)
@@ -91,7 +89,7 @@ class ProposalPath(WritePath):
     def _propose_batch(self) -> None:
         if self.raft.is_transferring:
             return  # until the leadership transfer completes or is aborted
-        timing = self._wave_timing
+        wave = self.state.wave
         if self._forwarder is not None and self.leading_term and self._has_waiting_scripts():
             self._begin_wave()
         has_leader = self.leading_term != 0 or may_forward(self)
@@ -101,15 +99,14 @@ class ProposalPath(WritePath):
             waiting = self.proposals.unproposed()
             # `all` stops at the first batch that still has to wait.
             self.proposals.has_unproposed = not all(map(self._propose, waiting))
-        if self.proposals.current.items and (timing.is_growing or not self._awaits_speculation()):
+        if self.proposals.current.items and (wave.is_growing or not self._awaits_speculation()):
             self._seal_batch(in_flush=True)
             self.resolve_unproposed()
         if self._forwarder is not None and self._forwarder.arrived:
             self._forwarder.queue_arrived(self)
-        if timing.is_growing:
+        if wave.is_growing:
             has_rest = self.proposals.has_unproposed
-            timing.batches_left = len(self.proposals.unproposed()) if has_rest else 0
-            self._end_growth(0)
+            self._end_growth(0, len(self.proposals.unproposed()) if has_rest else 0)
 
     def _propose(self, batch: Batch) -> bool:
         """Propose or forward a batch; return whether the batches behind it may follow now."""
@@ -132,7 +129,7 @@ class ProposalPath(WritePath):
             return False
         if not self.log_clock.lead(self.keyspace, self.applied_index):
             return False
-        if self.state.wave and self._wave_timing.is_turn_over():
+        if self.state.wave and self.state.wave.is_turn_over():
             return False
         joins_wave = self._joins_wave(batch)
         if joins_wave and batch.origin is None:
@@ -194,7 +191,7 @@ class ProposalPath(WritePath):
         if self.applied_index < self.raft.last_index:
             self._run_proposed_ahead()
         if self.state.wave or self._may_speculate():
-            self._wave_timing.begin_growth(self.state.wave)
+            self.state.wave.begin_growth()
 
     def _run_proposed_ahead(self) -> None:
         """Begin a wave with all uncommitted entries, so that a script need not await their commit."""
@@ -220,31 +217,31 @@ class ProposalPath(WritePath):
 
     def _continue_wave(self) -> None:
         """Run more of the batches that waited when the wave began; later ones wait for its commit."""
-        timing, length = self._wave_timing, len(self.state.wave)
-        if not timing.batches_left or self.redirects:
+        wave, length = self.state.wave, len(self.state.wave)
+        if not wave.batches_left or self.redirects:
             return
-        timing.begin_growth(self.state.wave)
-        for batch in self.proposals.unproposed()[: timing.batches_left]:
+        wave.begin_growth()
+        for batch in self.proposals.unproposed()[: wave.batches_left]:
             if not (self._may_speculate() and self._propose(batch)):
                 break
-        timing.batches_left = max(timing.batches_left - max(len(self.state.wave) - length, 0), 0)
-        self._end_growth(length)
+        self._end_growth(length, wave.batches_left - max(len(wave) - length, 0))
 
-    def _end_growth(self, length_before: int) -> None:
-        self._wave_timing.is_growing = False
-        if len(self.state.wave) > 1:  # the effects of the last batch may depend on the others
-            self.poison.mark_answered(self.state.wave[-2].index)
+    def _end_growth(self, length_before: int, batches_left: int) -> None:
+        wave = self.state.wave
+        wave.end_growth(batches_left)
+        if len(wave) > 1:  # the effects of the last batch may depend on the others
+            self.poison.mark_answered(wave.speculations[-2].index)
         for batch in self.proposals.sealed:
-            if batch.is_announced and batch.state != RUNNING:  # the wave has not reached it
+            if batch.state != RUNNING:  # the wave may not have reached it
                 announce_end(self, batch)
-        if self._wave_timing.batches_left and len(self.state.wave) > length_before:
+        if wave.batches_left and len(wave) > length_before:
             self.log_writer.touch(self)
 
     def _may_speculate(self) -> bool:
         """Return whether a batch may run now: the whole log is applied, or in the growing wave."""
         return (
             self.raft.role == LEADER
-            and (not self.is_ahead or (self._wave_timing.is_growing and not self.state.is_lost))
+            and (not self.is_ahead or (self.state.wave.is_growing and not self.state.is_lost))
             and self.log_clock.is_set
             and not self.raft.is_transferring
             and self.applied_index + len(self.state.wave) == self.raft.last_index
@@ -254,7 +251,7 @@ class ProposalPath(WritePath):
     def _joins_wave(self, batch: Batch) -> bool:
         """Return whether a batch without scripts runs now, so that scripts behind it can too."""
         return (
-            self._wave_timing.is_growing
+            self.state.wave.is_growing
             and not (batch.is_speculative or batch.is_alone)
             and batch.payload_bytes <= ENTRY_BYTES_MAX
             and self._may_speculate()
