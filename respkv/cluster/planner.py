@@ -13,6 +13,7 @@ from respkv.cluster.topology import METADATA, ZONES_MIN, Topology
 MEMORY: Final = 0  # positions in a size, and in a node's room
 DISK: Final = 1
 ARRIVED_SHARE: Final = 0.9  # a replica that has this much of its size needs no more room
+PLANNER_BUG: Final = "this is a bug in respkv's planner: please report it"
 
 
 class NodeReport(NamedTuple):
@@ -45,6 +46,19 @@ class Obstacle(NamedTuple):
         return f"{self.cause}; {self.advice}"
 
 
+class _Pass(NamedTuple):
+    """One pass over a group's empty seats."""
+
+    candidates: list[int]
+    seats: int  # it ends once the group has this many voters
+    per_zone: int | None = None  # None: zones only rank the candidates
+
+
+def bad_plan(obstacles: Mapping[int, Obstacle]) -> str:
+    """Return the first obstacle that is a plan against the rules; empty if there is none."""
+    return next((str(each) for each in obstacles.values() if each.advice == PLANNER_BUG), "")
+
+
 def missing_quorum(topology: Topology, groups: Collection[int], up: Collection[int]) -> str:
     """Return a sentence on the first of `groups` without a majority in `up`; empty if none."""
     for group in groups:
@@ -54,9 +68,12 @@ def missing_quorum(topology: Topology, groups: Collection[int], up: Collection[i
     return ""
 
 
+def _name(group: int) -> str:
+    return "the metadata group" if group == METADATA else f"partition {group}"
+
+
 def _no_quorum(group: int) -> Obstacle:
-    name = "the metadata group" if group == METADATA else f"partition {group}"
-    return Obstacle(f"{name} has no quorum", "start the nodes that are down")
+    return Obstacle(f"{_name(group)} has no quorum", "start the nodes that are down")
 
 
 def plan_moves(topology: Topology, facts: Facts) -> dict[int, Obstacle]:
@@ -84,6 +101,7 @@ class _Planner:
                 self._sizes[partition] = max(size, self._sizes.get(partition, size))
         self._load = Counter([at for each in topology.placements.values() for at in each.target()])
         self._substitutes: dict[tuple[int, ...], int] = {}  # a copyset's partitions stay together
+        self._arriving: Counter[tuple[int, int]] = Counter()  # checked bytes, by node and kind
 
     def run(self) -> dict[int, Obstacle]:
         topology, obstacles = self._topology, {}
@@ -97,11 +115,16 @@ class _Planner:
             else:  # all desired moves get their room before any substitute does
                 kept[group] = [at for at in placement.target() if self._keeps(group, at)]
         for group, chosen in kept.items():
-            is_everywhere = topology.on_every_node and group != METADATA
-            obstacle = (self._on_every_node if is_everywhere else self._fill)(group, chosen)
+            placement = topology.placements[group]
+            if topology.on_every_node and group != METADATA:
+                obstacle = self._on_every_node(group, chosen)
+            else:
+                obstacle = self._fill(group, chosen)
+                if rule := self._broken_rule(group, chosen, obstacle):
+                    obstacle = Obstacle(f"the plan for {_name(group)} would {rule}", PLANNER_BUG)
+                    chosen = [at for at in placement.voters if at in topology.members]
             if obstacle is not None:
                 obstacles[group] = obstacle
-            placement = topology.placements[group]
             if set(chosen) != set(placement.target()):
                 dropped = self._active.intersection(placement.target()).difference(chosen)
                 topology.is_rebalance_due |= not all(map(self._is_available, dropped))
@@ -122,6 +145,31 @@ class _Planner:
                 return False
             self._reserve(group, number)
         return True
+
+    def _broken_rule(self, group: int, chosen: list[int], obstacle: Obstacle | None) -> str:
+        """Return what a target would do against the rules. It trusts no pass, and no reservation."""
+        topology, reports, live = self._topology, self._facts.reports, self._live_voters(group)
+        up = (topology.members.keys() & chosen).difference(self._facts.failed)
+        new = set(chosen).difference(topology.placements[group].voters)
+        if not new <= up & self._active:
+            return "move a replica to a node that is down or not active"
+        if len(up) < len(chosen) and not up.issuperset(live):
+            return "drop a live replica and keep one that is down"
+        if group != METADATA:
+            if len(up) < min(len(live), topology.replication_factor):
+                return "leave too few live replicas"
+            if obstacle is None and topology.is_misplaced(group, chosen):
+                return "misplace its replicas without a reason"
+        added = {
+            (at, kind): needed
+            for at in new.intersection(reports)
+            for kind, needed in enumerate(self._needed(group, at))
+        }
+        for (at, kind), needed in added.items():
+            if self._arriving[at, kind] + needed > max(reports[at].room[kind], 0):
+                return "move a replica to a node without room"
+        self._arriving.update(added)
+        return ""
 
     # --- choosing voters; these extend `chosen` ------------------------------------------------
 
@@ -148,38 +196,43 @@ class _Planner:
         live = self._live_voters(group)
         dead = [at for at in placement.voters if at in topology.members and at not in live]
         new = [at for at in self._active if at not in placement.voters and self._is_available(at)]
-        self._add(group, chosen, [at for at in live if at in self._active], size, per_zone)
-        if set(live) <= set(chosen):  # an outage alone copies nothing: that is for repair to decide
-            self._add(group, chosen, [at for at in dead if at in self._active], size, size)
-        self._add(group, chosen, new, size, per_zone)
-        obstacle = self._why_no_other(group, chosen) if len(chosen) < due else None
         # Nodes may have been removed since a drain began, which is no reason to drop a live replica.
         factor = due if group == METADATA else topology.replication_factor
-        self._add(group, chosen, live, factor, factor)
-        self._add(group, chosen, [at for at in dead if at in self._active], due, size)
-        self._add(group, chosen, new, due, size)
         # A dead voter of a node under repair only enlarges the quorum, unless too few would remain.
         enough = min(len(desired), ZONES_MIN if group == METADATA else topology.replication_factor)
+        other_live_voters = _Pass([at for at in live if at in self._active], size, per_zone)
+        down_voters = _Pass([at for at in dead if at in self._active], size)
+        other_destinations = _Pass(new, size, per_zone)
+        leaving_live_voters = _Pass(live, factor)
+        needed_down_voters = _Pass(down_voters.candidates, due)
+        destinations_in_any_zone = _Pass(new, due)
+        leaving_down_voters = _Pass(dead, max(due, enough))
+
+        self._add(group, chosen, other_live_voters)
+        if set(live) <= set(chosen):  # an outage alone copies nothing: that is for repair to decide
+            self._add(group, chosen, down_voters)
+        self._add(group, chosen, other_destinations)
+        obstacle = self._why_no_other(group, chosen) if len(chosen) < due else None
+        for fallback in (leaving_live_voters, needed_down_voters, destinations_in_any_zone):
+            self._add(group, chosen, fallback)
         obstacle = obstacle or self._why_no_other(group, chosen)
-        self._add(group, chosen, dead, max(due, enough), max(size, enough))
+        self._add(group, chosen, leaving_down_voters)
         if not set(dead).isdisjoint(chosen):
             chosen += [at for at in live if at not in chosen]
         is_complete = len(chosen) >= due and self._active.issuperset(chosen)
         return None if is_complete else obstacle
 
-    def _add(
-        self, group: int, chosen: list[int], candidates: list[int], size: int, per_zone: int
-    ) -> None:
-        """Add the best candidates until there are `size`, with at most `per_zone` in a zone."""
+    def _add(self, group: int, chosen: list[int], step: _Pass) -> None:
+        """Add the best candidates of a pass."""
         placement = self._topology.placements[group]
-        while len(chosen) < size:
+        while len(chosen) < step.seats:
             zones = Counter([self._zone[at] for at in chosen])
             copyset = (placement.leader, *sorted(chosen))
             ranked = [
                 (zones[self._zone[at]], at != self._substitutes.get(copyset), self._load[at], at)
-                for at in candidates
+                for at in step.candidates
                 if at not in chosen
-                and zones[self._zone[at]] < per_zone
+                and (step.per_zone is None or zones[self._zone[at]] < step.per_zone)
                 and (at in placement.voters or self._lacks(group, at) is None)
             ]
             if not ranked:

@@ -219,9 +219,9 @@ class Topology:
         nodes = len(self.active())
         return nodes if self.on_every_node else min(self.replication_factor, nodes)
 
-    def is_misplaced(self, group: int) -> bool:
+    def is_misplaced(self, group: int, target: list[int] | None = None) -> bool:
         """Return whether a group's target has a node that is not active, or the wrong size."""
-        target, members = self.placements[group].target(), self.members
+        target, members = target or self.placements[group].target(), self.members
         if not all([at in members and members[at].state == ACTIVE for at in target]):
             return True
         surplus = 0 if group == METADATA else len(target) - self.replicas_due()

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from respkv.cluster.fault_tolerance import tolerance_warnings
 from respkv.cluster.initial_cluster import Member
-from respkv.cluster.planner import NodeReport, Obstacle, plan_moves, why_no_destination
+from respkv.cluster.planner import NodeReport, Obstacle, bad_plan, why_no_destination
 from respkv.cluster.topology import METADATA, Topology, refusal
 from respkv.cluster.view import ClusterView
 from respkv.commands.internal import serialized_topology, topology_version
@@ -176,7 +176,8 @@ class MetadataGroup:
 
     def plan(self, desired: Topology, reports: dict[int, NodeReport]) -> dict[int, Obstacle]:
         """Run the planner for an operator's change."""
-        return plan_moves(desired, self.planning.reports.facts(self.topology, reports, True))
+        facts = self.planning.reports.facts(self.topology, reports, True)
+        return self.planning.plan(desired, facts)
 
     def _warnings(self, before: Topology, after: Topology) -> list[str]:
         down = [number for number in self._view.nodes if not self._is_up(number)]
@@ -300,7 +301,7 @@ class MetadataGroup:
         if held := [obstacles[group] for group in needed if group in obstacles]:
             raise refusal(f"the replicas cannot move: {held[0]}")
         if reason := self._why_left_out(topology, desired, request.reports):
-            result["left_out"] = reason
+            result["left_out"] = bad_plan(obstacles) or reason
         return result if subcommand == "REPLACE" else result | topology.plan()
 
     def _why_left_out(

@@ -5,7 +5,7 @@ import logging
 from collections import Counter
 from typing import Final
 
-from respkv.cluster.planner import NodeReport, Obstacle, missing_quorum, plan_moves
+from respkv.cluster.planner import PLANNER_BUG, Facts, NodeReport, Obstacle, bad_plan, missing_quorum, plan_moves
 from respkv.cluster.repair.plan import REACHED_BY_OTHERS, RepairPlan
 from respkv.cluster.repair.status import (
     COUNTDOWN,
@@ -29,6 +29,7 @@ logger = logging.getLogger("respkv")
 FINDINGS: Final = b"REPAIR-FINDINGS"  # from the leader, as JSON: absences, reasons and the obstacle
 INTERVAL_MS: Final = 1_000  # between collections of reports
 FINDINGS_LIFETIME_MS: Final = 5_000
+BAD_PLAN_MS: Final = 60_000  # how long a plan against the rules stays in the status
 QUIET_MS: Final = 1_000  # a shorter absence is not logged, as when nodes start
 STABLE_MS_MAX: Final = 60_000  # a node that returns must stay reachable this long
 
@@ -38,6 +39,8 @@ class Planning:
 
     def __init__(self, node: Node, partitions: Partitions, topology: Topology) -> None:
         self.reports = NodeReports(node, partitions)
+        self.bad_plan = ""  # why this node has recently held a plan back
+        self._bad_plan_ms = 0
         self._node = node
         self._partitions = partitions
         self._view = partitions.view
@@ -72,6 +75,8 @@ class Planning:
         self._due_ms = now_ms + INTERVAL_MS
         if now_ms - self._found_ms > FINDINGS_LIFETIME_MS:
             self._down_ms, self._reasons, self._obstacle = {}, {}, ""
+        if now_ms - self._bad_plan_ms > BAD_PLAN_MS:
+            self.bad_plan = ""
         statuses = self.statuses()
         self._log(statuses)
         leads = self._partitions.metadata_leader == self._view.own_number
@@ -87,6 +92,8 @@ class Planning:
         return bool(
             topology.is_splitting
             or topology.is_rebalance_due
+            or self.bad_plan
+            or self._obstacle.endswith(PLANNER_BUG)
             or topology.unstable
             or self.reports.unstable()
             or topology.moving()
@@ -120,6 +127,14 @@ class Planning:
         """Whether `revise` has fresh reports to act on."""
         return self._is_fresh
 
+    def plan(self, desired: Topology, facts: Facts) -> dict[int, Obstacle]:
+        """Run the planner. A bad plan is remembered, since it may leave no move to report on."""
+        obstacles = plan_moves(desired, facts)
+        if found := bad_plan(obstacles):
+            self.bad_plan = self.bad_plan or found
+            self._bad_plan_ms = self._node.runtime.monotonic_ms()
+        return obstacles
+
     def revise(self, proposal: Topology) -> Topology:
         """Return the leader's next topology, with the next step of repair and with planned moves."""
         view, reports, is_fresh = self._view, self._collected, self._is_fresh
@@ -127,10 +142,10 @@ class Planning:
         facts = self.reports.facts(self._topology, reports, is_request=False)
         if not reports:  # without them, nothing is known of the room on the nodes
             if view.semantics < REPAIR_SEMANTICS:
-                plan_moves(proposal, facts)
+                self.plan(proposal, facts)
             return proposal
         if not (is_fresh and reports.keys().isdisjoint(facts.unreachable)):
-            plan_moves(proposal, facts)
+            self.plan(proposal, facts)
             return proposal
         if view.semantics >= UNSTABLE_SEMANTICS:
             votes = Counter([at for each in reports.values() for at in each.unstable])
@@ -145,7 +160,7 @@ class Planning:
             proposal, down_ms, reasons = plan.topology, plan.down_ms, plan.reasons
         if set(proposal.active()).isdisjoint([*facts.unreachable, *proposal.unstable]):
             proposal.rebalance_if_due()
-        self._announce(proposal, down_ms, reasons, plan_moves(proposal, facts))
+        self._announce(proposal, down_ms, reasons, self.plan(proposal, facts))
         return proposal
 
     # --- reporting ---------------------------------------------------------------------------
@@ -160,7 +175,7 @@ class Planning:
         for group, obstacle in obstacles.items():
             for number in proposal.repaired.keys() & proposal.placements[group].voters:
                 reasons.setdefault(number, str(obstacle))
-        first = str(next(iter(obstacles.values()), ""))
+        first = self.bad_plan or str(next(iter(obstacles.values()), ""))
         argv = [FINDINGS, json.dumps([[*down_ms.items()], [*reasons.items()], first]).encode()]
         self._handle_findings(self._view.own_number, argv, lambda _: None)
         for peer in self._view.reachable_peers():

@@ -6,7 +6,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from respkv.cluster.initial_cluster import COPYSET_PLACEMENT, RING_PLACEMENT
-from respkv.cluster.planner import Facts, NodeReport, plan_moves
+from respkv.cluster.planner import Facts, NodeReport, bad_plan, plan_moves
 from respkv.cluster.topology import ACTIVE, DRAINED, METADATA
 from respkv.consensus.configuration import Configuration
 from respkv.consensus.reconfiguration import next_configuration
@@ -81,6 +81,7 @@ def test_the_rules_hold(nodes, zones, version, history):
         if any(margin(each.voters, up) < 0 for each in topology.placements.values()):
             continue
         obstacles = plan_moves(topology, facts)
+        assert not bad_plan(obstacles)
         again = topology.copy()
         plan_moves(again, facts)
         assert again.plan() == topology.plan()

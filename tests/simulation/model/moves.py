@@ -24,6 +24,8 @@ def _checked_step(node, propose, partition, replica, configuration):
 def _checked_plan(node, revise, before):
     known = {group: set(each.target()) for group, each in before.placements.items()}
     after, member = revise(before), node.member
+    if bad_plan := member.metadata.planning.bad_plan:
+        raise Violation(bad_plan)
     for group, placement in after.moving().items():
         for number in set(placement.wanted) - set(placement.voters) - known[group]:
             peer, reports = member.view.nodes.get(number), member.metadata.planning.reports
