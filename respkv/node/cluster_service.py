@@ -1,50 +1,54 @@
 """The interfaces through which a node and its commands reach the cluster.
 
-`node.mode` has the operations that exist in every mode. `node.cluster` has those that need peers,
-and is None in standalone mode.
+`node.mode` has the operations that exist in every mode. `node.cluster` describes the peers, and is
+None in standalone mode. `node.coordinator` is also None until the replicas have started.
 """
 
 from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
+from respkv.cluster.bootstrap import Bootstrapper
+from respkv.cluster.initial_cluster import InitialCluster
+from respkv.cluster.topology import Topology
 from respkv.cluster.view import ClusterView
 from respkv.commands.table import Command
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.keyspace import Keyspace
+from respkv.network.peer.protocol import PeerCounters
 from respkv.node.clients.session import Session
-from respkv.node.pubsub.broker import LocalOnly, Relay
+from respkv.node.pubsub.broker import LocalOnly
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv
 
 
-class Mode(Relay, Protocol):
-    """The operations that differ between `Standalone` and `ClusterCoordinator`."""
+class Mode(LocalOnly):
+    """A node without peers. `MemberMode` and `ReplicatedMode` override what peers change."""
+
+    def __init__(self, replicas: list[Replica], managers: list[SnapshotManager]) -> None:
+        """Each list has the item of a standalone server, or none."""
+        self._replicas = replicas
+        self._managers = managers
 
     def replicas(self) -> list[Replica]:
         """Return the local data replicas."""
+        return self._replicas.copy()
 
     def snapshot_managers(self) -> list[SnapshotManager]:
         """Return the snapshot manager of each local replica."""
+        return self._managers.copy()
 
     def intercept_command(self, client: Session, command: Command, argv: Argv, sent: Argv) -> bool:
         """Take over a command that involves the other nodes. Return False for any other command.
 
         `sent` is the request that `argv` was decoded from, for dispatching it again.
         """
+        return False
 
     def asks_peers(self, command: Command, argv: Argv) -> bool:
         """Return whether a command will wait for the other nodes, but for no earlier command."""
-
-    def confirm_acl(self, done: Callable[[bool], None]) -> None:
-        """Bring the local ACL up to date. `done` receives False if no leader confirmed it."""
-
-    def sync_acl_to_peers(self, change: int, has_ended: bool, then: Callable[[], None]) -> None:
-        """Make the reachable peers load the ACL before or after a change, and then call `then`."""
-
-    def readiness_fields(self) -> dict[str, object]:
-        """Return the INFO fields that describe the peers and the quorums."""
+        return False
 
     def send_messages(self) -> None:
         """Send the messages that are queued for peers."""
@@ -54,100 +58,48 @@ class Mode(Relay, Protocol):
 
     def reachable_peers(self) -> list[int]:
         """Return the numbers of the other nodes that are up."""
-
-    def call_peers(
-        self, peers: list[int], argv: Argv, done: Callable[[dict[int, Reply]], None]
-    ) -> None:
-        """Run a node RPC; see `NodeRpc.call`."""
-
-    def child_backing(self, partition: int) -> Backing | None:
-        """See `NodeServices`."""
-
-    def is_log_needed(self, partition: int) -> bool:
-        """See `CheckpointHooks`, also for the next three methods."""
-
-    def has_dependent_child(self, partition: int) -> bool: ...
-
-    def digest_begun(self, partition: int, index: int) -> None: ...
-
-    def digest_computed(self, partition: int, index: int, digest: str) -> None: ...
-
-
-class Standalone(LocalOnly):
-    """The `Mode` of a node without peers."""
-
-    def __init__(
-        self,
-        replicas: list[Replica],
-        managers: list[SnapshotManager],
-        read_barrier: Callable[[Callable[[bool], None]], None],
-    ) -> None:
-        """Each list has one item, or none in a new `Node`. `read_barrier` confirms the ACL."""
-        self._replicas = replicas
-        self._managers = managers
-        self._read_barrier = read_barrier
-
-    def replicas(self) -> list[Replica]:
-        """Return the only replica."""
-        return self._replicas.copy()
-
-    def snapshot_managers(self) -> list[SnapshotManager]:
-        """Return the only replica's snapshot manager."""
-        return self._managers.copy()
-
-    def intercept_command(self, client: Session, command: Command, argv: Argv, sent: Argv) -> bool:
-        """Return False: every command runs locally."""
-        return False
-
-    def asks_peers(self, command: Command, argv: Argv) -> bool:
-        """Return False: there are no peers."""
-        return False
-
-    def confirm_acl(self, done: Callable[[bool], None]) -> None:
-        """Confirm the ACL with a read on the local replica."""
-        self._read_barrier(done)
-
-    def sync_acl_to_peers(self, change: int, has_ended: bool, then: Callable[[], None]) -> None:
-        """Call `then` at once: there are no peers."""
-        then()
-
-    def readiness_fields(self) -> dict[str, object]:
-        """Return no fields."""
-        return {}
-
-    def send_messages(self) -> None:
-        """Do nothing."""
-
-    def end_turn(self) -> None:
-        """Do nothing."""
-
-    def reachable_peers(self) -> list[int]:
-        """Return no nodes."""
         return []
 
     def call_peers(
         self, peers: list[int], argv: Argv, done: Callable[[dict[int, Reply]], None]
     ) -> None:
-        """Report that no peer has answered."""
+        """Run a node RPC; see `NodeRpc.call`."""
         done({})
 
     def child_backing(self, partition: int) -> Backing | None:
-        """Return None: a standalone server never splits."""
+        """See `NodeServices`."""
         return None
 
     def is_log_needed(self, partition: int) -> bool:
-        """Return False, for the same reason."""
+        """See `CheckpointHooks`, also for the next three methods."""
         return False
 
     def has_dependent_child(self, partition: int) -> bool:
-        """Return False, for the same reason."""
         return False
 
-    def digest_begun(self, partition: int, index: int) -> None:
-        """Do nothing: there is no other replica to compare with."""
+    def digest_begun(self, partition: int, index: int) -> None: ...
 
-    def digest_computed(self, partition: int, index: int, digest: str) -> None:
-        """Do nothing, likewise."""
+    def digest_computed(self, partition: int, index: int, digest: str) -> None: ...
+
+    def peer_reached(self, number: int) -> None:
+        """Handle a peer whose link has opened, or that sends again after a silence."""
+
+    def handle_broadcast(self, sender: int, argv: Argv, answered: Callable[[Reply], None]) -> None:
+        """Serve a node RPC that has no handler of its own: a client's command for all nodes."""
+
+    def fail_over(self) -> bool:
+        """Begin to move the leadership to a follower. Return False outside replicated mode.
+
+        Raises:
+            CommandError: the leader is changing already, or no follower can take over.
+        """
+        return False
+
+    def enter_cluster_mode(self) -> None:
+        """Leave replicated mode, whose end the log or the topology has shown."""
+
+    def tick(self) -> None:
+        """Advance the mode's own parts by one heartbeat interval."""
 
 
 class Link:
@@ -188,40 +140,28 @@ class SettingsChange(NamedTuple):
     password: str = ""  # the new requirepass, which reachable nodes get outside the log
 
 
-class ClusterService(Protocol):
-    """The cluster state and operations of a running node, in replicated or cluster mode."""
+class ClusterService:
+    """The cluster as a node without links or replicas sees it. `ClusterMember` has those."""
 
-    view: ClusterView
-
-    @property
-    def messages_sent(self) -> int:
-        """The number of messages sent to peers since startup."""
-
-    @property
-    def messages_received(self) -> int:
-        """The number of messages received from peers since startup."""
-
-    @property
-    def peer_bytes(self) -> tuple[int, int]:
-        """The bytes received from peers, and sent to them, since startup."""
+    def __init__(self, view: ClusterView, bootstrapper: Bootstrapper) -> None:
+        self.view = view
+        self.bootstrapper = bootstrapper
+        self.counters = PeerCounters()
 
     @property
     def publications(self) -> PublishCounters:
         """The counters of PUBLISH messages exchanged with peers since startup."""
+        return PublishCounters(0, 0, 0)
 
     @property
     def serves_cluster_clients(self) -> bool:
         """Whether replicated mode shows itself as a cluster with one shard."""
+        raise NotImplementedError
 
     @property
     def shares_settings(self) -> bool:
         """Whether CONFIG SET goes through the log: false only before `respkv cluster upgrade`."""
-
-    def members_without_password(self) -> list[str]:
-        """Return the ids of the members that are not known to be configured with `requirepass`."""
-
-    def change_settings(self, change: SettingsChange) -> None:
-        """Commit a change of shared options for all nodes. The node must have finished loading."""
+        raise NotImplementedError
 
     def transfer(self, partition: int, to: int, forced: bool) -> None:
         """Start a leadership transfer of a partition to node `to`, and return at once.
@@ -232,30 +172,55 @@ class ClusterService(Protocol):
         the log of `to` is too far behind) changes nothing and is not reported.
         """
 
-    def fail_over(self) -> None:
-        """Begin to move the leadership to a follower, in replicated mode.
-
-        Raises:
-            CommandError: the leader is changing already, or no follower can take over.
-        """
-
     def keyspace(self, partition: int) -> Keyspace | None:
         """Return the keyspace of the local replica of a partition, or None if there is none."""
+        return None
 
     def followers(self) -> list[Follower]:
         """Return the followers of the partitions that this node leads, by node number."""
+        return []
 
     def replication_offset(self, number: int) -> int:
         """Return the sum of the local last log indexes of the partitions that a node leads."""
+        return 0
 
     def last_received_ms(self, number: int) -> int:
         """Return the time of a peer's last message in Unix milliseconds, or 0 if none came."""
+        return 0
 
     def ring_id(self, number: int) -> str:
         """Return the node id that determines a node's tokens on the hash ring."""
+        return self.view.nodes[number].node_id
 
     def sentinel_port(self, number: int) -> int:
         """Return the port on which a node serves Sentinel clients, or 0 if it has none."""
+        return 0
 
     def links(self) -> list[Link]:
         """Return the open connections to peers."""
+        return []
+
+
+class Coordinator(Protocol):
+    """The operations that need running replicas and peers."""
+
+    initial_cluster: InitialCluster
+
+    @property
+    def topology(self) -> Topology:
+        """The newest topology that this node knows."""
+
+    def confirm_acl(self, done: Callable[[bool], None]) -> None:
+        """Bring the local ACL up to date. `done` receives False if no leader confirmed it."""
+
+    def sync_acl_to_peers(self, change: int, has_ended: bool, then: Callable[[], None]) -> None:
+        """Make the reachable peers load the ACL before or after a change, and then call `then`."""
+
+    def readiness_fields(self) -> dict[str, object]:
+        """Return the INFO fields that describe the peers and the quorums."""
+
+    def members_without_password(self) -> list[str]:
+        """Return the ids of the members that are not known to be configured with `requirepass`."""
+
+    def change_settings(self, change: SettingsChange) -> None:
+        """Commit a change of shared options for all nodes. The node must have finished loading."""

@@ -11,7 +11,7 @@ from respkv.config.option import Option
 from respkv.config.options import PROTECTED
 from respkv.config.tokenizer import to_bytes, to_text
 from respkv.errors import BadSyntax, CommandError, quoted
-from respkv.node.cluster_service import ClusterService, SettingsChange
+from respkv.node.cluster_service import Coordinator, SettingsChange
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER
 from respkv.node.host.open_files import clients_possible
@@ -113,16 +113,16 @@ def set_local_options(session: Connection, words: Argv) -> Reply:
 
 def reset_options(session: Connection, words: Argv) -> Reply:
     """Return every node to its configured values of these shared options."""
-    node, cluster = session.node, session.node.cluster
+    node, cluster = session.node, session.node.coordinator
     names = []
     for word in words:
         option = option_of(word.decode(errors="replace"))
         if option is None or not option.is_shared:
             raise CommandError(b"ERR '%b' is not an option that the nodes share" % quoted(word))
         names.append(option.name)
-    if cluster is None or not cluster.shares_settings:
+    if node.cluster is None or not node.cluster.shares_settings:
         raise CommandError(_NOTHING_SHARED)
-    if node.loading:
+    if node.loading or cluster is None:
         raise CommandError(node.readiness.loading_error)
 
     def prepare() -> Argv:
@@ -266,7 +266,7 @@ def _rebind(node: Node, names: list[str], before: list[tuple[Option, str]]) -> N
 # --- on all nodes --------------------------------------------------------------------------------
 
 
-def _cluster_for(node: Node, changes: list[_Change]) -> ClusterService | None:
+def _cluster_for(node: Node, changes: list[_Change]) -> Coordinator | None:
     """Return the cluster that must commit these changes; None if they concern only this node.
 
     Raises:
@@ -275,9 +275,9 @@ def _cluster_for(node: Node, changes: list[_Change]) -> ClusterService | None:
     has_shared = any([change.option.is_shared for change in changes])
     if not has_shared or node.cluster is None or not node.cluster.shares_settings:
         return None
-    if node.loading:
+    if node.loading or node.coordinator is None:
         raise CommandError(node.readiness.loading_error)
-    return node.cluster
+    return node.coordinator
 
 
 def _password_in(changes: list[_Change]) -> str:
@@ -292,7 +292,7 @@ def _check_connected(session: Connection) -> None:
 
 def _commit(
     session: Connection,
-    cluster: ClusterService,
+    cluster: Coordinator,
     prepare: Callable[[], Argv],
     refused: Callable[[], None],
     password: str,

@@ -19,7 +19,7 @@ from respkv.node.acl.files import UsersFile
 from respkv.node.apply_watch import ApplyWatch
 from respkv.node.checkpoint_hooks import NodeCheckpointHooks
 from respkv.node.cluster.coordinator import ClusterCoordinator
-from respkv.node.cluster_service import Standalone
+from respkv.node.cluster_service import Mode
 from respkv.node.damage_watch import DamageWatch
 from respkv.node.disk_space import DiskSpace
 from respkv.node.disk_watch import DiskWatch
@@ -27,6 +27,10 @@ from respkv.node.frontend.draining import ClientDrain, take_no_commands
 from respkv.node.frontend.timeouts import close_due
 from respkv.node.host.memory_limit import HostMemory, MemoryLimit
 from respkv.node.info.stats import take_sample
+from respkv.node.member.discovery import Discovery
+from respkv.node.member.gossip import Gossip, GossipOwner
+from respkv.node.member.member import ClusterMember
+from respkv.node.member.modes import MemberMode
 from respkv.node.multiraft.cluster_file import runs_with_peers
 from respkv.node.multiraft.leadership_transfer import redirect_clients_before_stop
 from respkv.node.node import Node
@@ -81,16 +85,18 @@ class Environment(NamedTuple):
 class LifeCycle:
     """A node and its services, without I/O of its own. It implements `ProcessService`.
 
-    A subclass has the sockets. It runs `open_directory`, `opening_log`, the bootstrap of `cluster`
-    and `starting_replicas`; from then on the node ticks by itself. To stop, it runs `ending_service`,
-    closes the peer links, and runs `closing_files`.
+    A subclass has the sockets. It runs `open_directory`, `opening_log`, with peers the bootstrap
+    and `become_member`, and `starting_replicas`; from then on the node ticks by itself. To stop, it
+    runs `ending_service`, closes the peer links, and runs `closing_files`.
     """
 
     def __init__(self, config: Config, environment: Environment) -> None:
         loop, runtime, fs, directory = environment[:4]
         if config["cluster-enabled"]:
             config.set("databases", "1", "cluster mode")
-        self.cluster: ClusterCoordinator | None = None
+        self.discovery: Discovery | None = None  # the three phases of a node with peers
+        self.member: ClusterMember | None = None
+        self.coordinator: ClusterCoordinator | None = None
         self._config = config
         self._runtime = runtime
         self._fs = fs
@@ -136,7 +142,7 @@ class LifeCycle:
         node = self.node
         manager = SnapshotManager(replica, NodeCheckpointHooks(node))
         node.replica = node.router = replica
-        node.mode = Standalone([replica], [manager], node.confirm_users)
+        node.mode = Mode([replica], [manager])
         node.tracking.update_watching()
 
     def _adopt(self, replica: Replica) -> None:
@@ -167,7 +173,11 @@ class LifeCycle:
 
     def grow(self) -> None:
         manager = self.node.snapshot_managers()[0]
-        self._begin_cluster().start_from_standalone(self.node.replica, manager)
+        discovery = self._begin_cluster()
+        discovery.bootstrapper.bootstrap_alone()
+        member = self.become_member(discovery)
+        member.partitions.adopt_standalone(self.node.replica, manager)
+        self._start_member(member)
 
     def persist_users(self, rules: dict[bytes, bytes]) -> None:
         self._users_file.write(rules)
@@ -184,8 +194,8 @@ class LifeCycle:
     def on_config_changed(self) -> None:
         self.node.memory_limit.config_changed()
         self._runtime.log_writer.wait_for_sync = self._config["appendfsync"] == "always"
-        if self.cluster is not None:
-            self.cluster.announce_changes()
+        if self.member is not None:
+            self.member.gossip.announce_changes()
 
     def on_users_changed(self) -> None:
         pass
@@ -209,14 +219,22 @@ class LifeCycle:
         self.node.backups.load()
         self.node.users.load_at_startup(self._users_file.read())
 
-    def _begin_cluster(self) -> ClusterCoordinator:
-        cluster = self._new_coordinator()
-        cluster.membership.refuse_mode_change(self.node.in_cluster_mode)
-        self.node.cluster = self.cluster = cluster
-        return cluster
+    def _begin_cluster(self) -> Discovery:
+        self.node.cluster = self.discovery = Discovery(self.node, self._fs, self._directory)
+        return self.discovery
 
-    def _new_coordinator(self) -> ClusterCoordinator:
-        return ClusterCoordinator(self.node, self._fs, self._directory, self._adopt)
+    def become_member(self, discovery: Discovery) -> ClusterMember:
+        """Load the topology, once the bootstrap has finished."""
+        self.node.cluster = self.member = ClusterMember(discovery, self._adopt, self._new_gossip)
+        self.node.mode = MemberMode(self.member)
+        return self.member
+
+    def _new_gossip(self, owner: GossipOwner) -> Gossip:
+        return Gossip(owner, self._fs, self._directory)
+
+    def _start_member(self, member: ClusterMember) -> None:
+        member.join()
+        self.node.coordinator = self.coordinator = ClusterCoordinator(member)
 
     def opening_log(self) -> Steps[None]:
         """Recover the WAL."""
@@ -224,21 +242,21 @@ class LifeCycle:
             self._install_wal((yield from self._opening))
         except LogDamaged as damage:
             raise self._explained(damage) from None
-        if self.cluster is not None:
-            self.cluster.membership.refuse_foreign_log(bool(self._runtime.wal.recovered))
+        if self.discovery is not None:
+            self.discovery.membership.refuse_foreign_log(bool(self._runtime.wal.recovered))
         self._is_log_open = self._runtime.seals = True
 
     def _explained(self, damage: LogDamaged) -> LogDamaged:
-        if self.cluster is None or not self.cluster.membership.is_shared:
+        if self.discovery is None or not self.discovery.membership.is_shared:
             return damage
-        return MemberDamaged(damage, self.cluster.membership.node_id)
+        return MemberDamaged(damage, self.discovery.membership.node_id)
 
     def starting_replicas(self) -> Steps[None]:
         """Open the replicas, and begin to tick. The node is ready once it has replayed its log."""
         node, runtime = self.node, self._runtime
         try:
             yield from (
-                self._starting_alone() if self.cluster is None else self._joining(self.cluster)
+                self._starting_alone() if self.member is None else self._joining(self.member)
             )
         except LogDamaged as damage:
             raise self._explained(damage) from None
@@ -248,13 +266,14 @@ class LifeCycle:
         runtime.run_waits(packing(node.replicas, node.memory, runtime))
         runtime.run_waits(self._becoming_ready())
 
-    def _joining(self, cluster: ClusterCoordinator) -> Steps[None]:
+    def _joining(self, member: ClusterMember) -> Steps[None]:
         node = self.node
-        yield from cluster.recover()
-        cluster.join()
-        node.router = router = cluster.start()
-        if isinstance(router, Replica):
-            node.replica = router
+        yield from member.recover()
+        self._start_member(member)
+        if member.partitions.router is None:
+            node.router = node.replica = member.partitions.replicas[0]
+        else:
+            node.router = member.partitions.router
         node.tracking.update_watching()
         node.recovered_index = max([each.raft.last_index for each in node.replicas()], default=0)
 
@@ -277,7 +296,7 @@ class LifeCycle:
         runtime.log_writer.touch(replica)
 
     def _becoming_ready(self) -> Waits:
-        cluster, now_ms = self.cluster, self._runtime.monotonic_ms
+        cluster, now_ms = self.coordinator, self._runtime.monotonic_ms
         if cluster is None:
             yield from self._replaying_alone()
         else:
@@ -330,8 +349,8 @@ class LifeCycle:
                 replica.sweep()  # with ticks alone, an `expired` event could be over 100 ms late
             yield (due_ms - runtime.monotonic_ms()) / 1000
             self.node.check_stall()
-            if self.cluster is not None and runtime.monotonic_ms() - due_ms > STALLED_MS:
-                yield from self.cluster.network.draining()
+            if self.coordinator is not None and runtime.monotonic_ms() - due_ms > STALLED_MS:
+                yield from self.coordinator.member.network.draining()
             ticks += 1
             self._tick(ticks)
 
@@ -346,8 +365,8 @@ class LifeCycle:
             runtime.seal_if_quiet()
         self._disk_watch.tick()
         self._damage_watch.tick()
-        if self.cluster is not None:
-            self.cluster.tick(self._disk_watch.is_stalled)
+        if self.coordinator is not None:
+            self.coordinator.tick(self._disk_watch.is_stalled)
         else:
             node.replica.tick()
             node.snapshot_managers()[0].tick()
@@ -376,7 +395,7 @@ class LifeCycle:
             runtime.log_writer.sync_in_background()
         self._disk_space.tick()
         runtime.turn_seconds = self._turn_delay()
-        node.checkpoints.tick(is_replaying=node.loading and self.cluster is None)
+        node.checkpoints.tick(is_replaying=node.loading and self.coordinator is None)
         if ticks % TICKS_PER_SECOND == 0:
             node.memory_limit.read_group_limit()
         self._fit_memory()
@@ -428,14 +447,14 @@ class LifeCycle:
         """Transfer leadership, take no more commands, answer those in flight, and close clients."""
         node, runtime = self.node, self._runtime
         self.is_stopping = True
-        if self.cluster is not None and not node.loading:
+        if self.coordinator is not None and not node.loading:
             if not node.in_cluster_mode:  # it has no redirects to give
                 self._close_listeners()
                 take_no_commands(node)
-            yield from self.cluster.leadership_transfer.before_stop(
+            yield from self.coordinator.leadership_transfer.before_stop(
                 lambda: DRAIN_MS if node.transfer_pause.active else 0
             )
-            yield from redirect_clients_before_stop(node, self.cluster.partitions.router)
+            yield from redirect_clients_before_stop(node, self.coordinator.partitions.router)
         self._close_listeners()
         take_no_commands(node)
         while self._disk_space.is_filling:
@@ -450,8 +469,8 @@ class LifeCycle:
         for client in list(node.clients.values()):
             client.close_now()
         yield 0
-        if self.cluster is not None:
-            yield from self.cluster.before_links_close()
+        if self.coordinator is not None:
+            yield from self.coordinator.member.relay.before_stop()
 
     def _close_listeners(self) -> None:
         """Accept no further clients."""

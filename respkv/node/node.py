@@ -39,7 +39,7 @@ from respkv.node.clients.streamed_replies import StreamedReplyScheduler
 from respkv.node.clients.tracking import TrackingTable
 from respkv.node.clients.wait import ReplicationWaits
 from respkv.node.clients.wait_aof import FsyncChecks
-from respkv.node.cluster_service import ClusterService, Mode, Standalone
+from respkv.node.cluster_service import ClusterService, Coordinator, Mode
 from respkv.node.host.certificates import Certificates
 from respkv.node.host.loading_progress import LoadingProgress
 from respkv.node.host.memory_limit import MemoryLimit
@@ -130,9 +130,10 @@ class Node:
         self.cache_advice_bytes = 0  # a `cache-memory` to try; see `cache_watch.py`
         self.write_refusal = b""  # the error for writes while the disk or the WAL is full
         self.cluster: ClusterService | None = None  # None in standalone mode
+        self.coordinator: Coordinator | None = None  # also None until the replicas have started
         self.progress: LoadingProgress | None = None
         self.recovered_index = 0
-        self.mode: Mode = Standalone([], [], self.confirm_users)
+        self.mode: Mode = Mode([], [])
         self._browser_warning_ms = 0
         self.client_ids: Iterator[int] = count(1)
         self._closing_when_answered: dict[int, Session] = {}  # by client id
@@ -456,7 +457,10 @@ class Node:
         )
 
     def _confirm_acl(self, done: Callable[[bool], None]) -> None:
-        self.mode.confirm_acl(done)
+        if self.coordinator is None:
+            self.confirm_users(done)
+        else:
+            self.coordinator.confirm_acl(done)
 
     def confirm_users(self, done: Callable[[bool], None]) -> None:
         """Run a linearizable read as a barrier, so that the local ACL is current afterwards.

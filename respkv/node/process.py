@@ -145,7 +145,8 @@ class Process(LifeCycle):
         self._http.changed()
 
     def _http_credentials(self) -> Credentials:
-        return self.node.users.credentials(self.cluster is None or self.cluster.shares_settings)
+        cluster = self.node.cluster
+        return self.node.users.credentials(cluster is None or cluster.shares_settings)
 
     def stop(self) -> None:
         """Request a graceful shutdown: finish, sync, exit 0."""
@@ -202,8 +203,8 @@ class Process(LifeCycle):
             await asyncio.wait([loading])
             await self._wait_through(self.ending_service())
             await self._rdb_saver.close()
-            if self.cluster is not None:
-                await self.cluster.close()
+            if self.member is not None:
+                await self.member.network.close()
             await self._wait_through(self.closing_files())
             logger.info("stopped: everything is synced")
         finally:
@@ -230,14 +231,14 @@ class Process(LifeCycle):
             self.node.progress = LoadingProgress(self._directory)
             self._rdb_saver.load()
         await self._run_steps(self.opening_log())
-        cluster = self.cluster
-        if cluster is not None:
-            if cluster.needs_peers:  # peers may start only after READY
+        if self.discovery is not None:
+            if self.discovery.needs_peers:  # peers may start only after READY
                 self._supervisor.ready()
-            await cluster.bootstrap()
+            await self.discovery.bootstrap()
+            self.become_member(self.discovery).log_identity()
         await self._run_steps(self.starting_replicas())
-        if cluster is not None:
-            self.spawn(cluster.locate_members())
+        if self.member is not None:
+            self.spawn(self.member.locate_members())
 
     async def _run_steps(self, steps: Steps[None]) -> None:
         """Run the steps in slices of a few milliseconds, and serve clients between slices."""
@@ -275,8 +276,8 @@ class Process(LifeCycle):
         """
         self._ports.listen()
         self._sentinel.listen()
-        if self.cluster is not None:
-            self.cluster.listen()
+        if self.member is not None:
+            self.member.gossip.listen()
 
     def grow(self) -> None:
         try:

@@ -15,6 +15,9 @@ from respkv.keyspace.cache.value_records import ATTACHED_ELEMENTS
 from respkv.node.cluster.coordinator import ClusterCoordinator
 from respkv.node.host.memory_limit import HostMemory
 from respkv.node.life_cycle import Environment, LifeCycle
+from respkv.node.member.discovery import Discovery
+from respkv.node.member.gossip import Gossip, GossipOwner
+from respkv.node.member.member import ClusterMember
 from respkv.node.node import Node
 from respkv.replica.protocol.codec import PeerMessage
 from respkv.replica.replica import Replica
@@ -51,12 +54,12 @@ class ClusterNetwork(Protocol):
     ) -> None: ...
 
 
-class Member(ClusterCoordinator):
-    """The real cluster coordinator, connected to the simulated network."""
+class SimulatedGossip(Gossip):
+    """The real gossip, connected to the simulated network."""
 
-    def __init__(self, host: "Machine", adopt: Callable[[Replica], None]) -> None:
+    def __init__(self, host: "Machine", owner: GossipOwner) -> None:
         self._host = host
-        super().__init__(host.node, host.disk, DIRECTORY, adopt)
+        super().__init__(owner, host.disk, DIRECTORY)
 
     def listen(self) -> None:
         pass
@@ -65,7 +68,7 @@ class Member(ClusterCoordinator):
         pass  # the simulated links have no handshake
 
     def _new_network(self, initial_cluster: InitialCluster, introduction: bytes) -> Any:
-        return SimulatedPeers(self.view, self._host)
+        return SimulatedPeers(self._view, self._host)
 
     def digest_computed(self, partition: int, index: int, digest: str) -> None:
         self._host.digest_computed(partition, index, digest)
@@ -100,8 +103,8 @@ class SimulatedProcess(LifeCycle):
         work.close()
         raise NotImplementedError("a simulated node has no asyncio loop")
 
-    def _new_coordinator(self) -> ClusterCoordinator:
-        return Member(self._host, self._adopt)
+    def _new_gossip(self, owner: GossipOwner) -> Gossip:
+        return SimulatedGossip(self._host, owner)
 
     def _adopt(self, replica: Replica) -> None:
         super()._adopt(replica)
@@ -141,13 +144,22 @@ class Machine(Host):
     @property
     def is_standalone(self) -> bool:
         """Whether the current process has no peers, and so no `member`."""
-        return self.life_cycle.cluster is None
+        return self.life_cycle.discovery is None
 
     @property
-    def member(self) -> ClusterCoordinator:
-        """The coordinator of a node with peers."""
-        assert self.life_cycle.cluster is not None
-        return self.life_cycle.cluster
+    def discovery(self) -> Discovery:
+        assert self.life_cycle.discovery is not None
+        return self.life_cycle.discovery
+
+    @property
+    def member(self) -> ClusterMember:
+        assert self.life_cycle.member is not None
+        return self.life_cycle.member
+
+    @property
+    def coordinator(self) -> ClusterCoordinator:
+        assert self.life_cycle.coordinator is not None
+        return self.life_cycle.coordinator
 
     @property
     def snapshot_managers(self) -> dict[int, SnapshotManager]:
@@ -157,16 +169,16 @@ class Machine(Host):
     @property
     def partitions(self) -> dict[int, Replica]:
         """The replicas by partition."""
-        return {0: self.node.replica} if self.is_standalone else self.member.partitions.replicas
+        return {replica.partition: replica for replica in self.node.replicas()}
 
     @property
     def groups(self) -> dict[int, Replica]:
         """The replicas by partition, including that of the metadata group."""
-        return self.partitions if self.is_standalone else self.member.partitions.groups
+        return self.partitions if self.life_cycle.member is None else self.member.partitions.groups
 
     def replicas(self) -> list[Replica]:
         """Return the replicas on this node."""
-        return list(self.partitions.values())
+        return self.node.replicas()
 
     # --- life cycle --------------------------------------------------------------------------
 
@@ -207,8 +219,7 @@ class Machine(Host):
 
     def _join(self) -> None:
         if not self.is_standalone:
-            self.member.load_topology()
-            self.number = self.member.view.own_number
+            self.number = self.life_cycle.become_member(self.discovery).view.own_number
         finish(self.life_cycle.starting_replicas())
         self.booted = True
         self._others.node_joined(self)
@@ -294,7 +305,7 @@ class Machine(Host):
 
     def _bootstrap(self) -> None:
         """Run bootstrap rounds until membership is confirmed, as `run_bootstrap` does."""
-        bootstrapper = self.member.bootstrapper
+        bootstrapper = self.discovery.bootstrapper
         if bootstrapper.store.is_confirmed:
             self._join()
             return
@@ -302,7 +313,7 @@ class Machine(Host):
         self._ask(questions, next(questions))
 
     def _ask(self, questions: Any, question: BootstrapRequest) -> None:
-        bootstrapper = self.member.bootstrapper
+        bootstrapper = self.discovery.bootstrapper
         argv = bootstrapper.command(question)
         answers: list[Answer] = [None] * len(bootstrapper.peers)
         missing = set(range(len(answers)))
@@ -325,10 +336,10 @@ class Machine(Host):
             self.bootstrap_error = "; ".join(end.value)
             if self.bootstrap_error:
                 self.world.count("bootstraps refused")
-            if self.member.bootstrapper.store.is_confirmed:
+            if self.discovery.bootstrapper.store.is_confirmed:
                 self._bootstrap()
             else:
-                is_joining = self.member.bootstrapper.is_joining
+                is_joining = self.discovery.bootstrapper.is_joining
                 self.later(JOIN_RETRY if is_joining else BOOTSTRAP_RETRY, self._bootstrap)
         else:
             self._ask(questions, question)
@@ -336,7 +347,7 @@ class Machine(Host):
     def answer(self, argv: list[bytes]) -> Answer:
         """Answer a peer's bootstrap request."""
         try:
-            answer: Answer = self.member.bootstrapper.answer(argv, self.monotonic_ms()) or b"+OK"
+            answer: Answer = self.discovery.bootstrapper.answer(argv, self.monotonic_ms()) or b"+OK"
         except CommandError as error:
             answer = b"-" + error.text
         return answer

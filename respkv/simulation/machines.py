@@ -71,7 +71,7 @@ class Machines(Generic[Kind]):
 
         def arrive() -> None:
             if target.booted and target.number == number:
-                target.handle(lambda: target.member._handle_announcement(announcement))
+                target.handle(lambda: target.member.gossip._handle_announcement(announcement))
 
         def try_again() -> None:
             if announcement is node.member.network.announcement:
@@ -86,7 +86,7 @@ class Machines(Generic[Kind]):
         """Deliver a pub/sub message to a member: in order, and at most once."""
         target = self.nodes[self.machine_of[number]]
         if target.booted and (node.id, target.id) not in self.network.cut:
-            deliver = partial(target.member.handle_publication, channel, message)
+            deliver = partial(target.member.relay.receive, channel, message)
             target.later(self.latency(node.id, target.id), deliver)
 
     def latency(self, sender: int, recipient: int) -> int:

@@ -41,7 +41,7 @@ class Wires(Protocol):
 
 
 class SimulatedLink:
-    """The part of a peer link's interface that the coordinator uses."""
+    """The part of a peer link's interface that a member uses."""
 
     def __init__(self, view: ClusterView, number: int) -> None:
         self._view = view
@@ -54,7 +54,7 @@ class SimulatedLink:
 
 
 class SimulatedPeers:
-    """A fake for the coordinator's `PeerNetwork`."""
+    """A fake for a member's `PeerNetwork`."""
 
     def __init__(self, view: ClusterView, wires: Wires) -> None:
         self.counters = PeerCounters()

@@ -13,6 +13,7 @@ from pathlib import Path
 from respkv.cli.server import parse_arguments
 from respkv.cluster.view import ClusterView, NodeInfo
 from respkv.keyspace.keyspace import Keyspace
+from respkv.network.peer.protocol import PeerCounters
 from respkv.node.cluster_service import Follower, Link, PublishCounters
 from respkv.node.node import Node
 from respkv.node.serve import serve
@@ -35,9 +36,8 @@ def read_view(path: Path) -> ClusterView:
 class FakeCluster:
     """A fake cluster service over a fixed view, which never contacts another node."""
 
-    messages_sent = 12
-    messages_received = 34
-    peer_bytes = (0, 0)
+    counters = PeerCounters()
+    counters.messages_sent, counters.messages_received = 12, 34
     publications = PublishCounters(0, 0, 0)
 
     def __init__(self, node: Node, view: ClusterView) -> None:

@@ -280,7 +280,7 @@ class SimulatedCluster(Cluster[SimulatedNode]):
         machine = network.nodes[number] = _Machine(network, number, options)
         self.nodes.append(SimulatedNode(network, number))
         machine.boot()
-        node_id = machine.member.membership.node_id
+        node_id = machine.discovery.membership.node_id
         network.machine_of[joined_node_number(node_id)] = number
         return node_id
 

@@ -14,7 +14,7 @@ from respkv.cluster.bootstrap import Bootstrapper
 from respkv.config import Config
 from respkv.log.filesystem import RealFileSystem
 from respkv.network.peer.tls import PeerTls
-from respkv.node.cluster.bootstrap import run_bootstrap
+from respkv.node.member.bootstrap import run_bootstrap
 from respkv.node.multiraft.cluster_file import Membership
 from respkv.node.runtime.alarms import Alarms
 from respkv.node.stats.readiness import Readiness

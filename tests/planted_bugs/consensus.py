@@ -56,8 +56,8 @@ BUGS = [
     ),
     PlantedBug(
         "everysec: a witness forgets its promise at a restart",
-        "node/cluster/coordinator.py",
-        [("        self._witnesses.restore(replica)\n", "")],
+        "node/member/member.py",
+        [("        self.witnesses.restore(replica)\n", "")],
         test="tests/cluster/failover/test_unsynced_writes.py",
     ),
     PlantedBug(

@@ -60,7 +60,7 @@ BUGS = [
     ),
     PlantedBug(
         "copied directory dials the original cluster",
-        "node/cluster/member_options.py",
+        "node/member/member_options.py",
         [("if configured and not _overlaps(", "if False and not _overlaps(")],
         scenario="wrong-directory",
     ),
@@ -84,13 +84,13 @@ BUGS = [
     ),
     PlantedBug(
         "follower that lost its log tail stays behind",
-        "node/cluster/rollback_guard.py",
+        "node/member/rollback_guard.py",
         [("            self._probe(number)\n", "            pass\n")],
         scenario="unsynced-tail",
     ),
     PlantedBug(
         "unsynced log position is reported",
-        "node/cluster/rollback_guard.py",
+        "node/member/rollback_guard.py",
         [('"lsn": lsn,', '"lsn": self._node.runtime.wal.next_lsn - 1,')],
         scenario="unsynced-tail",
     ),

@@ -49,7 +49,7 @@ BUGS = [
     ),
     PlantedBug(
         "replica deleted although it is needed again",
-        "node/cluster/rebalancer.py",
+        "node/member/rebalancer.py",
         [(" >= config_epoch_of(raft.log.last_term, raft.configuration_index)", "")],
         elsewhere=(
             "cluster/placement/partition.py",

@@ -26,11 +26,9 @@ ALSO_HOT = (  # hot only in the simulator, which has few commands and many turns
     "respkv/node/multiraft/failure_detector.py",
     *[
         f"respkv/node/cluster/{name}.py"
-        for name in (
-            *("clock_monitor", "coordinator", "health_monitor", "member_options"),
-            "rollback_guard",
-        )
+        for name in ("clock_monitor", "coordinator", "health_monitor")
     ],
+    *[f"respkv/node/member/{name}.py" for name in ("gossip", "member_options", "rollback_guard")],
     *[f"respkv/replica/snapshots/{name}.py" for name in ("manager", "reclaimer")],
     *("respkv/node/runtime/alarms.py", "respkv/node/split/children.py"),
     *[

@@ -82,7 +82,7 @@ class ReplacementCluster(Cluster):
             self.readmitted.add(node.announced_id)
             self.machine_of[joined_node_number(node.announced_id)] = node.id
             order = [b"REPLACE", old_id.encode(), node.announced_id.encode()]
-            contact.member.metadata.submit(order, self._answered)
+            contact.coordinator.metadata.submit(order, self._answered)
 
     def _answered(self, reply: Reply) -> None:
         self.world.count("replacements deferred", isinstance(reply, CommandError))

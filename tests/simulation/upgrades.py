@@ -58,12 +58,12 @@ class UpgradedCluster(DataCluster):
         running = [node for node in self.nodes.values() if node.booted and not node.paused]
         upgraded = [node for node in running if node.member.view.semantics == SEMANTICS]
         for node in upgraded:
-            node.handle(node.member._announce)
+            node.handle(node.member.gossip.announce)
         if running and not upgraded:
             applied = [each.applied_index for each in self.invariants.partitions.values()]
             self.world.count("entries before the upgrade", sum(applied))
             node = running[self.world.rng.below(len(running))]
-            node.handle(lambda: node.member.version_gate.learn(SEMANTICS))
+            node.handle(lambda: node.member.gossip.version_gate.learn(SEMANTICS))
 
     def _note_exact_watch(self) -> None:
         """Expect WATCH to be exact once each partition has applied an entry of the new semantics."""

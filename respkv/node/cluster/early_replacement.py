@@ -6,13 +6,10 @@ Once all members support the metadata group, the same leader commits a final rep
 names the group's founders (its initial voters).
 """
 
-from collections.abc import Callable
 from typing import Final
 
-from respkv.cluster.initial_cluster import Member
 from respkv.cluster.redirect import ClientEndpoint, redirect
 from respkv.cluster.replacements import (
-    MemberList,
     Replacement,
     decode_founders,
     decode_replacements,
@@ -21,9 +18,8 @@ from respkv.cluster.replacements import (
 from respkv.cluster.topology import founders_of, refusal
 from respkv.consensus.configuration import Configuration
 from respkv.errors import CommandError
-from respkv.node.cluster.metadata_group import MetadataGroup, find_successor
-from respkv.node.cluster.rebalancer import Rebalancer
-from respkv.node.multiraft.partitions import Partitions
+from respkv.node.cluster.metadata_group import find_successor
+from respkv.node.member.member import ClusterMember
 from respkv.replica.replica import Replica
 from respkv.semantics import METADATA_SEMANTICS
 
@@ -33,34 +29,19 @@ DECIDING_PARTITION: Final = 0  # the partition whose log records which node repl
 class EarlyReplacement:
     """Commits replacements in partition 0, and later founds the metadata group."""
 
-    def __init__(
-        self,
-        partitions: Partitions,
-        member_list: MemberList,
-        rebalancer: Rebalancer,
-        metadata: MetadataGroup,
-        learn: Callable[[list[Replacement], list[int]], bool],
-        joining_nodes: Callable[[], list[Member]],
-    ) -> None:
-        """`learn` applies committed replacements and the founders; it fails if the disk is full.
-
-        `joining_nodes` returns the nodes that are waiting to join.
-        """
-        self._partitions = partitions
-        self._member_list = member_list
-        self._rebalancer = rebalancer
-        self._metadata = metadata
-        self._apply_replacements = learn
-        self._joining_nodes = joining_nodes
+    def __init__(self, member: ClusterMember) -> None:
+        self._own = member
+        self._partitions = member.partitions
+        self._member_list = member.member_list
         self._seen: dict[int, Configuration] = {}  # by partition: the last committed one applied
 
     def tick(self) -> None:
         """Apply committed replacements; found the metadata group once all nodes support it."""
-        if self._metadata.topology.version:
+        if self._own.topology.version:
             return
         for partition, replica in self._partitions.replicas.items():
             self._learn(partition, replica)
-        topology = self._metadata.topology
+        topology = self._own.topology
         deciding = self._partitions.replicas.get(DECIDING_PARTITION)
         if (
             deciding is not None
@@ -78,7 +59,7 @@ class EarlyReplacement:
         if self._seen.get(partition) is configuration or not raft.configuration_is_committed:
             return
         encoded = configuration.replacements
-        if self._apply_replacements(decode_replacements(encoded), decode_founders(encoded)):
+        if self._own.apply_replacements(decode_replacements(encoded), decode_founders(encoded)):
             self._seen[partition] = configuration
 
     def _propose_replacements(
@@ -87,7 +68,7 @@ class EarlyReplacement:
         current = replica.raft.configuration
         encoded = encode_replacements(replacements, founders)
         configuration = Configuration(current.voters, current.learners, encoded)
-        return self._rebalancer.propose(DECIDING_PARTITION, replica, configuration)
+        return self._own.rebalancer.propose(DECIDING_PARTITION, replica, configuration)
 
     def decide(self, old_id: str, new_id: str, client_endpoint: ClientEndpoint) -> dict[str, str]:
         """Replace a member with a joining node; a repeated call reports the progress.
@@ -123,7 +104,7 @@ class EarlyReplacement:
                 "permanently lost: the cluster refuses the old node afterwards"
             )
         waiting = [
-            each for each in self._joining_nodes() if not member_list.number_ever(each.node_id)
+            each for each in self._own.joining_nodes() if not member_list.number_ever(each.node_id)
         ]
         member = find_successor(member_list.members()[number], new_id, waiting)
         if not self._propose_replacements(

@@ -7,7 +7,6 @@ gossip.
 
 import json
 import logging
-from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final
 
@@ -15,16 +14,13 @@ from respkv.cluster.fault_tolerance import tolerance_warnings
 from respkv.cluster.initial_cluster import Member
 from respkv.cluster.planner import NodeReport, Obstacle, bad_plan, why_no_destination
 from respkv.cluster.topology import METADATA, Topology, refusal
-from respkv.cluster.view import ClusterView
 from respkv.commands.internal import serialized_topology, topology_version
-from respkv.config import Config
 from respkv.config.tokenizer import to_bytes, to_text
 from respkv.errors import LOST_QUORUM_ADVICE, CommandError
 from respkv.node.cluster.automatic_splits import AutomaticSplits
 from respkv.node.cluster.planning import Planning
-from respkv.node.multiraft.cluster_file import Membership
-from respkv.node.multiraft.node_rpc import Answered, NodeRpc
-from respkv.node.multiraft.partitions import Partitions
+from respkv.node.member.member import ClusterMember
+from respkv.node.multiraft.node_rpc import Answered
 from respkv.replica.replica import Replica
 from respkv.storage.damage import RecordDamaged
 from respkv.wire.run import Argv
@@ -66,35 +62,19 @@ class _AdminRequest:
 
 
 class MetadataGroup:
-    """Forwards admin requests to the group's leader, and proposes topologies while it leads.
+    """Forwards admin requests to the group's leader, and proposes topologies while it leads."""
 
-    `topology` is the newest version that this node knows.
-    """
-
-    def __init__(
-        self,
-        topology: Topology,
-        partitions: Partitions,
-        calls: NodeRpc,
-        config: Config,
-        learn: Callable[[Topology], None],
-        joining_nodes: Callable[[], list[Member]],
-        membership: Membership,
-        planning: Planning,
-    ) -> None:
-        """`learn` applies a newer topology; `joining_nodes` returns the nodes waiting to join."""
-        self.topology = topology
-        self.planning = planning
-        self._partitions = partitions
-        self._view: ClusterView = partitions.view
-        self._calls = calls
-        self._config = config
-        self._learn = learn
-        self._joining_nodes = joining_nodes
-        self._membership = membership
+    def __init__(self, member: ClusterMember) -> None:
+        self._own = member
+        self._partitions = partitions = member.partitions
+        self._view = member.view
+        self._calls = calls = partitions.node_calls
+        self._config = config = member.node.config
+        self._gossip = member.gossip
+        self._membership = membership = member.membership
+        self.planning = planning = Planning(member.node, partitions, member.topology)
         self._automatic_splits = AutomaticSplits(partitions, config, membership, planning.reports)
-        self.reports: dict[int, dict[str, Any]] = {}  # each node's latest replica report
-        self._checked_version = -1  # a topology version that the reports do not change
+        self._checked = -1, 0  # a topology version, and how many reports have not changed it
         self._requests: list[_AdminRequest] = []
         self._proposed: list[_AdminRequest] = []  # the requests in the proposal that is in flight
         self._proposed_topology = ""
@@ -102,13 +82,14 @@ class MetadataGroup:
             argv[1:], answered
         )
 
-    def tick(self, report: dict[str, Any]) -> None:
-        """Apply the committed topology; as leader, propose the next one if anything has changed.
+    @property
+    def topology(self) -> Topology:
+        return self._own.topology
 
-        `report` is this node's own replica report.
-        """
-        if report is not self.reports.get(self._view.own_number):
-            self.handle_report(self._view.own_number, report)
+    def tick(self) -> None:
+        """Apply the committed topology; as leader, propose the next one if anything has changed."""
+        if self._gossip.replica_report is not self._gossip.reports.get(self._view.own_number):
+            self._gossip.store_report(self._view.own_number, self._gossip.replica_report)
         replica = self._partitions.groups.get(METADATA)
         if replica is not None and not replica.state.is_lost:
             with suppress(RecordDamaged):
@@ -125,11 +106,6 @@ class MetadataGroup:
             for request in requests:
                 request.answered(CommandError(NO_LEADER))
 
-    def handle_report(self, number: int, report: dict[str, Any]) -> None:
-        """Store a node's replica report; see `Rebalancer.report`."""
-        self.reports[number] = report
-        self._checked_version = -1
-
     # --- admin requests ----------------------------------------------------------------------
 
     def submit(self, argv: Argv, answered: Answered) -> None:
@@ -144,7 +120,7 @@ class MetadataGroup:
             return
         self._calls.call(
             [leader],
-            [ADMIN_REQUEST, _encode(self._joining_nodes()), *argv],
+            [ADMIN_REQUEST, _encode(self._own.joining_nodes()), *argv],
             lambda replies: answered(replies.get(leader, CommandError(OUTCOME_UNKNOWN))),
             ADMIN_REQUEST_TIMEOUT_SECONDS,
         )
@@ -209,7 +185,7 @@ class MetadataGroup:
     def _has_work(self) -> bool:
         return bool(
             self._requests
-            or self._checked_version != self.topology.version
+            or self._checked != (self.topology.version, self._gossip.reports_stored)
             or (self._config["cluster-auto-join"] and self._waiting([]))
             or self._automatic_splits.must_stop(self.topology)
             or self.planning.has_work
@@ -229,7 +205,7 @@ class MetadataGroup:
 
     def _read_topology(self, replica: Replica) -> None:
         if topology_version(replica.keyspace) > self.topology.version:
-            self._learn(Topology.decode(serialized_topology(replica.keyspace)))
+            self._own.learn_topology(Topology.decode(serialized_topology(replica.keyspace)))
         if self._proposed and replica.is_settled:
             self._answer_proposed(serialized_topology(replica.keyspace) == self._proposed_topology)
 
@@ -238,9 +214,9 @@ class MetadataGroup:
         proposal = Topology.decode(before)
         if self._has_outdated_mode():
             proposal.shard(self._config["cluster-replication-factor"])
-        for number, report in self.reports.items():
+        for number, report in self._gossip.reports.items():
             _apply_report(proposal, number, report)
-        _record_saved_child(proposal, self.reports)
+        _record_saved_child(proposal, self._gossip.reports)
         self._automatic_splits.stop_for_feed(proposal)
         proposal.finish_removals()
         proposal.update_addresses(self._membership.at_current_address)
@@ -265,7 +241,7 @@ class MetadataGroup:
             else:
                 self._proposed.append(request)
         if proposal.encode() == before:
-            self._checked_version = self.topology.version
+            self._checked = self.topology.version, self._gossip.reports_stored
             self._answer_proposed(True)
             return
         proposal.choose_leaders()
@@ -390,7 +366,7 @@ class MetadataGroup:
     def _waiting(self, joining_nodes: list[Member]) -> list[Member]:
         """Return the nodes waiting to join, known locally or in `joining_nodes`, each once."""
         topology = self.topology
-        known = {member.node_id: member for member in [*joining_nodes, *self._joining_nodes()]}
+        known = {member.node_id: member for member in [*joining_nodes, *self._own.joining_nodes()]}
         return [
             member
             for node_id, member in known.items()

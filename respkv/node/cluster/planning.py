@@ -5,7 +5,15 @@ import logging
 from collections import Counter
 from typing import Final
 
-from respkv.cluster.planner import PLANNER_BUG, Facts, NodeReport, Obstacle, bad_plan, missing_quorum, plan_moves
+from respkv.cluster.planner import (
+    PLANNER_BUG,
+    Facts,
+    NodeReport,
+    Obstacle,
+    bad_plan,
+    missing_quorum,
+    plan_moves,
+)
 from respkv.cluster.repair.plan import REACHED_BY_OTHERS, RepairPlan
 from respkv.cluster.repair.status import (
     COUNTDOWN,

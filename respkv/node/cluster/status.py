@@ -45,7 +45,7 @@ def members_status(cluster: ClusterCoordinator, client_endpoint: ClientEndpoint)
         )
     joining = [
         member
-        for member in cluster.joining_nodes()
+        for member in cluster.member.joining_nodes()
         if not topology.number_of(member.node_id) and member.node_id not in topology.removed
     ]
     waiting = [
@@ -99,7 +99,7 @@ def _split_status(cluster: ClusterCoordinator) -> dict[str, Any] | None:
     """Return the planned splits, if any. Only the next parent's leader knows keys and obstacle."""
     if not cluster.topology.is_splitting:
         return None
-    copied, keys = cluster.splits.progress()
+    copied, keys = cluster.member.splits.progress()
     parent = cluster.view.layout.parent_of(cluster.topology.partitions)
     up = {cluster.view.own_number, *cluster.view.reachable_peers()}
     no_quorum = missing_quorum(cluster.topology, [parent, METADATA], up)
@@ -108,7 +108,7 @@ def _split_status(cluster: ClusterCoordinator) -> dict[str, Any] | None:
         "to": cluster.topology.wanted_partitions,
         "keys": keys,
         "keys_copied": copied,
-        "obstacle": cluster.splits.obstacle or no_quorum,
+        "obstacle": cluster.member.splits.obstacle or no_quorum,
     }
 
 

@@ -85,10 +85,14 @@ def _change(session: Connection, argv: Argv, finish: Callable[[], Reply]) -> Rep
     is_load = argv[0] == b"RESPKV.LOADUSERS"
     change = node.runtime.rng.below(1 << 30)
 
+    def refresh_peers(has_ended: bool, then: Callable[[], None]) -> None:
+        if node.coordinator is None:
+            then()
+        else:
+            node.coordinator.sync_acl_to_peers(change, has_ended, then)
+
     def refresh_all(has_ended: bool, then: Callable[[], None]) -> None:
-        node.call_soon(
-            lambda: node.users.refresh(lambda: node.mode.sync_acl_to_peers(change, has_ended, then))
-        )
+        node.call_soon(lambda: node.users.refresh(lambda: refresh_peers(has_ended, then)))
 
     def submit() -> None:
         if session.id in node.clients:  # otherwise the client's own user may be gone by now

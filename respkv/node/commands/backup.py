@@ -24,7 +24,6 @@ from respkv.keyspace.slots import Layout
 from respkv.log.damage import LogDamaged
 from respkv.node.backup.service import REPLY_BYTES
 from respkv.node.clients.internal_client import InternalClient
-from respkv.node.cluster.coordinator import ClusterCoordinator
 from respkv.node.commands.cluster_replies import nodes_text
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER
@@ -131,10 +130,10 @@ def _status(session: Connection, words: Argv) -> Any:
 
 def _deployment_ids(session: Connection) -> list[str]:
     """Return the deployment's ids; a server that has grown into a cluster has two."""
-    cluster, backups = session.node.cluster, session.node.backups
-    if not isinstance(cluster, ClusterCoordinator) or cluster.membership.initial_cluster is None:
+    cluster, backups = session.node.coordinator, session.node.backups
+    if cluster is None:
         return [backups.server_id()]
-    return [cluster.membership.initial_cluster.cluster_id, *filter(None, [backups.state.server_id])]
+    return [cluster.initial_cluster.cluster_id, *filter(None, [backups.state.server_id])]
 
 
 class StatusRequest:
@@ -187,11 +186,10 @@ class StatusRequest:
         layout = cluster.view.layout if cluster else Layout(1)
         count = max([layout.count, *[each.keyspace.split.partitions for each in node.replicas()]])
         databases, wanted = node.config["databases"], count
-        if isinstance(cluster, ClusterCoordinator) and cluster.partitions.router is not None:
-            initial = cluster.membership.initial_cluster
-            if initial is not None:
-                databases = initial.databases or databases  # the log may begin in replicated mode
-                wanted = cluster.topology.wanted_partitions
+        if node.coordinator is not None and node.in_cluster_mode:
+            # The log may begin in replicated mode.
+            databases = node.coordinator.initial_cluster.databases or databases
+            wanted = node.coordinator.topology.wanted_partitions
         status = {
             "ids": self._ids,
             "mode": "cluster"

@@ -137,8 +137,8 @@ def info_text(cluster: ClusterService) -> str:
         "cluster_size": view.leading_nodes(),
         "cluster_current_epoch": view.epoch(),
         "cluster_my_epoch": view.epoch_of(view.own_number),
-        "cluster_stats_messages_sent": cluster.messages_sent,
-        "cluster_stats_messages_received": cluster.messages_received,
+        "cluster_stats_messages_sent": cluster.counters.messages_sent,
+        "cluster_stats_messages_received": cluster.counters.messages_received,
         "total_cluster_links_buffer_limit_exceeded": 0,
     }
     return "".join([f"{name}:{value}\r\n" for name, value in fields.items()])

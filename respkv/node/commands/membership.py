@@ -49,7 +49,7 @@ _NOT_BOOTSTRAPPED: Final = b"ERR this node is not part of a cluster, or bootstra
 def answer(session: Connection, argv: Argv) -> Reply:
     """Handle a signed bootstrap or join request from another node."""
     cluster = session.node.cluster
-    if not isinstance(cluster, ClusterCoordinator):
+    if cluster is None:
         raise CommandError(b"ERR the node runs standalone, with cluster-enabled no")
     now_ms = session.node.runtime.monotonic_ms()
     fields: Reply = cluster.bootstrapper.answer(argv, now_ms, session.host)
@@ -98,8 +98,8 @@ def members(session: Connection, argv: Argv) -> Reply:
 
 
 def _bootstrapped_cluster(session: Connection) -> ClusterCoordinator:
-    cluster = session.node.cluster
-    if not isinstance(cluster, ClusterCoordinator) or cluster.early_replacement is None:
+    cluster = session.node.coordinator
+    if not isinstance(cluster, ClusterCoordinator):
         raise CommandError(_NOT_BOOTSTRAPPED)
     return cluster
 
@@ -222,7 +222,7 @@ def replace(session: Connection, argv: Argv) -> Any:
     `respkv cluster replace` sends this to the leader of partition 0; the reply is JSON.
     """
     cluster = _bootstrapped_cluster(session)
-    if cluster.topology.version or cluster.early_replacement is None:
+    if cluster.topology.version:
         return _submit_admin_request(session, [b"REPLACE", *argv[1:]])
     found = cluster.early_replacement.decide(to_text(argv[1]), to_text(argv[2]), session.endpoint)
     return json.dumps(found).encode()
@@ -247,7 +247,7 @@ def semantics(session: Connection, argv: Argv) -> Reply:
 
     `respkv cluster status` sends this to any node; the reply is JSON.
     """
-    return json.dumps(_bootstrapped_cluster(session).version_gate.status()).encode()
+    return json.dumps(_bootstrapped_cluster(session).member.gossip.version_gate.status()).encode()
 
 
 @command(
@@ -258,7 +258,7 @@ def upgrade(session: Connection, argv: Argv) -> Reply:
 
     `respkv cluster upgrade` sends this to any node; the reply is that of RESPKV.SEMANTICS.
     """
-    return json.dumps(_bootstrapped_cluster(session).version_gate.upgrade()).encode()
+    return json.dumps(_bootstrapped_cluster(session).member.gossip.version_gate.upgrade()).encode()
 
 
 @command(name="CLUSTER|MEET", arity=-4, flags=_CHANGES, group="cluster")

@@ -358,7 +358,7 @@ def _respkv(node: Node) -> Fields:
         "publications_received": published.received,
         "publications_dropped": published.dropped,
         **node.readiness.info_fields(node.loading),
-        **node.mode.readiness_fields(),
+        **({} if node.coordinator is None else node.coordinator.readiness_fields()),
         **node.alarms.info_fields(),
         **node.library_warnings.info_fields(),
         **{

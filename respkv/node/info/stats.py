@@ -28,7 +28,8 @@ def take_sample(node: Node) -> None:
 
 
 def _totals(node: Node) -> Totals:
-    received, sent = node.cluster.peer_bytes if node.cluster is not None else (0, 0)
+    peers = None if node.cluster is None else node.cluster.counters
+    received, sent = (0, 0) if peers is None else (peers.bytes_received, peers.bytes_sent)
     commands = sum(node.command_stats.calls().values())
     return Totals(commands, node.stats.input_bytes, node.stats.output_bytes, received, sent)
 

@@ -30,19 +30,10 @@ class NodeRpc:
     """Sends and serves node RPCs. `handlers` serves them by command name."""
 
     def __init__(
-        self,
-        node: Node,
-        own_number: int,
-        send: Callable[[int, RpcMessage], None],
-        starts: int,
-        handle_other: Callable[[int, Argv, Answered], None],
+        self, node: Node, own_number: int, send: Callable[[int, RpcMessage], None], starts: int
     ) -> None:
-        """`starts` is this node's start count, which makes call ids unique across restarts.
-
-        `handle_other` serves the commands that are not in `handlers`.
-        """
+        """`starts` is this node's start count, which makes call ids unique across restarts."""
         self.handlers: dict[bytes, Callable[[int, Argv, Answered], None]] = {}
-        self._handle_other = handle_other
         self._node = node
         self._own_number = own_number
         self._send = send
@@ -93,7 +84,7 @@ class NodeRpc:
         )
 
     def _run(self, node: int, argv: Argv, answered: Answered) -> None:
-        self.handlers.get(argv[0], self._handle_other)(node, argv, answered)
+        self.handlers.get(argv[0], self._node.mode.handle_broadcast)(node, argv, answered)
 
     def _answered(self, number: int, node: int, reply: Reply) -> None:
         pending = self._pending.get(number)

@@ -30,7 +30,7 @@ from respkv.node.cluster_service import Follower
 from respkv.node.multiraft.cluster_file import DeletedReplicaState
 from respkv.node.multiraft.election_log import ElectionLog
 from respkv.node.multiraft.failure_detector import FailureDetector
-from respkv.node.multiraft.node_rpc import Answered, NodeRpc
+from respkv.node.multiraft.node_rpc import NodeRpc
 from respkv.node.node import Node
 from respkv.node.routing.leader_rpc import LeaderRpc
 from respkv.node.routing.propagation import LibraryPropagator, Propagator
@@ -57,22 +57,13 @@ ANNOUNCE_TICKS: Final = 10
 
 
 class PartitionsOwner(Protocol):
-    """What `Partitions` reports to the coordinator."""
+    """What `Partitions` reports to the `ClusterMember`."""
 
     def adopt(self, replica: Replica) -> None:
         """Prepare a replica that has been opened, before it starts."""
 
     def parent_split(self, parent: Replica) -> None:
         """Start the child of a replica whose state now follows another split."""
-
-    def enter_cluster_mode(self) -> None:
-        """Leave replicated mode."""
-
-    def peer_reached(self, number: int) -> None:
-        """Handle a peer whose link has opened, or that sends again after a silence."""
-
-    def handle_broadcast(self, sender: int, argv: Argv, answered: Answered) -> None:
-        """Serve a node RPC that has no handler of its own: a client's command for all nodes."""
 
 
 class Partitions:
@@ -87,7 +78,7 @@ class Partitions:
 
     def __init__(self, node: Node, view: ClusterView, starts: int, owner: PartitionsOwner) -> None:
         """`starts` is this node's start count."""
-        self.owner = owner
+        self._owner = owner
         self.view = view
         self.replicas: dict[int, Replica] = {}
         self.groups: dict[int, Replica] = {}
@@ -110,7 +101,7 @@ class Partitions:
             node.runtime,
             starts,
         )
-        self.node_calls = NodeRpc(node, view.own_number, self.send, starts, owner.handle_broadcast)
+        self.node_calls = NodeRpc(node, view.own_number, self.send, starts)
         self.node_calls.handlers[FSYNC] = node.fsync_checks.handle_request
         parts = view, self.replicas, self.calls, node.runtime.monotonic_ms
         self._libraries = LibraryPropagator(*parts)
@@ -157,7 +148,7 @@ class Partitions:
         if partition in self._last_serials:
             replica.proposals.start_after(self._last_serials.pop(partition))
         replica.is_always_synced = partition == METADATA  # the file `cluster` follows its log
-        self.owner.adopt(replica)
+        self._owner.adopt(replica)
         # A late answer to a READ of an earlier process must not match a request of this one.
         replica.raft.read_rounds.last = self._starts << 40
         replica.raft.offers_lease = config["read-consistency"] == "lease"
@@ -218,6 +209,9 @@ class Partitions:
         else:
             self.replicas[0].enable_forwarding(self._starts)
 
+    def enter_cluster_mode(self) -> None:
+        self._node.mode.enter_cluster_mode()
+
     def start_router(self) -> ClusterRouter:
         """Serve in cluster mode from now on."""
         for replica in self.replicas.values():
@@ -262,7 +256,7 @@ class Partitions:
         """Handle a local replica whose state now follows another split."""
         replica = self.replicas[partition]
         self.grow(replica.keyspace.split.partitions)
-        self.owner.parent_split(replica)
+        self._owner.parent_split(replica)
         self._node.call_soon(self.retry_held)
 
     def deliver_early_vote(self, child: int) -> None:
@@ -589,7 +583,7 @@ class Partitions:
             for replica in self.groups.values():
                 if replica.raft.role == LEADER and not replica.raft.is_member(number):
                     self._announce_to(number, replica)
-            self.owner.peer_reached(number)
+            self._node.mode.peer_reached(number)
             self._runtime.request_end_of_turn()
             self._node.call_soon(self.retry_held)
         else:
@@ -659,7 +653,7 @@ class PartitionPeers(Peers):
 
     def sharded(self) -> None:
         """Switch the node to cluster mode."""
-        self._partitions.owner.enter_cluster_mode()
+        self._partitions.enter_cluster_mode()
 
     def slots_changed(self) -> None:
         """Route by the replica's new slots from now on."""

@@ -41,7 +41,7 @@ def test_an_upgrade_keeps_the_answers(began_with: int, semantics: int) -> None:
         expected = {semantics == 6}
         assert set(map(is_taken_for_a_cluster, cluster.nodes)) == expected
         machine = cluster.nodes[0].machine
-        machine.handle(lambda: machine.member.version_gate.learn(SEMANTICS))
+        machine.handle(lambda: machine.member.gossip.version_gate.learn(SEMANTICS))
         cluster.advance(1)
         for node in cluster.nodes:
             node.kill()

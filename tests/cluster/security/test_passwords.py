@@ -31,7 +31,9 @@ def shake_hands(cluster: SimulatedCluster) -> None:
     for dialer, acceptor in itertools.permutations(
         [n.machine.member for n in cluster.running()], 2
     ):
-        acceptor._handle_introduction(dialer.membership.node_id, dialer._introduction(), b"", "")
+        acceptor.gossip._handle_introduction(
+            dialer.membership.node_id, dialer.gossip._introduction(), b"", ""
+        )
     cluster.advance(1)
 
 

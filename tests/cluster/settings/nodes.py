@@ -35,12 +35,12 @@ def restart(*nodes: SimulatedNode, **options: str | None) -> None:
 def replace(cluster: SimulatedCluster, node: SimulatedNode, password: str = "") -> None:
     """Replace a node by a new one with an empty disk and the same options."""
     member = next(each for each in cluster.nodes if each is not node)
-    old_id = node.machine.member.membership.node_id
+    old_id = node.machine.discovery.membership.node_id
     node.kill()
     node.machine.disk = FaultyDisk(node.machine.rng)
     node.launch()
     node.machine.node.users.load_at_startup({})  # as a real process does
-    new_id = node.machine.member.membership.node_id
+    new_id = node.machine.discovery.membership.node_id
     node.machine._others.machine_of[joined_node_number(new_id)] = node.machine.id
     wait_until(
         lambda: not isinstance(call(member, f"RESPKV.REPLACE {old_id} {new_id}", password), str)

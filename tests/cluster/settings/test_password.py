@@ -88,15 +88,15 @@ def test_a_reset_leaves_no_node_without_a_password() -> None:
         restart(node, requirepass="own")
         cluster.advance(4)
         member = node.machine.member  # simulated links have no handshake
-        introduction = json.loads(member._introduction())
-        first.machine.member.membership.persist_peer(member.membership.node_id, introduction)
+        introduction = json.loads(member.gossip._introduction())
+        first.machine.discovery.membership.persist_peer(member.membership.node_id, introduction)
         return call(first, "RESPKV.CONFIG RESET requirepass", "own")
 
     with SimulatedReplicatedCluster() as cluster:
         first, second, last = cluster.nodes
         assert call(first, "CONFIG SET requirepass shared") == b"OK"
         restart(first, requirepass="own")
-        refusal = f"{last.machine.member.membership.node_id} is configured without a password"
+        refusal = f"{last.machine.discovery.membership.node_id} is configured without a password"
         assert refusal in str(configure_and_reset(second))
         assert accepted(cluster, "") == [False] * 3
         assert configure_and_reset(last) == b"OK"

@@ -46,7 +46,7 @@ def test_an_unsaved_child_keeps_a_write_although_its_parent_needs_a_snapshot():
         unsaved, lagging = [node for node in cluster.nodes if node is not leader]
         for node in cluster.nodes:
             node.machine.member.view.reclaims_leadership = False
-        unsaved.machine.member.is_log_needed = lambda _: True  # delays its checkpoints
+        unsaved.machine.node.mode.is_log_needed = lambda _: True  # delays its checkpoints
         assert leader.call("INCR", UPPER) == 1
         request_split(cluster, 2)
         cluster.advance(2)
@@ -134,7 +134,7 @@ def test_an_unsaved_child_stays_halted_before_a_poison_entry():
     with one_partition() as cluster:
         leader = cluster.leader_of(UPPER)
         node = next(at for at in cluster.nodes if at is not leader)
-        node.machine.member.is_log_needed = lambda _: True  # delays its checkpoints
+        node.machine.node.mode.is_log_needed = lambda _: True  # delays its checkpoints
         request_split(cluster, 2)
         cluster.advance(2)
         marks = node.machine.partitions[1].poison.marks

@@ -46,7 +46,7 @@ def node(cluster: SimulatedCluster) -> SimulatedNode:
 
 def upgrade(cluster: SimulatedCluster) -> None:
     for each in cluster.nodes:
-        each.machine.member.version_gate.learn(NEWER_COMMANDS_SEMANTICS)
+        each.machine.member.gossip.version_gate.learn(NEWER_COMMANDS_SEMANTICS)
 
 
 def replies_to(node: SimulatedNode, line: str) -> list[str]:

@@ -332,7 +332,7 @@ class Invariants:
 
     def record_announcement(self, node: "SimulatedNode") -> None:
         """Record the node id and initial cluster that peers may now have received from a node."""
-        membership = node.member.membership
+        membership = node.discovery.membership
         node.announced_id = membership.node_id
         node.announced_cluster = (
             b"" if membership.initial_cluster is None else membership.initial_cluster.encode()
@@ -340,7 +340,7 @@ class Invariants:
 
     def read_back(self, node: "SimulatedNode") -> None:
         """Check that a restarted node still has the id and initial cluster that it announced."""
-        membership = node.member.membership
+        membership = node.discovery.membership
         stored = b"" if membership.initial_cluster is None else membership.initial_cluster.encode()
         if node.announced_id not in ("", membership.node_id) or node.announced_cluster not in (
             b"",

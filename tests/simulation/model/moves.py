@@ -8,7 +8,7 @@ from respkv.simulation.violation import Violation
 
 def watch_moves(node):
     """Check a node's proposals, as the leader of a partition and of the metadata group."""
-    rebalancer, planning = node.member.rebalancer, node.member.metadata.planning
+    rebalancer, planning = node.member.rebalancer, node.coordinator.metadata.planning
     vars(rebalancer)["propose"] = partial(_checked_step, node, rebalancer.propose)
     vars(planning)["revise"] = partial(_checked_plan, node, planning.revise)
 
@@ -23,12 +23,12 @@ def _checked_step(node, propose, partition, replica, configuration):
 
 def _checked_plan(node, revise, before):
     known = {group: set(each.target()) for group, each in before.placements.items()}
-    after, member = revise(before), node.member
-    if bad_plan := member.metadata.planning.bad_plan:
+    after, cluster = revise(before), node.coordinator
+    if bad_plan := cluster.metadata.planning.bad_plan:
         raise Violation(bad_plan)
     for group, placement in after.moving().items():
         for number in set(placement.wanted) - set(placement.voters) - known[group]:
-            peer, reports = member.view.nodes.get(number), member.metadata.planning.reports
+            peer, reports = cluster.view.nodes.get(number), cluster.metadata.planning.reports
             if peer and not peer.up and reports.unchanged_ms(number) >= REDIRECT_MS:
                 raise Violation(f"partition {group} moves to node {number}, which is down")
     return after

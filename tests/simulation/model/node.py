@@ -171,7 +171,7 @@ class SimulatedNode(Machine):
 
     def _was_removed_as_lost(self) -> bool:
         """Return whether the node was removed while still a voter, before its replicas moved."""
-        topology = Topology.decode(self.member.membership.topology)
+        topology = Topology.decode(self.discovery.membership.topology)
         voters = {voter for placement in topology.placements.values() for voter in placement.voters}
         return any(
             [self.simulation.machine_of[at] == self.id for at in voters - {*topology.members}]
@@ -235,7 +235,7 @@ class SimulatedNode(Machine):
         except (
             ForeignDirectory
         ):  # expected if the node crashed between learning of its removal and exiting
-            if self.announced_id not in Topology.decode(self.member.membership.topology).removed:
+            if self.announced_id not in Topology.decode(self.discovery.membership.topology).removed:
                 raise
             self.retire()
         except LogDamaged:

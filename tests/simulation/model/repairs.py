@@ -48,7 +48,7 @@ class Repairs:
 
     def watch(self, node: "SimulatedNode") -> None:
         """Check the plans that a node makes as the metadata group's leader."""
-        repair = node.member.metadata.planning
+        repair = node.coordinator.metadata.planning
         repair.reports.stable_ms = 1000 * AFTER_SECONDS
         vars(repair)["revise"] = partial(self._checked, node, repair.revise)
 

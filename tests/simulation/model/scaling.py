@@ -76,7 +76,7 @@ class ScalingCluster(Cluster):
             if subcommand == "MOVE":
                 words.insert(0, str(world.rng.below(self.partitions)))
         order = [subcommand.encode(), *[word.encode() for word in words]]
-        contact.handle(lambda: contact.member.metadata.submit(order, self._answered))
+        contact.handle(lambda: contact.coordinator.metadata.submit(order, self._answered))
 
     def _may_remove(self, contact: SimulatedNode, number: int) -> bool:
         """Return whether the node is up and three members would remain.

@@ -52,9 +52,9 @@ class Splits:
         if not node.booted or node.paused:
             return
         if node.node.in_cluster_mode:
-            node.handle(lambda: node.member.metadata.submit(order, lambda _: None))
+            node.handle(lambda: node.coordinator.metadata.submit(order, lambda _: None))
         else:
-            node.handle(lambda: node.member.sharding.request(lambda _: None))
+            node.handle(lambda: node.coordinator.sharding.request(lambda _: None))
 
     def check_ended(self) -> None:
         """Check that every node knows of every split, and that none is unfinished."""

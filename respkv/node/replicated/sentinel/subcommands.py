@@ -140,9 +140,8 @@ def _help() -> Reply:
 def _fail_over(node: Node) -> Reply:
     if node.in_cluster_mode:
         raise CommandError(b"ERR SENTINEL FAILOVER is for replicated mode: use CLUSTER FAILOVER")
-    if node.cluster is None or node.loading:
+    if node.loading or not node.mode.fail_over():
         raise CommandError(NO_CANDIDATE)
-    node.cluster.fail_over()
     return OK
 
 

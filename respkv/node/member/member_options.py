@@ -10,6 +10,7 @@ from respkv.config import Config, InvalidArgument
 from respkv.log.damage import ForeignDirectory
 from respkv.node.multiraft.cluster_file import Membership
 from respkv.node.node import Node
+from respkv.semantics import SPLIT_SEMANTICS
 
 logger = logging.getLogger("respkv")
 
@@ -186,3 +187,11 @@ def _canonical(address: Address) -> Address:
 
 def _format_addresses(addresses: list[Address]) -> str:
     return " ".join(f"{host}:{port}" for host, port in addresses)
+
+
+def serves_cluster_clients(node: Node, membership: Membership, semantics: int) -> bool:
+    """Return whether replicated mode shows itself as a cluster with one shard."""
+    option: str = node.config["report-cluster"]
+    if option == "auto":
+        return membership.looks_like_cluster
+    return option != "no" and semantics >= SPLIT_SEMANTICS

@@ -16,8 +16,8 @@ from respkv.cluster.initial_cluster import InitialCluster, Member
 from respkv.cluster.locator import Locator
 from respkv.config.parsers import shown_address
 from respkv.log.damage import ForeignDirectory
-from respkv.node.cluster.bootstrap import PeerCaller, WaitReport, unreachable_self
-from respkv.node.cluster.member_options import address_refusal, configured_addresses
+from respkv.node.member.bootstrap import PeerCaller, WaitReport, unreachable_self
+from respkv.node.member.member_options import address_refusal, configured_addresses
 from respkv.node.multiraft.cluster_file import Membership
 from respkv.node.node import Node
 from respkv.node.stats.readiness import WAITING_FOR_PEERS
