@@ -16,14 +16,14 @@ from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.keyspace import Keyspace
 from respkv.network.peer.protocol import PeerCounters
 from respkv.node.clients.session import Session
-from respkv.node.pubsub.broker import LocalOnly
+from respkv.node.pubsub.broker import Relay
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv
 
 
-class Mode(LocalOnly):
+class Mode(Relay):
     """A node without peers. `MemberMode` and `ReplicatedMode` override what peers change."""
 
     def __init__(self, replicas: list[Replica], managers: list[SnapshotManager]) -> None:
@@ -55,10 +55,6 @@ class Mode(LocalOnly):
 
     def end_turn(self) -> None:
         """Answer the requests that this turn's replication progress has satisfied."""
-
-    def reachable_peers(self) -> list[int]:
-        """Return the numbers of the other nodes that are up."""
-        return []
 
     def call_peers(
         self, peers: list[int], argv: Argv, done: Callable[[dict[int, Reply]], None]

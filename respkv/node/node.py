@@ -269,7 +269,7 @@ class Node:
         return any([pause.active for pause in self.pauses])
 
     def _reachable_peers(self) -> list[int]:
-        return self.mode.reachable_peers()
+        return [] if self.cluster is None else self.cluster.view.reachable_peers()
 
     def _call_peers(
         self, peers: list[int], argv: Argv, done: Callable[[dict[int, Reply]], None]

@@ -7,11 +7,9 @@ from respkv.cluster.initial_cluster import RING_PLACEMENT, Member
 from respkv.cluster.placement.ring import partitions_for
 from respkv.cluster.planner import NodeReport
 from respkv.cluster.topology import Topology
-from respkv.config import Config
 from respkv.keyspace.snapshots.split import split_obstacle
 from respkv.node.cluster.node_reports import NodeReports
-from respkv.node.multiraft.cluster_file import Membership
-from respkv.node.multiraft.partitions import Partitions
+from respkv.node.member.member import ClusterMember
 from respkv.node.split.leader import FEED_IS_ON
 from respkv.semantics import SPLIT_SEMANTICS
 
@@ -23,12 +21,10 @@ POLL_TICKS: Final = 10
 class AutomaticSplits:
     """Plans and stops the splits that no operator has requested."""
 
-    def __init__(
-        self, partitions: Partitions, config: Config, membership: Membership, reports: NodeReports
-    ) -> None:
-        self._partitions = partitions
-        self._config = config
-        self._membership = membership
+    def __init__(self, member: ClusterMember, reports: NodeReports) -> None:
+        self._partitions = member.partitions
+        self._config = member.node.config
+        self._membership = member.membership
         self._reports = reports
         self._collected: dict[int, NodeReport] = {}
         self._ticks = 0

@@ -69,11 +69,11 @@ class MetadataGroup:
         self._partitions = partitions = member.partitions
         self._view = member.view
         self._calls = calls = partitions.node_calls
-        self._config = config = member.node.config
+        self._config = member.node.config
         self._gossip = member.gossip
-        self._membership = membership = member.membership
-        self.planning = planning = Planning(member.node, partitions, member.topology)
-        self._automatic_splits = AutomaticSplits(partitions, config, membership, planning.reports)
+        self._membership = member.membership
+        self.planning = Planning(member.node, partitions, member.topology)
+        self._automatic_splits = AutomaticSplits(member, self.planning.reports)
         self._checked = -1, 0  # a topology version, and how many reports have not changed it
         self._requests: list[_AdminRequest] = []
         self._proposed: list[_AdminRequest] = []  # the requests in the proposal that is in flight

@@ -225,13 +225,24 @@ class ClusterMember(ClusterService):
         self.partitions.transfer(partition, to, forced)
 
     def keyspace(self, partition: int) -> Keyspace | None:
-        return self.partitions.keyspace(partition)
+        replica = self.partitions.replicas.get(partition)
+        return self.partitions.split_off.get(partition) if replica is None else replica.keyspace
 
     def followers(self) -> list[Follower]:
-        return self.partitions.followers()
+        lags: dict[int, list[int]] = {}
+        for replica in self.partitions.replicas.values():
+            for number, lag in replica.raft.lags().items():
+                if number in self.view.nodes:  # otherwise replaced, and about to leave
+                    lags.setdefault(number, []).append(lag)
+        now, heard = time.monotonic(), self.network.last_received
+        return [
+            Follower(number, len(each), sum(each), int(now - heard.get(number, now)))
+            for number, each in sorted(lags.items())
+        ]
 
     def replication_offset(self, number: int) -> int:
-        return self.partitions.replication_offset(number)
+        rafts = [replica.raft for replica in self.partitions.replicas.values()]
+        return sum([raft.last_index for raft in rafts if raft.leader_id == number])
 
     def ring_id(self, number: int) -> str:
         return self.topology.members[number].ring_id

@@ -62,9 +62,6 @@ class MemberMode(Mode):
     def send_messages(self) -> None:
         self._partitions.flush()
 
-    def reachable_peers(self) -> list[int]:
-        return self._member.view.reachable_peers()
-
     def call_peers(
         self, peers: list[int], argv: Argv, done: Callable[[dict[int, Reply]], None]
     ) -> None:
@@ -112,7 +109,7 @@ class ReplicatedMode(MemberMode):
         self._promotion.tick()
         self._counts.tick()
         peers_answer = self._member.view.semantics >= CLIENT_ADVICE_SEMANTICS
-        node.library_warnings.tick(self.reachable_peers, peers_answer)
+        node.library_warnings.tick(self._member.view.reachable_peers, peers_answer)
         check_min_replicas(node)
         if not self._member.topology.on_every_node:
             node.mode.enter_cluster_mode()

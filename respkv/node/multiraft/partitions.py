@@ -2,7 +2,6 @@
 
 import contextlib
 import logging
-import time
 from collections.abc import Callable
 from functools import partial
 from typing import Final, Protocol
@@ -26,7 +25,6 @@ from respkv.network.peer.transport import PeerNetwork
 from respkv.node.checkpoint_hooks import NodeCheckpointHooks
 from respkv.node.clients.session import Session
 from respkv.node.clients.wait_aof import FSYNC
-from respkv.node.cluster_service import Follower
 from respkv.node.multiraft.cluster_file import DeletedReplicaState
 from respkv.node.multiraft.election_log import ElectionLog
 from respkv.node.multiraft.failure_detector import FailureDetector
@@ -595,39 +593,6 @@ class Partitions:
         why = ": its link is open, but it sends nothing" if number in self.detector.silent else ""
         state = "connected" if up else "unreachable"
         logger.info("node %s is %s (%s:%s)%s", node.node_id, state, node.host, node.port, why)
-
-    # --- queries for commands ----------------------------------------------------------------
-
-    def keyspace(self, partition: int) -> Keyspace | None:
-        """Return the keyspace of the local replica of a partition, or None if there is none."""
-        replica = self.replicas.get(partition)
-        return self.split_off.get(partition) if replica is None else replica.keyspace
-
-    def followers(self) -> list[Follower]:
-        """Return the followers of the partitions that this node leads, by node number."""
-        partitions: dict[int, int] = {}
-        entries: dict[int, int] = {}
-        for replica in self.replicas.values():
-            for number, lag in replica.raft.lags().items():
-                if number not in self.view.nodes:
-                    continue  # replaced, and about to leave
-                partitions[number] = partitions.get(number, 0) + 1
-                entries[number] = entries.get(number, 0) + lag
-        now = time.monotonic()
-        return [
-            Follower(
-                number,
-                partitions[number],
-                entries[number],
-                int(now - self.network.last_received.get(number, now)),
-            )
-            for number in sorted(partitions)
-        ]
-
-    def replication_offset(self, number: int) -> int:
-        """Return the sum of the local last log indexes of the partitions that a node leads."""
-        rafts = [replica.raft for replica in self.replicas.values()]
-        return sum([raft.last_index for raft in rafts if raft.leader_id == number])
 
 
 class PartitionPeers(Peers):

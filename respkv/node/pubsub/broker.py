@@ -90,12 +90,10 @@ class Publisher(Protocol):
         ...
 
 
-class Relay(Protocol):
-    """Carries a node's messages and subscriptions to its peers."""
+class Relay:
+    """Carries a node's messages and subscriptions to its peers. This base class has no peers."""
 
-    @property
-    def orders_messages(self) -> bool:
-        """Whether `relay` also delivers on this node, in the same order as on all others."""
+    orders_messages = False  # `relay` also delivers on this node, in the same order as on all
 
     def relay(
         self, channel: bytes, message: bytes, to_shard: bool, publisher: Publisher | None
@@ -110,6 +108,7 @@ class Relay(Protocol):
 
     def await_messages(self, call: Callable[[], None]) -> bool:
         """Return whether messages or events may be in flight; if so, `call` runs after them."""
+        return False
 
     def tracking_changed(self) -> None:
         """Note that a client has turned CLIENT TRACKING on."""
@@ -119,43 +118,10 @@ class Relay(Protocol):
 
     def is_expected(self, publisher: Publisher) -> bool:
         """Return whether such a write of this client may be in flight."""
+        return False
 
     def messages_lost(self) -> None:
         """Tell the peers that this node will never send the messages of a write that may commit."""
-
-
-class LocalOnly:
-    """The `Relay` of a node without peers."""
-
-    orders_messages = False
-
-    def relay(
-        self, channel: bytes, message: bytes, to_shard: bool, publisher: Publisher | None
-    ) -> None:
-        """Do nothing."""
-
-    def subscription_changed(self, kind: Kind, name: bytes) -> None:
-        """Do nothing."""
-
-    def await_counts(self, client: Publisher) -> None:
-        """Do nothing."""
-
-    def await_messages(self, call: Callable[[], None]) -> bool:
-        """Return False."""
-        return False
-
-    def tracking_changed(self) -> None:
-        """Do nothing."""
-
-    def expect_message(self, publisher: Publisher) -> None:
-        """Do nothing."""
-
-    def is_expected(self, publisher: Publisher) -> bool:
-        """Return False."""
-        return False
-
-    def messages_lost(self) -> None:
-        """Do nothing."""
 
 
 class PubSub:

@@ -2,16 +2,20 @@
 
 from contextlib import suppress
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from respkv.cluster.initial_cluster import COPYSET_PLACEMENT, RING_PLACEMENT
-from respkv.cluster.planner import Facts, NodeReport, bad_plan, plan_moves
+from respkv.cluster.planner import Facts, NodeReport, _Planner, bad_plan, plan_moves
 from respkv.cluster.topology import ACTIVE, DRAINED, METADATA
 from respkv.consensus.configuration import Configuration
 from respkv.consensus.reconfiguration import next_configuration
 from respkv.errors import CommandError
+from tests.cluster.membership.admin import node_id, replica_holders
 from tests.cluster.membership.topologies import member, move_all, topology_of
+from tests.harness.simulated import SimulatedCluster
+from tests.harness.wait import wait_until
 
 SIZE = 10
 OPERATIONS = {
@@ -110,6 +114,63 @@ def test_the_rules_hold(nodes, zones, version, history):
             voters = topology.placements[partition].voters
             assert len(voters) == topology.replicas_due()
             assert set(voters) <= set(topology.active())
+
+
+def plant_plan(monkeypatch, choose):
+    """Plant a bug in the passes, which then give partition 0 the voters `choose(desired)`."""
+    fill = _Planner._fill
+
+    def faulty_fill(planner, group, chosen):
+        if group:
+            return fill(planner, group, chosen)
+        chosen[:] = choose(chosen)
+        return None
+
+    monkeypatch.setattr(_Planner, "_fill", faulty_fill)
+
+
+@pytest.mark.parametrize(
+    ("planted", "down", "room", "rule"),
+    [
+        ([2, 3, 4], [4], {}, "a node that is down"),
+        ([2, 3, 4], [], {4: 0}, "a node without room"),
+        ([2, 3, 4], [2], {}, "keep one that is down"),
+        ([2, 3], [], {}, "too few live replicas"),
+        ([1, 2, 4], [], {}, "without a reason"),
+    ],
+)
+def test_a_bad_plan_stops_only_its_own_partition(monkeypatch, planted, down, room, rule):
+    topology = topology_of(6)
+    topology.placements[0].voters, topology.placements[0].leader = [1, 2, 3], 2
+    topology.drain(1)
+    plant_plan(monkeypatch, lambda _: planted)
+    assert rule in bad_plan(plan_moves(topology, facts_of(topology, down, room)))
+    assert topology.placements[0].target() == [1, 2, 3]
+    assert topology.plan()["moves"]
+
+
+def test_the_operator_sees_a_bad_plan(monkeypatch):
+    with SimulatedCluster("--cluster-partitions", "1", count=4) as cluster:
+        cluster.advance(2)
+        holders = replica_holders(cluster.nodes[0])[0]
+        asked, _, lost = [node for node in cluster.nodes if node_id(node) in holders]
+        lost_id = node_id(lost)
+        lost.kill()
+        cluster.advance(3)
+        reason = "the plan for partition 0 would leave too few live replicas; this is a bug"
+        with monkeypatch.context() as planted:
+            plant_plan(planted, lambda desired: desired[:1])
+            assert isinstance(asked.call("RESPKV.MEMBERS", "REMOVE", lost_id), bytes)
+            cluster.advance(4)
+            assert reason in str(asked.call("RESPKV.MEMBERS", "COPIES", "3"))
+            assert replica_holders(asked)[0] == holders - {lost_id}
+        for node in cluster.running():
+            assert f"move_obstacle:{reason}" in node.call("INFO", "everything").decode()
+            assert node.log_text().count(reason) == 1
+        monkeypatch.setattr("respkv.node.cluster.planning.BAD_PLAN_MS", 0)
+        for node in cluster.running():
+            wait_until(lambda node=node: reason not in node.call("INFO", "everything").decode())
+        wait_until(lambda: len(replica_holders(asked)[0]) == 3)
 
 
 def test_cancel_keeps_a_finished_drain():

@@ -16,8 +16,8 @@ from respkv.node.pubsub.broker import (
     PATTERN,
     SHARD,
     Kind,
-    LocalOnly,
     PubSub,
+    Relay,
     Subscriptions,
 )
 from respkv.node.pubsub.pattern_index import PatternIndex
@@ -53,7 +53,7 @@ class Registry(RuleBasedStateMachine):
 
     def __init__(self) -> None:
         super().__init__()
-        self.pubsub = PubSub(LocalOnly)
+        self.pubsub = PubSub(Relay)
         self.clients = [Listener(2), Listener(3), Listener(2)]
         self.model: set[tuple[int, Kind, bytes]] = set()
 

@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 import pytest
 
-from respkv.node.pubsub.broker import CHANNEL, KINDS, PATTERN, LocalOnly, PubSub, Subscriptions
+from respkv.node.pubsub.broker import CHANNEL, KINDS, PATTERN, PubSub, Relay, Subscriptions
 from respkv.node.replicated.subscriber_gossip import Report, SubscriberGossip
 
 NODES = (1, 2, 3)
@@ -39,7 +39,7 @@ class Nodes:
 
     def start(self, node: int) -> None:
         self.starts += 1
-        relay = LocalOnly()
+        relay = Relay()
         relay.subscription_changed = lambda *changed: self.news[node].note_change(*changed)
         self.pubsub[node] = PubSub(lambda: relay)
         self.clients[node] = [Client(), Client()]
