@@ -13,7 +13,6 @@ from importlib import import_module
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent.parent
-PARTS = 8  # C files, each of which includes several modules
 # The simulator substitutes its own classes for ones that these modules hold or name.
 INTERPRETED = (
     "respkv/network/",
@@ -39,6 +38,7 @@ ALSO_HOT = (  # hot only in the simulator, which has few commands and many turns
 # `limits` patches these values, and mypyc would inline a `Final` constant.
 NOT_CONSTANT = {
     "respkv/keyspace/cache/value_records.py": "ATTACHED_ELEMENTS",
+    "respkv/keyspace/watch/recent_changes.py": "CHANGES_KEPT",
     "respkv/semantics.py": "PAGES_SEMANTICS",
     "respkv/consensus/raft.py": "APPEND_ENTRIES_MAX",
     "respkv/replica/protocol/snapshot_transfer.py": "CHUNK_BYTES",
@@ -69,14 +69,6 @@ USE_SOURCE = (
     "import multiprocessing, os; os.environ['RESPKV_COMPILED'] = 'no'; "
     "multiprocessing.set_start_method('spawn', force=True)"
 )
-# Runs in one process, because the simulator's workers exit without writing a profile.
-TRAINING = """
-from tests.simulation.model.cluster import Cluster
-from tests.simulation.runs import run_seed
-for seed in range(1, 13):
-    failure = run_seed(Cluster, seed, 40).failure
-    assert not failure, f'seed {seed} fails in the compiled simulator: {failure}'
-"""
 
 
 def clone(folder: Path) -> None:
@@ -103,29 +95,26 @@ def compile_library(extension, flags: list[str]) -> None:
     """Compile and link the generated C files."""
     includes = [f"-I{each}" for each in (*extension.include_dirs, sysconfig.get_path("include"))]
 
-    def compile_part(part: int) -> Path:
-        source, output = Path(f"build/part{part}.c"), Path(f"build/part{part}.o")
-        names = sorted(extension.sources)[part::PARTS]
-        source.write_text("".join(f'#include "{Path(name).resolve()}"\n' for name in names))
+    def compile_part(source: str) -> Path:
+        output = Path(source).with_suffix(".o")
         subprocess.run(["gcc", "-fPIC", "-c", *flags, *includes, source, "-o", output], check=True)
         return output
 
     with ThreadPoolExecutor(os.cpu_count()) as pool:
-        objects = list(pool.map(compile_part, range(PARTS)))
+        objects = list(pool.map(compile_part, extension.sources))
     target = f"respkv/respkv__mypyc{sysconfig.get_config_var('EXT_SUFFIX')}"
     subprocess.run(["gcc", "-shared", *flags, *objects, "-o", target], check=True)
 
 
 def build() -> None:
-    """Compile the clone into one library, with profile-guided optimization."""
+    """Compile the clone into one library, with the optimization levels of `pip install`."""
     sys.path.append("respkv/_build")
     library = import_module("library")
     modules = [name for name in library.hot_modules() if not name.startswith(INTERPRETED)]
     extension = library.generate_c([*modules, *ALSO_HOT, *SIMULATOR_MODULES])
-    flags = [*library.FLAGS, *library.GCC_FLAGS]
-    compile_library(extension, [*flags, "-fprofile-generate"])
-    subprocess.run([sys.executable, "-c", TRAINING], check=True)
-    compile_library(extension, [*flags, "-fprofile-use", "-fprofile-correction"])
+    hot_functions = library.read_functions(with_profile=True)
+    extension.sources = library.write_unity_files(extension.sources, hot_functions)
+    compile_library(extension, [*library.FLAGS, *library.GCC_FLAGS])
 
 
 if __name__ == "__main__":

@@ -16,7 +16,7 @@ class Abort:
     completed: int
 
 
-def write_intervals(history: list[Operation], last_value: bytes | None) -> list[tuple[int, int]]:
+def write_intervals(history: list[Operation], last_value: object) -> list[tuple[int, int]]:
     """Return the times between which each swap of a key took effect.
 
     Values are unique, and a swap replaces only a value that was read. So a swap with an unknown

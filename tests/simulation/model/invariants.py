@@ -65,8 +65,7 @@ class PartitionInvariants:
             self._lasting[entry.index] = entry.term
         self._committed_in.setdefault(entry.index, replica.raft.term)
         earlier = self.applied.get(entry.index - 1)
-        is_continued = earlier is not None and not self.cluster.invariants.has_forked
-        if is_continued and earlier[1] > entry.time_ms:
+        if earlier and not self.cluster.invariants.has_forked and earlier[1] > entry.time_ms:
             raise Violation(f"log time goes back at {entry.index} of partition {self.partition}")
         if entry.index > self.applied_index:
             self.applied_index = entry.index

@@ -2,7 +2,7 @@
 
 import errno
 from collections.abc import Callable
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from respkv.clock import SeededRng
 from respkv.cluster.join import Answer
@@ -52,6 +52,12 @@ class RecordingNotifier(Notifier):
         """Record that a script has published the name of its mark."""
         if channel != pipelines.CHANNEL:
             self._cluster.scripts.marks.published(message)
+
+    def changes_missed(self) -> None:
+        """Do nothing: no simulated client tracks keys."""
+
+    def messages_lost(self) -> None:
+        """Do nothing: there is no subscriber to disconnect."""
 
 
 class SimulatedNode(Machine):
@@ -326,7 +332,8 @@ class SimulatedNode(Machine):
         """Put a replica under the invariants before it applies its first entry."""
         self.simulation.faults.replaying(self)
         if self.simulation.faults.with_poison_entries:
-            replica.poison.marks = PoisonMarks(replica.poison.marks, self, replica)
+            marks = PoisonMarks(replica.poison.marks, self, replica)
+            replica.poison.marks = cast(memoryview, marks)
         replica.busy_after_ms = self.simulation.faults.busy_after_ms
         self.simulation.invariants.watch(self, replica)
 
