@@ -57,10 +57,15 @@ clean_up() {
     rm -rf "$scratch"
 }
 
-# Creates .venv, in which respkv is this clone.
+# Creates .venv, in which respkv is this clone. pip needs a minute more than uv; it remains for
+# machines whose package index is configured for pip alone.
 install_tools() {
-    step "the environment" bash -c \
-        'python3 -m venv .venv && .venv/bin/pip install -q -c .ci/constraints.txt -e ".[test]"'
+    step "the environment" bash -ec '
+        python3 -m venv .venv
+        install=(install -q -c .ci/constraints.txt)
+        .venv/bin/pip "${install[@]}" uv
+        .venv/bin/uv pip "${install[@]}" --python .venv -e ".[test]" ||
+            .venv/bin/pip "${install[@]}" -e ".[test]"'
 }
 
 # Builds the wheel that `pip install .` would install. It has its own clone, so it can run as a job.

@@ -15,7 +15,7 @@ from tests.tiers.compiled import import_source
 from tests.tiers.fork_server import ForkServers
 
 import_source()
-pytest_plugins = ["pytester", "tests.tiers.plugin"]
+pytest_plugins = ["pytester", "tests.tiers.plugin", "tests.tiers.shared_caches"]
 pytest.register_assert_rewrite("tests.commands.comparison")
 prefer_unpacked()
 # Every run tries the same examples. `--hypothesis-profile search` draws new ones.

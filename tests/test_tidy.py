@@ -204,12 +204,18 @@ def retired_word_in(name: str) -> re.Match[str] | None:
     return RETIRED.search(re.sub("(?<=[a-z])(?=[A-Z])", "_", name).lower())
 
 
+def mentions_retired_word(path: Path) -> bool:
+    """Return whether a file needs parsing, which takes far longer than this search."""
+    return any(map(retired_word_in, set(re.findall(r"\w+", path.read_text())) - NOT_RENAMED))
+
+
 def test_identifiers_use_standard_terms() -> None:
     found = [
         f"{path.relative_to(ROOT)}: {name}: use '{standard}'"
         for top in ("respkv", "tests", "bench")
         for path in (ROOT / top).rglob("*.py")
         if "node_modules" not in path.parts and path.parent != PACKAGE / "scripts" / "legacy"
+        if mentions_retired_word(path)
         for name in identifiers(path) - NOT_RENAMED
         if (match := retired_word_in(name))
         for pattern, standard in STANDARD_TERMS.items()

@@ -101,7 +101,7 @@ class ServerProcess(Process):
     is_interpreted = False  # True: it runs the source even in a checkout that has been compiled
     source: Path | None = None  # the directory that holds `respkv`; None: this checkout
     variables: Mapping[str, str] = {}  # added to the environment
-    fork_servers: Any = None  # under pytest, the `ForkServers` of tests/tiers/fork_server.py
+    fork_servers: Any = None  # if set, the `ForkServers` of tests/tiers/fork_server.py
 
     def __init__(
         self, directory: Path, *options: str, program: tuple[str, ...] = ("respkv", "server")
