@@ -1,7 +1,7 @@
 """Builds a faster simulator with mypyc: `python -m tests.simulation.compiled FOLDER`.
 
 The current commit is cloned into the folder, where the product and the simulator are compiled.
-`python -m tests.simulation`, started in that folder, then takes about half the time.
+`python -m tests.simulation`, started in that folder, then takes half to two thirds of the time.
 """
 
 import os
