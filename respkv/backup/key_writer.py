@@ -70,12 +70,10 @@ class KeyWriter:
 
     def put(self, key: bytes, value: Value, deadline_ms: int, shift_ms: int) -> None:
         """Write a key. Its deadline is Unix time, or 0. `shift_ms` is added to the value's times."""
-        if isinstance(value, Container) and value.is_paged():
-            neutral = value.type_name, TYPES[value.type_name].content_in_parts(value)
-            self._put_large(key, shift_times(neutral, shift_ms), deadline_ms)
-        elif isinstance(value, Container):
+        if isinstance(value, Container):
             neutral = shift_times(neutral_of(value), shift_ms)
-            if len(value) > SMALL_ELEMENTS or value.unpacked_bytes() > PIECE_BYTES:
+            is_large = len(value) > SMALL_ELEMENTS or value.unpacked_bytes() > PIECE_BYTES
+            if is_large or value.is_paged():
                 self._put_large(key, neutral, deadline_ms)
             else:
                 self._put_container(key, neutral, deadline_ms)

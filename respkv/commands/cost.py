@@ -15,13 +15,7 @@ from respkv.commands.generic.sort import is_logged
 from respkv.commands.streams.append import TrimOptions
 from respkv.commands.streams.reads import ReadOptions
 from respkv.commands.streams.references import ACKED, DELREF, Policy
-from respkv.commands.table import (
-    EXPANDS,
-    INTERNAL,
-    Argv,
-    Command,
-    keys_of,
-)
+from respkv.commands.table import EXPANDS, INTERNAL, Argv, Command, keys_of
 from respkv.commands.zsets.ranges import ANY, LEX, RANK, SCORE, RangeOptions
 from respkv.errors import CommandError
 from respkv.keyspace.database import Database
@@ -31,8 +25,8 @@ from respkv.keyspace.rdb.memory_estimate import ITEM_BYTES
 from respkv.keyspace.rdb.values import STRING
 from respkv.keyspace.strings.long_string import LONG_BYTES
 from respkv.keyspace.type_table.table import estimate_payload_memory
-from respkv.keyspace.types.stream import MAX_ID, Stream
-from respkv.keyspace.types.stream_groups import Group
+from respkv.keyspace.types.streams.groups import Group
+from respkv.keyspace.types.streams.stream import MAX_ID, Stream
 from respkv.keyspace.types.values import Container, Value
 from respkv.keyspace.types.zset import ZSet
 from respkv.storage.damage import RecordDamaged

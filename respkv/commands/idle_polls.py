@@ -17,7 +17,7 @@ from respkv.commands.table import Argv
 from respkv.errors import CommandError, LogTimeBehind
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import ConsumerId
-from respkv.keyspace.types.stream import Stream
+from respkv.keyspace.types.streams.stream import Stream
 from respkv.storage.damage import RecordDamaged, RecordLost
 
 EXPIRY_MARGIN_MS: Final = 10_000  # a stream must outlive the call by this much

@@ -28,8 +28,7 @@ from respkv.commands.table import (
 from respkv.errors import BadSyntax, CommandError, NoSuchKey, WrongArity, WrongType
 from respkv.keyspace.event_classes import GENERIC, LIST
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.packed.list import PackedList, new_packed_list
-from respkv.keyspace.types.list import List, bounds
+from respkv.keyspace.types.list import List, MemoryList, PackedList, bounds, new_packed_list
 from respkv.keyspace.types.values import SMALL_ELEMENTS, Container
 from respkv.wire.reply import LARGE_BYTES, NULL_ARRAY, OK, ArrayInParts, Reply, stepped_if_large
 from respkv.wire.streamed_reply import LONG_ITEMS
@@ -103,7 +102,7 @@ def _push(
         if len(items) <= SMALL_ELEMENTS:
             list_ = new_packed_list(items[::-1] if left and len(items) > 1 else items)
         if list_ is None:
-            list_ = List()
+            list_ = MemoryList()
             list_.push(items, left)
         keyspace.set(key, list_)
     else:
@@ -253,7 +252,7 @@ def ltrim(keyspace: Keyspace, argv: Argv) -> str:
     if remaining == 0:
         keyspace.delete(key)
         keyspace.notify(GENERIC, b"del", key)
-    elif 2 * remaining < len(list_) and not list_.is_paged():
+    elif 2 * remaining < len(list_) and isinstance(list_, MemoryList):
         # Copy the smaller part, and free the old list lazily.
         keyspace.set(key, list_.part(start, end), keeps_deadline=True)
     else:

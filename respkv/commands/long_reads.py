@@ -4,7 +4,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, cast
 
-from respkv.keyspace.types.indexed_set import Rows
+from respkv.keyspace.types.collection import Rows
 from respkv.keyspace.types.values import Container
 from respkv.steps import Prefetch, Steps, finish
 from respkv.storage.prefetch import Probe

@@ -33,9 +33,8 @@ from respkv.commands.table import (
 from respkv.errors import BadSyntax, CommandError, WrongType
 from respkv.keyspace.event_classes import GENERIC, SET
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.packed.forms import packed_if_small
-from respkv.keyspace.packed.set import PackedSet, new_packed_set
-from respkv.keyspace.types.set import Set, all_integers
+from respkv.keyspace.types.packed import packed_if_small
+from respkv.keyspace.types.set import MemorySet, PackedSet, Set, all_integers, new_packed_set
 from respkv.semantics import BULK_REMOVAL_SEMANTICS, SMALL_SET_PAGE_SEMANTICS
 from respkv.wire.reply import LARGE_BYTES, Reply, SetReply, stepped_if_large
 from respkv.wire.streamed_reply import LONG_ITEMS
@@ -50,7 +49,7 @@ def sadd(keyspace: Keyspace, argv: Argv) -> int:
     if set_ is None:
         set_ = new_packed_set(members)
         if set_ is None:
-            set_ = Set()
+            set_ = MemorySet()
             set_.add_all(members)
         keyspace.set(key, set_)
         keyspace.notify(SET, b"sadd", key)
@@ -199,7 +198,7 @@ def sunionstore(keyspace: Keyspace, argv: Argv) -> int:
     sets = [set_ for set_ in found if set_.size]
     if not sets:
         return _store(keyspace, argv[1], [], b"sunionstore")
-    union = Set()
+    union = MemorySet()
     for set_ in sets:
         union.extend(union.keeping(set_.members(), False) if len(union) else set_.members())
     keyspace.set(argv[1], packed_if_small(union))
@@ -274,7 +273,7 @@ def _reply(keyspace: Keyspace, members: list[bytes]) -> Reply:
 def _store(keyspace: Keyspace, key: bytes, members: list[bytes], event: bytes) -> int:
     """Store `members` as the set at `key`, replacing any value; delete the key if empty."""
     if members:
-        set_ = Set()
+        set_ = MemorySet()
         set_.extend(members)
         keyspace.set(key, packed_if_small(set_))
         keyspace.notify(SET, event, key)

@@ -32,7 +32,6 @@ from respkv.keyspace.halves import SplitState
 from respkv.keyspace.lazyfree import HUGE_BYTES
 from respkv.keyspace.local import LocalState, NodeEnvironment, NoNode
 from respkv.keyspace.lru_lfu import AccessHistory, AccessTracker
-from respkv.keyspace.packed.base import Packed
 from respkv.keyspace.positions.imports import Imports
 from respkv.keyspace.positions.requests import Requests
 from respkv.keyspace.positions.restore import RestoreState
@@ -43,6 +42,7 @@ from respkv.keyspace.types.memory_estimate import (
     DEADLINE_BYTES,
     KEYSPACE_BYTES,
 )
+from respkv.keyspace.types.packed import Packed
 from respkv.keyspace.types.values import Container, Unloaded, Value, copy_value
 from respkv.keyspace.watch.recent_changes import CHANGES_KEPT, UNCHANGED, UNKNOWN, RecentChanges
 from respkv.keyspace.watch.table import WATCHED_KEY_BYTES, WatchedKey, WatchTable

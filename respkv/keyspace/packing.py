@@ -11,7 +11,7 @@ change the old object. Neither conversion modifies the old object, so a reader m
 from typing import Final
 
 from respkv.keyspace.database import Database
-from respkv.keyspace.packed.forms import packed_if_small
+from respkv.keyspace.types.packed import packed_if_small
 from respkv.keyspace.types.values import Container
 
 UNPACKED_MAX: Final = 100_000  # small values on a node; they take 1 to 10 KB each

@@ -13,7 +13,7 @@ from respkv.keyspace.database import Database
 from respkv.keyspace.lazyfree import LazyFreeQueue
 from respkv.keyspace.paged.forms import in_other_form, is_misplaced, may_page
 from respkv.keyspace.types.feed import Feed
-from respkv.keyspace.types.stream import Stream
+from respkv.keyspace.types.streams.stream import Stream
 from respkv.keyspace.types.values import Container
 from respkv.storage.damage import RecordDamaged
 

@@ -6,10 +6,10 @@ from typing import Any, Final
 
 from respkv.admin.formatting import megabytes
 from respkv.errors import BadDataFormat
-from respkv.keyspace.packed.forms import packed_if_small
 from respkv.keyspace.rdb.values import Neutral
 from respkv.keyspace.type_table.table import value_of
 from respkv.keyspace.types.memory_estimate import DEADLINE_BYTES, KEY_BYTES, memory_of
+from respkv.keyspace.types.packed import packed_if_small
 from respkv.migration.errors import MigrationError, shown
 from respkv.migration.files.rdb import KeyRecord
 from respkv.migration.target.deployment import Deployment, Request

@@ -7,10 +7,10 @@ import pytest
 from respkv.commands.table import resolve_logged
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.packed.base import Packed
 from respkv.keyspace.packing import unpack
 from respkv.keyspace.type_table.table import neutral_of, payload_of
-from respkv.keyspace.types.stream import Stream
+from respkv.keyspace.types.packed import Packed
+from respkv.keyspace.types.streams.stream import Stream
 from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.apply.unblock import serve_ready
 from tests.feed.calls import WRITES, Calls

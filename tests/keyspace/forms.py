@@ -3,8 +3,8 @@
 from collections.abc import Callable
 
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.packed.base import Packed
 from respkv.keyspace.packing import pack, unpack
+from respkv.keyspace.types.packed import Packed
 from respkv.keyspace.types.values import Container
 
 

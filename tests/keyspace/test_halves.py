@@ -10,7 +10,7 @@ from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.key_walk import KeyWalk
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import NoNode
-from respkv.keyspace.paged.members import in_memory
+from respkv.keyspace.paged.forms import in_memory
 from respkv.keyspace.slots import SLOTS, Layout, slot_of
 from respkv.keyspace.snapshots.checkpoints import KeyspaceCheckpoint, opening_checkpoint
 from respkv.keyspace.snapshots.state import state_digest

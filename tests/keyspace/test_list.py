@@ -11,13 +11,13 @@ from respkv.keyspace.strings.digests import StringHasher
 from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.packed import VERBATIM_PACKER
 from respkv.keyspace.strings.shared import SharedStrings
-from respkv.keyspace.types.list import List, loading
+from respkv.keyspace.types.list import List, MemoryList, loading_list
 from respkv.steps import finish
 from respkv.wire.streamed_reply import StreamedReply
 
 
 def load(dumped, shared=()):
-    return finish(loading(DumpReader(dumped, shared)))
+    return finish(loading_list(DumpReader(dumped, shared)))
 
 
 def some_items(rng: Random, count: int, kinds: int) -> list[bytes]:
@@ -69,13 +69,13 @@ def change(rng: Random, kinds: int, list_: List, plain: list[bytes]) -> None:
 @pytest.mark.parametrize("seed", range(4))
 def test_list_behaves_like_a_python_list(seed: int, kinds: int) -> None:
     rng = Random(seed)
-    list_, plain = List(), []
+    list_, plain = MemoryList(), []
     for _ in range(400):
         change(rng, kinds, list_, plain)
         assert list_.all() == plain
         assert (len(list_), list_.payload_bytes) == (len(plain), sum(map(len, plain)))
         if not plain:
-            assert list_.memory_bytes() == List().memory_bytes()
+            assert list_.memory_bytes() == MemoryList().memory_bytes()
             continue
         index = rng.randrange(-len(plain), len(plain))
         assert list_.get(index) == plain[index]
@@ -92,7 +92,7 @@ def test_list_behaves_like_a_python_list(seed: int, kinds: int) -> None:
 
 def test_short_items_have_little_overhead_even_after_most_are_removed() -> None:
     items = [b"removed" if number % 100 else b"item:%09d" % number for number in range(200_000)]
-    list_ = List(items)
+    list_ = MemoryList(items)
     assert list_.memory_bytes() < 1.5 * list_.payload_bytes
     list_.remove(b"removed", True, 0)
     assert list_.memory_bytes() < 2 * list_.payload_bytes
@@ -102,7 +102,7 @@ def test_short_items_have_little_overhead_even_after_most_are_removed() -> None:
 def test_dump_and_digest_do_not_depend_on_packing(longest: int) -> None:
     items = [b"%d" % number for number in range(10_000)]
     items[5_000:5_020] = [b"x" * longest] * 20
-    list_ = List(items)
+    list_ = MemoryList(items)
     for packer in (VERBATIM_PACKER, StringHasher()):
         assert list_.dump(packer)[4:] == packer.pack(items)
     texts = SharedStrings()
@@ -114,7 +114,7 @@ def test_dump_and_digest_do_not_depend_on_packing(longest: int) -> None:
 @pytest.mark.parametrize("work", ["dump", "load", "LRANGE"])
 def test_bulk_operations_do_not_unpack_all_items_at_once(work: str) -> None:
     count = 200_000
-    list_ = List([b"%d" % number for number in range(count)])
+    list_ = MemoryList([b"%d" % number for number in range(count)])
     keyspace, dumped = Keyspace(), list_.dump()
     keyspace.set(b"l", list_)
     tracemalloc.start()

@@ -8,7 +8,7 @@ from respkv.errors import BadDataFormat
 from respkv.keyspace.rdb.listpack import listpack_items
 from respkv.keyspace.rdb.stream_entries import pack_entries, read_entries
 from respkv.keyspace.rdb.stream_transcoder import transcode
-from respkv.keyspace.types.stream import MAX_ID, Stream
+from respkv.keyspace.types.streams.stream import MAX_ID, Stream
 from tests.commands.generic.listpacks import pack_listpack
 
 FIELDS = ([b"job", b"12"], [b"job", b"13"], [b"f" * 300], [b""])
@@ -55,7 +55,7 @@ def state(stream: Stream) -> tuple[bytes, int, int]:
 @pytest.mark.parametrize("seed", range(24))
 def test_restored_stream_equals_the_appended_one(seed: int) -> None:
     stream = random_stream(seed)
-    assert state(restored(pack_entries(stream))) == state(stream)
+    assert state(restored(list(pack_entries(stream)))) == state(stream)
 
 
 def test_usual_entries_need_no_general_reader() -> None:

@@ -5,8 +5,8 @@ from hypothesis import strategies as st
 
 from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.type_table.table import LOADERS
-from respkv.keyspace.types.sorted_ids import BLOCK_MAX, SortedIds
-from respkv.keyspace.types.stream import Stream
+from respkv.keyspace.types.streams.sorted_ids import BLOCK_MAX, MemoryIds
+from respkv.keyspace.types.streams.stream import Stream
 from respkv.steps import finish
 
 LARGEST = 4 * BLOCK_MAX
@@ -19,7 +19,7 @@ operations = st.lists(
 @settings(deadline=None)
 @given(operations)
 def test_sorted_ids_are_a_sorted_list(steps: list[tuple[str, tuple[int, int, int]]]) -> None:
-    ids, expected = SortedIds(), set[int]()
+    ids, expected = MemoryIds(), set[int]()
     for name, (start, count, step) in steps:
         numbers = range(start, start + count, step)
         if name == "add":

@@ -28,7 +28,7 @@ def check(order: ScoreIndex, entries: SortedList, rng: Random) -> None:
         assert order.slice(start, stop) == entries[start:stop]
         assert order.slice(start, stop, reverse=True) == entries[start:stop][::-1]
         score, member = entries[rng.randrange(count)]
-        assert order.rank(score, member) == entries.index((score, member))
+        assert order.rank_of_member(score, member, False) == entries.index((score, member))
         for text in (member, member + b"-", b"", HIGHEST):
             below, through = entries.bisect_left((score, text)), entries.bisect((score, text))
             assert order.rank_of_member(score, text, past=False) == below
@@ -94,7 +94,10 @@ def test_index_behaves_like_a_sorted_list(distinct: int) -> None:
 def test_blocks_that_are_emptied_one_by_one() -> None:
     order = order_of([(float(number), b"%d" % number) for number in range(3 * BLOCK_MAX)])
     for number in range(3 * BLOCK_MAX):
-        assert order.rank(3.0 * BLOCK_MAX - 1, b"%d" % (3 * BLOCK_MAX - 1)) == len(order) - 1
+        assert (
+            order.rank_of_member(3.0 * BLOCK_MAX - 1, b"%d" % (3 * BLOCK_MAX - 1), False)
+            == len(order) - 1
+        )
         assert order.pop(0) == (float(number), b"%d" % number)
     assert len(order) == 0
 

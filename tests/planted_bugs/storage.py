@@ -11,8 +11,8 @@ SCAN_ORDER = "tests/storage/test_scan_order.py::"
 BUGS = [
     PlantedBug(
         "packing forgets a set's high-water mark",
-        "keyspace/packed/set.py",
-        [("_packed(members, set_.peak_entries, ", "_packed(members, len(members), ")],
+        "keyspace/types/set.py",
+        [("_packed(items, self.peak_entries, ", "_packed(items, len(items), ")],
         simulation="tests data",
     ),
     PlantedBug(

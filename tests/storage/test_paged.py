@@ -1,5 +1,6 @@
 """Each paged type replies like its object, with tiny pages and through checkpoints and compactions."""
 
+import tracemalloc
 from random import Random
 
 import pytest
@@ -7,6 +8,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from respkv.commands.streams.pending import xpending
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.paged.forms import in_memory
+from respkv.keyspace.snapshots.rdb_writer import RdbWriter
 from respkv.keyspace.types.values import Container
 from respkv.wire.reply import SteppedReply
 from tests.commands.comparison import EXAMPLES
@@ -190,3 +194,33 @@ def test_a_search_for_idle_entries_in_a_long_pending_list_takes_steps() -> None:
     assert isinstance(reply, SteppedReply)
     pair.run("DEL a")
     assert [entry[0] for entry in reply.finish()] == [b"2150-1", b"2160-1"]
+
+
+@pytest.mark.parametrize(
+    "fill",
+    [
+        "RPUSH k {}",
+        "SADD k {}",
+        "ZADD k 1 {}",
+        "HSET k {} v",
+        "HSETEX k EX 99 FIELDS 1 {} v",
+        "XADD k * f {}",
+    ],
+)
+@pytest.mark.slow
+def test_an_export_holds_only_a_part_of_a_paged_value(fill: str, tmp_path) -> None:
+    pair, count = Pair(page_limits=(4, 4_096)), 3_000
+    for number in range(count):
+        pair.call(fill.format(f"{number:x<3000}").encode().split())
+    whole = Keyspace()
+    whole.set(b"k", in_memory(pair.stored.keyspace.lookup(b"k")))
+    for name, keyspace in (("whole", whole), ("paged", pair.stored.keyspace)):
+        with (tmp_path / name).open("w+b") as file:
+            tracemalloc.start()
+            try:
+                list(RdbWriter(file, "redis").adding_keys(keyspace, pair.now_ms, 5))
+                _, peak = tracemalloc.get_traced_memory()
+            finally:
+                tracemalloc.stop()
+    assert peak < 1_000 * count
+    assert (tmp_path / "paged").read_bytes() == (tmp_path / "whole").read_bytes()

@@ -4,9 +4,9 @@ from typing import Final
 
 from respkv.errors import WrongType
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.packed.base import Packed
-from respkv.keyspace.types.indexed_set import IndexedContainer
-from respkv.keyspace.types.set import Set
+from respkv.keyspace.types.collection import IndexedContainer
+from respkv.keyspace.types.packed import Packed
+from respkv.keyspace.types.set import MemorySet
 from respkv.keyspace.types.values import Container, Value, type_name
 
 CACHE_SHARE: Final = 4  # one command brings about this fraction of the cache into it
@@ -30,7 +30,7 @@ class Operand:
         """Return the unpacked value. A handler holds one result at a time, before any change."""
         value = self._keyspace.database.peek(self._key) if self.is_on_disk() else self.value
         value = value.unpacked() if isinstance(value, Packed) else value
-        return value if isinstance(value, IndexedContainer) else Set()
+        return value if isinstance(value, IndexedContainer) else MemorySet()
 
     def members(self) -> list[bytes]:
         """Return the members in their order, as a new list."""

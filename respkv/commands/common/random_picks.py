@@ -7,7 +7,7 @@ from respkv.clock import Rng
 from respkv.commands.arguments import INT64_MAX, parse_range
 from respkv.commands.long_reads import reply_of
 from respkv.errors import BadSyntax, CommandError
-from respkv.keyspace.types.indexed_set import IndexedContainer
+from respkv.keyspace.types.collection import IndexedContainer
 from respkv.steps import Steps
 from respkv.wire.reply import Pairs, Reply, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS

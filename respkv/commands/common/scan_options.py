@@ -11,7 +11,7 @@ from respkv.commands.long_reads import reply_of
 from respkv.commands.table import Argv
 from respkv.errors import BadSyntax, InvalidCursor
 from respkv.keyspace.slots import slot_of
-from respkv.keyspace.types.indexed_set import IndexedContainer
+from respkv.keyspace.types.collection import IndexedContainer
 from respkv.steps import Steps, finish
 from respkv.wire.reply import Reply, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS

@@ -135,7 +135,7 @@ class LexRange(Range):
 
     def ranks(self, zset: ZSet) -> tuple[int, int]:
         last = len(zset) - 1
-        if zset.order.slice(0, 1)[0][0] != zset.order.slice(last, last + 1)[0][0]:
+        if zset.order.scores(0, 1)[0] != zset.order.scores(last, last + 1)[0]:
             return self._ranks_by_scan(zset.order.members(0, last + 1))
         return self.ranks_of_equal_scores(zset)
 
@@ -177,7 +177,7 @@ class LexRange(Range):
             return 0
         if kind == b"+":
             return len(zset)
-        score = zset.order.slice(nearest, nearest + 1)[0][0]
+        score = zset.order.scores(nearest, nearest + 1)[0]
         return zset.order.rank_of_member(score, bound[1:], kind == past)
 
 

@@ -8,7 +8,6 @@ from respkv.commands.table import ASKING, DENYOOM, EXPANDS, READONLY, VARIES, WR
 from respkv.errors import BadDataFormat, BadPayload, BadSyntax, BusyKey, CommandError
 from respkv.keyspace.event_classes import GENERIC
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.packed.forms import packed_if_small
 from respkv.keyspace.rdb.payload import body_bytes, version_of
 from respkv.keyspace.rdb.templates import OWN_TEMPLATE_TYPES
 from respkv.keyspace.rdb.values import MODULE, STREAM_2, Neutral
@@ -23,6 +22,7 @@ from respkv.keyspace.type_table.table import (
     shift_times,
     value_of,
 )
+from respkv.keyspace.types.packed import packed_if_small
 from respkv.semantics import BACK_LENGTH_SEMANTICS, NEWER_COMMANDS_SEMANTICS, PAYLOAD_SEMANTICS
 from respkv.wire.reply import OK
 

@@ -23,7 +23,7 @@ from respkv.commands.table import (
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.event_classes import GENERIC, LIST
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.list import List
+from respkv.keyspace.types.list import MemoryList
 from respkv.keyspace.types.set import Set
 from respkv.keyspace.types.values import Container
 from respkv.wire.reply import Reply, SteppedReply
@@ -62,7 +62,7 @@ def sort(keyspace: Keyspace, argv: Argv) -> Reply:
         return result
     items = [b"" if item is None else item for item in result]
     if items:
-        keyspace.set(options.store, List(items))
+        keyspace.set(options.store, MemoryList(items))
         keyspace.notify(LIST, b"sortstore", options.store)
     elif keyspace.delete(options.store):
         keyspace.notify(GENERIC, b"del", options.store)

@@ -7,10 +7,9 @@ from respkv.commands.common.scores import in_range
 from respkv.commands.long_reads import at_once, by_position, by_rank, reading
 from respkv.errors import CommandError, WrongType
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.packed.hash import PackedHash
+from respkv.keyspace.types.collection import Rows
 from respkv.keyspace.types.encoding_limits import DEFAULT_LIMITS
-from respkv.keyspace.types.hash import Hash
-from respkv.keyspace.types.indexed_set import Rows
+from respkv.keyspace.types.hash import Hash, PackedHash
 from respkv.keyspace.types.list import List
 from respkv.keyspace.types.set import Set
 from respkv.keyspace.types.values import Container

@@ -24,9 +24,8 @@ from respkv.commands.table import (
 from respkv.errors import BadSyntax, CommandError, NotAFloat, WouldOverflow, WrongArity, WrongType
 from respkv.keyspace.event_classes import HASH
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.packed.hash import PackedHash, new_packed_hash
 from respkv.keyspace.types.field_deadlines import NEVER
-from respkv.keyspace.types.hash import Hash, hash_encoding
+from respkv.keyspace.types.hash import Hash, MemoryHash, PackedHash, hash_encoding, new_packed_hash
 from respkv.wire.reply import OK, MapReply, Reply, SteppedReply, stepped_if_large
 
 
@@ -208,7 +207,7 @@ def set_fields(
     if hash_ is None:
         hash_ = new_packed_hash(items)
         if hash_ is None:
-            hash_ = Hash()
+            hash_ = MemoryHash()
             hash_.set_all(items)
         keyspace.set(key, hash_)
         added = len(hash_)

@@ -21,7 +21,7 @@ from respkv.errors import BadSyntax
 from respkv.keyspace.event_classes import HASH
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.field_deadlines import NEVER
-from respkv.keyspace.types.hash import Hash
+from respkv.keyspace.types.hash import Hash, MemoryHash
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 
 # The replies for one field.
@@ -104,7 +104,7 @@ def hsetex(keyspace: Keyspace, argv: Argv) -> int:
         set_fields(keyspace, key, hash_, items, b"hset", options.expiry == b"KEEPTTL")
         return 1
     if hash_ is None:
-        hash_ = Hash()
+        hash_ = MemoryHash()
         keyspace.set(key, hash_)
     hash_.set_all(items)
     keyspace.notify(HASH, b"hset", key)

@@ -10,8 +10,8 @@ from typing import Final
 from respkv.commands.common.random_picks import pick, picks
 from respkv.commands.long_reads import Build, reply_of
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.collection import Rows
 from respkv.keyspace.types.hash import Hash
-from respkv.keyspace.types.indexed_set import Rows
 from respkv.wire.reply import Pairs, Reply
 
 DRAWS_MAX: Final = 20  # attempts to pick only live fields, before the whole hash is filtered

@@ -12,9 +12,9 @@ from respkv.commands.table import DENYOOM, FAST, VARIES, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, WrongArity
 from respkv.keyspace.event_classes import STREAM
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.stream import MAX_ID, Stream
-from respkv.keyspace.types.stream_node import NODE_ENTRIES_MAX, SEQUENCE_MASK
-from respkv.keyspace.types.stream_producers import Record, added_ms
+from respkv.keyspace.types.streams.node import NODE_ENTRIES_MAX, SEQUENCE_MASK
+from respkv.keyspace.types.streams.producers import Record, added_ms
+from respkv.keyspace.types.streams.stream import MAX_ID, Stream
 
 ENTRY_BYTES_MAX: Final = 1 << 30  # all fields and values of one entry
 APPROXIMATE_LIMIT: Final = 100 * NODE_ENTRIES_MAX  # the most entries that "~" removes without LIMIT

@@ -10,7 +10,7 @@ from respkv.commands.table import DENYOOM, FAST, KEY_ONLY, READONLY, WRITE, Argv
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.event_classes import STREAM
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.stream import Entry
+from respkv.keyspace.types.streams.stream import Entry
 from respkv.keyspace.types.values import Unloaded
 from respkv.wire.reply import NULL_ARRAY, OK, Reply
 

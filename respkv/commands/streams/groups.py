@@ -8,8 +8,8 @@ from respkv.commands.table import DENYOOM, FAST, WRITE, Argv, command, container
 from respkv.errors import BadSubcommand, CommandError, NoSuchGroupOfKey
 from respkv.keyspace.event_classes import STREAM
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.stream import Stream
-from respkv.keyspace.types.stream_groups import UNKNOWN, Consumer, Group
+from respkv.keyspace.types.streams.groups import UNKNOWN, Consumer, Group
+from respkv.keyspace.types.streams.stream import Stream
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import OK
 

@@ -11,8 +11,8 @@ from respkv.commands.streams.lookup import existing_stream
 from respkv.commands.table import DENYOOM, FAST, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.stream import Stream
-from respkv.keyspace.types.stream_producers import DURATION_MAX_S, MAXSIZE_MAX, Producers, Record
+from respkv.keyspace.types.streams.producers import DURATION_MAX_S, MAXSIZE_MAX, Producers, Record
+from respkv.keyspace.types.streams.stream import Stream
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import OK
 

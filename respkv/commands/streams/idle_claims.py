@@ -8,7 +8,7 @@ from respkv.commands.streams.lookup import peek_readable
 from respkv.commands.streams.reads import blocked_claim
 from respkv.commands.table import INTERNAL, WRITE, Argv, command
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.stream import Stream
+from respkv.keyspace.types.streams.stream import Stream
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 
 

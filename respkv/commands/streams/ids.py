@@ -7,8 +7,8 @@ from typing import Final
 
 from respkv.commands.arguments import int64_or_none
 from respkv.errors import CommandError, InvalidStreamId
-from respkv.keyspace.types.stream import MAX_ID
-from respkv.keyspace.types.stream_node import SEQUENCE_MASK
+from respkv.keyspace.types.streams.node import SEQUENCE_MASK
+from respkv.keyspace.types.streams.stream import MAX_ID
 from respkv.wire.digits import short_number
 
 ID_BYTES_MAX: Final = 127

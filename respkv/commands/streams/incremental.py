@@ -4,8 +4,8 @@ from typing import Any, cast
 
 from respkv.commands.long_reads import is_long_read
 from respkv.commands.streams.ids import format_id
-from respkv.keyspace.types.stream import Stream
-from respkv.keyspace.types.stream_node import NODE_ENTRIES_MAX
+from respkv.keyspace.types.streams.node import NODE_ENTRIES_MAX
+from respkv.keyspace.types.streams.stream import Stream
 from respkv.steps import Steps
 from respkv.wire.reply import PairMap, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS

@@ -11,9 +11,9 @@ from respkv.commands.streams.seen_times import seen_ms
 from respkv.commands.table import READONLY, VARIES, Argv, command, container
 from respkv.errors import BadSubcommand, NoSuchGroupOfKey
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.stream import MAX_ID, Entry, Stream
-from respkv.keyspace.types.stream_groups import NEVER, UNKNOWN, Consumer, Group, hashed_id
-from respkv.keyspace.types.stream_producers import Producers
+from respkv.keyspace.types.streams.groups import NEVER, UNKNOWN, Consumer, Group, hashed_id
+from respkv.keyspace.types.streams.producers import Producers
+from respkv.keyspace.types.streams.stream import MAX_ID, Entry, Stream
 from respkv.wire.reply import Reply
 
 FULL_COUNT: Final = 10

@@ -10,8 +10,8 @@ from respkv.commands.streams.ids import format_id
 from respkv.errors import CommandError, NoSuchKey, WrongType
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.feed_streams import RENAMED, is_former_name
-from respkv.keyspace.types.sorted_ids import SortedIds
-from respkv.keyspace.types.stream import Stream
+from respkv.keyspace.types.streams.sorted_ids import SortedIds
+from respkv.keyspace.types.streams.stream import Stream
 from respkv.keyspace.types.values import Value
 
 TURNED_OFF: Final = (

@@ -8,7 +8,7 @@ from respkv.commands.streams.pending import stream_and_group
 from respkv.commands.table import FAST, WRITE, Argv, command
 from respkv.errors import CommandError, quoted
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.stream_groups import DELIVERIES_MAX, Delivery
+from respkv.keyspace.types.streams.groups import DELIVERIES_MAX, Delivery
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 
 _COUNT_CHANGES: Final = {b"SILENT": -1, b"FAIL": 0, b"FATAL": DELIVERIES_MAX}

@@ -10,8 +10,8 @@ from respkv.commands.streams.lookup import check_pending_kept, lookup_stream
 from respkv.commands.table import FAST, READONLY, VARIES, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, InvalidStreamId, NoSuchGroup, quoted
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.stream import Stream
-from respkv.keyspace.types.stream_groups import Delivery, Group, hashed_id
+from respkv.keyspace.types.streams.groups import Delivery, Group, hashed_id
+from respkv.keyspace.types.streams.stream import Stream
 from respkv.steps import Steps, finish
 from respkv.wire.reply import NULL_ARRAY, Reply, SteppedReply
 

@@ -19,8 +19,8 @@ from respkv.commands.streams.lookup import check_no_gap, check_pending_kept, loo
 from respkv.commands.table import BLOCKING, READONLY, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, NoSuchGroup
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.stream import MAX_ID, Stream
-from respkv.keyspace.types.stream_groups import Consumer, Group, hashed_id
+from respkv.keyspace.types.streams.groups import Consumer, Group, hashed_id
+from respkv.keyspace.types.streams.stream import MAX_ID, Stream
 from respkv.wire.reply import NULL_ARRAY, PairMap, Reply
 
 BLOCKED_COUNT: Final = b"1000"  # default COUNT for a call that has blocked

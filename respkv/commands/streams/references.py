@@ -14,9 +14,9 @@ from respkv.commands.table import FAST, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.event_classes import STREAM
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.stream import MAX_ID, Stream
-from respkv.keyspace.types.stream_groups import Group, hashed_id
-from respkv.keyspace.types.stream_node import NODE_ENTRIES_MAX
+from respkv.keyspace.types.streams.groups import Group, hashed_id
+from respkv.keyspace.types.streams.node import NODE_ENTRIES_MAX
+from respkv.keyspace.types.streams.stream import MAX_ID, Stream
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 
 KEEPREF: Final = b"KEEPREF"

@@ -4,7 +4,7 @@ from respkv.commands.streams.lookup import lookup_stream
 from respkv.commands.table import INTERNAL, WRITE, Argv, command
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import ConsumerId
-from respkv.keyspace.types.stream_groups import Consumer
+from respkv.keyspace.types.streams.groups import Consumer
 from respkv.semantics import SEEN_SEMANTICS
 
 

@@ -11,7 +11,7 @@ from respkv.commands.zsets.algebra_incremental import (
 )
 from respkv.keyspace.event_classes import GENERIC, SORTED_SET
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.packed.forms import packed_if_small
+from respkv.keyspace.types.packed import packed_if_small
 from respkv.keyspace.types.zset import zset_of
 from respkv.wire.reply import Pairs, Reply
 

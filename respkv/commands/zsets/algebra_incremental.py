@@ -11,7 +11,7 @@ from respkv.commands.common.incremental_algebra import SHARD_MEMBERS, STEP_MEMBE
 from respkv.commands.common.incremental_sort import sort_incrementally, values_at
 from respkv.commands.long_reads import reply_of_all
 from respkv.commands.zsets.aggregate import Operation, Source, add_times
-from respkv.keyspace.types.indexed_set import Rows
+from respkv.keyspace.types.collection import Rows
 from respkv.steps import Steps
 from respkv.wire.reply import Pairs, Reply, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS

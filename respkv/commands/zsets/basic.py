@@ -14,9 +14,8 @@ from respkv.commands.table import DENYOOM, FAST, KEY_ONLY, READONLY, VARIES, WRI
 from respkv.errors import BadSyntax, CommandError, WrongArity, WrongType
 from respkv.keyspace.event_classes import GENERIC, SORTED_SET
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.packed.zset import PackedZSet, new_packed_zset
 from respkv.keyspace.types.indexed_set import BULK
-from respkv.keyspace.types.zset import ZSet
+from respkv.keyspace.types.zset import MemoryZSet, PackedZSet, ZSet, new_packed_zset
 from respkv.keyspace.types.zset_index import REMOVED_SINGLY
 from respkv.semantics import BULK_REMOVAL_SEMANTICS, NEWER_COMMANDS_SEMANTICS
 from respkv.wire.digits import short_number
@@ -195,7 +194,7 @@ def _zset_of_one(member: bytes, score: float) -> ZSet | PackedZSet:
     packed = new_packed_zset([member], [score])
     if packed is not None:
         return packed
-    zset = ZSet()
+    zset = MemoryZSet()
     zset.set(member, score)
     return zset
 
@@ -224,7 +223,7 @@ def _add(keyspace: Keyspace, argv: Argv, flags: int) -> float | int | None:
         zset = new_packed_zset(members, scores)
         are_added = zset is not None
         if zset is None:
-            zset = ZSet()
+            zset = MemoryZSet()
         keyspace.set(key, zset)
     if isinstance(zset, ZSet) and not flags & XX and len(scores) >= BULK:
         are_added = zset.add_new(members, scores)

@@ -10,9 +10,8 @@ from respkv.commands.zsets.basic import lookup_any_zset, lookup_zset, range_repl
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.event_classes import GENERIC, SORTED_SET
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.packed.forms import packed_if_small
-from respkv.keyspace.packed.zset import PackedZSet
-from respkv.keyspace.types.zset import ZSet, zset_of
+from respkv.keyspace.types.packed import packed_if_small
+from respkv.keyspace.types.zset import PackedZSet, ZSet, zset_of
 from respkv.keyspace.types.zset_index import Entry
 from respkv.semantics import LEX_SCAN_SEMANTICS
 from respkv.wire.reply import Reply

@@ -17,15 +17,14 @@ from struct import Struct
 from typing import Final
 
 from respkv.keyspace.cache.page import Page, load_page
-from respkv.keyspace.packed.base import PACKED_BYTES, Packed
-from respkv.keyspace.packed.forms import PACKED_FORMS, packed_if_small
 from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.long_string import LongString
 from respkv.keyspace.strings.packed import Packer
 from respkv.keyspace.strings.shared import unpack_long
-from respkv.keyspace.type_table.table import LOADERS, TYPE_NAMES
-from respkv.keyspace.types.stream import Stream
-from respkv.keyspace.types.stream_node import Node, load_node
+from respkv.keyspace.type_table.table import LOADERS, PACKED_FORMS, TYPE_NAMES
+from respkv.keyspace.types.packed import PACKED_BYTES, Packed, packed_if_small
+from respkv.keyspace.types.streams.node import Node, load_node
+from respkv.keyspace.types.streams.stream import Stream
 from respkv.keyspace.types.values import ATTACHED_BYTES, Container, Unloaded, Value
 from respkv.steps import Steps, finish
 

@@ -1,40 +1,44 @@
 """Converts a collection of any type to its paged form and back, and opens a saved one."""
 
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from respkv.keyspace.cache.subtables import Subtable, Subtables
 from respkv.keyspace.cache.value_records import load_object, needs_attachment
 from respkv.keyspace.paged.hash import loading_hash, open_hash
 from respkv.keyspace.paged.list import PagedList, open_list
-from respkv.keyspace.paged.members import PagedSet, in_memory, open_set
 from respkv.keyspace.paged.pending import group_maker, is_misplaced_group
+from respkv.keyspace.paged.set import PagedSet, open_set
 from respkv.keyspace.paged.stream import loading_stream, open_stream
 from respkv.keyspace.paged.zset import loading_zset, open_zset
 from respkv.keyspace.strings.dump_reader import DumpReader
-from respkv.keyspace.type_table.table import TYPE_NAMES
-from respkv.keyspace.types.hash import Hash
-from respkv.keyspace.types.list import List
-from respkv.keyspace.types.list import loading as loading_list
-from respkv.keyspace.types.set import Set
-from respkv.keyspace.types.set import loading as loading_set
-from respkv.keyspace.types.stream import Stream
+from respkv.keyspace.types.hash import EXPIRING_CODE, Hash
+from respkv.keyspace.types.list import List, loading_list
+from respkv.keyspace.types.set import Set, loading_set
+from respkv.keyspace.types.streams.stream import EXTENDED_CODE, Stream
 from respkv.keyspace.types.values import ATTACHED_BYTES, Container, shrunk_elements
 from respkv.keyspace.types.zset import ZSet
 from respkv.steps import Steps, finish
 
-_OPENERS: Final[dict[int, Callable[[DumpReader, list[Subtable]], Container]]] = {
-    Hash.type_code: open_hash,
-    List.type_code: open_list,
-    Set.type_code: open_set,
-    ZSet.type_code: open_zset,
-    Stream.type_code: open_stream,
+Opener = Callable[[DumpReader, list[Subtable]], Container]  # reads a `head`
+Loader = Callable[[DumpReader, Subtables], Steps[Container]]  # reads a dump
+
+# By the code of a dump. `type_table` cannot declare these: they import the cache, which imports it.
+_FORMS: Final[dict[int, tuple[Opener, Loader]]] = {
+    Hash.type_code: (open_hash, loading_hash),
+    EXPIRING_CODE: (open_hash, partial(loading_hash, has_deadlines=True)),
+    List.type_code: (open_list, lambda dump, tables: loading_list(dump, PagedList(tables.new()))),
+    Set.type_code: (open_set, lambda dump, tables: loading_set(dump, PagedSet(tables.new()))),
+    ZSet.type_code: (open_zset, loading_zset),
+    Stream.type_code: (open_stream, loading_stream),
+    EXTENDED_CODE: (open_stream, loading_stream),
 }
 
 
 def may_page(value: Container, registry: Subtables) -> bool:
     """Return whether a value is an object that could be paged."""
-    return value.type_code in _OPENERS and not value.is_paged() and registry.may_page()
+    return value.type_code in _FORMS and not value.is_paged() and registry.may_page()
 
 
 def is_misplaced(value: Container, registry: Subtables) -> bool:
@@ -72,6 +76,13 @@ def in_other_form(value: Container, registry: Subtables) -> Container:
     return other
 
 
+def in_memory(value: Container) -> Container:
+    """Return an independent copy of a paged value, with all its elements in memory."""
+    copy = finish(load_object(value.dump_code(), DumpReader(b"", (), value.pieces())))
+    copy.set_high_water_marks(*value.high_water_marks())
+    return copy
+
+
 def _drop(subtables: list[Subtable]) -> None:
     for subtable in subtables:
         subtable.drop()
@@ -79,23 +90,14 @@ def _drop(subtables: list[Subtable]) -> None:
 
 def loading_large(registry: Subtables, code: int, dump: DumpReader) -> Steps[Container]:
     """Return the container that a dump describes; paged, if its type and the store allow that."""
-    name = TYPE_NAMES[code] if registry.may_page() else ""
-    if name == Hash.type_name:
-        return (yield from loading_hash(code, dump, registry))
-    if name == List.type_name:
-        return (yield from loading_list(dump, PagedList(registry.new())))
-    if name == Set.type_name:
-        return (yield from loading_set(dump, PagedSet(registry.new())))
-    if name == ZSet.type_name:
-        return (yield from loading_zset(dump, registry))
-    if name == Stream.type_name:
-        return (yield from loading_stream(dump, registry))
+    if code in _FORMS and registry.may_page():
+        return (yield from _FORMS[code][1](dump, registry))
     return (yield from load_object(code, dump))
 
 
 def reloaded(value: Container, registry: Subtables) -> Container:
     """Return an independent copy of a collection, in the form that `loading_large` gives it."""
-    source = value if value.is_paged() else value.unpacked()
+    source = value.unpacked()
     copy = finish(loading_large(registry, source.dump_code(), DumpReader(b"", (), source.pieces())))
     copy.set_high_water_marks(*source.high_water_marks())
     return copy
@@ -107,4 +109,4 @@ def open_paged(registry: Subtables, payload: bytes) -> Container:
     code = head.read(1)[0]
     numbers = head.numbers("Q", 2 * int.from_bytes(head.read(4), "little"))
     claimed = [registry.claim(numbers[at], numbers[at + 1]) for at in range(0, len(numbers), 2)]
-    return _OPENERS[code](head, claimed)
+    return _FORMS[code][0](head, claimed)

@@ -1,23 +1,17 @@
 """A hash with a record for each field, and another for each deadline."""
 
-from array import array
-from collections.abc import Iterator
-from struct import Struct, pack
+from struct import Struct
 from typing import Any, Final
 
-from respkv.keyspace.cache.page import total_size
 from respkv.keyspace.cache.subtables import Subtable, Subtables
-from respkv.keyspace.paged.members import in_memory, members_bytes, row_parts
 from respkv.keyspace.paged.scored import SCORE_BYTES, ScoredNames
 from respkv.keyspace.paged.tree import UNSORTED, Tree
 from respkv.keyspace.strings.dump_reader import DumpReader
-from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
+from respkv.keyspace.types.collection import Rows
 from respkv.keyspace.types.field_deadlines import FIXED_BYTES, NEVER, SORTED_BYTES, FieldDeadlines
-from respkv.keyspace.types.hash import EXPIRING_CODE, HASH_BYTES, Hash
-from respkv.keyspace.types.indexed_set import IndexedSet, Rows
-from respkv.keyspace.types.memory_estimate import SLOT_BYTES, STRING_BYTES
-from respkv.keyspace.types.pieces import Piece
-from respkv.keyspace.types.values import Container, shrunk_elements
+from respkv.keyspace.types.hash import HASH_BYTES, Hash
+from respkv.keyspace.types.memory_estimate import SLOT_BYTES, STRING_BYTES, members_bytes
+from respkv.keyspace.types.values import Container
 from respkv.steps import Steps
 
 _HEAD: Final = Struct("<QQQQ")
@@ -34,10 +28,10 @@ def ms_in(item: bytes) -> int:
 
 
 class PagedDeadlines(FieldDeadlines):
-    """Has only the fields with a deadline, and does not use `by_position`."""
+    """Has only the fields with a deadline."""
 
     def __init__(self, names: Subtable, pages: Subtable) -> None:
-        super().__init__(IndexedSet())
+        super().__init__()
         self.scored = ScoredNames(names, pages)
         self.first_ms: int = NEVER  # each lookup of the hash needs it
 
@@ -75,10 +69,10 @@ class PagedDeadlines(FieldDeadlines):
 
 
 class PagedHash(Hash):
-    """Uses neither `fields` nor `values`."""
+    """`_names` has the value of each field."""
 
     def __init__(self, names: Subtable) -> None:
-        super().__init__()
+        super().__init__(is_paged=True)
         self._names = names
 
     def __len__(self) -> int:
@@ -108,15 +102,6 @@ class PagedHash(Hash):
         self.peak_item_bytes = max(self.peak_item_bytes, max(len(field), len(value)))
         return old is None
 
-    def set_all(self, items: list[bytes]) -> int:
-        return len([at for at in range(0, len(items), 2) if self.set(items[at], items[at + 1])])
-
-    def all_fields(self) -> list[bytes]:
-        return self._names.rows(0, len(self))[0]
-
-    def all_values(self) -> list[bytes]:
-        return self._names.rows(0, len(self))[1]
-
     def remove(self, field: bytes) -> bool:
         old = self._names.pop(field)
         if old is None:
@@ -126,37 +111,12 @@ class PagedHash(Hash):
             self.deadlines.set(field, NEVER)
         return True
 
-    def is_small(self) -> bool:
-        return False
-
-    def may_need_other_form(self, elements_max: int) -> bool:
-        return len(self) <= shrunk_elements(elements_max)
-
     def memory_bytes(self) -> int:
         count = len(self)
         size = HASH_BYTES + self.payload_bytes + members_bytes(count)
         if self.deadlines is not None:
             size += FIXED_BYTES + 8 * count + SORTED_BYTES * self.deadlines.count
         return size + (SLOT_BYTES + STRING_BYTES) * count
-
-    def unpacked(self) -> Container:
-        return in_memory(self)
-
-    def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
-        return self.unpacked().dump(packer)
-
-    def pieces(self) -> Iterator[Piece]:
-        yield pack("<I", len(self))
-        for column in (0, 1):
-            for rows in row_parts(self):
-                yield rows[1] if column else rows[0]
-        deadlines = self.deadlines
-        if deadlines is not None and deadlines.count:
-            for fields, _ in row_parts(self):
-                yield array("Q", [deadlines.get(field) for field in fields]).tobytes()
-
-    def is_paged(self) -> bool:
-        return True
 
     def subtables(self) -> list[Any]:
         deadlines = self.deadlines
@@ -184,7 +144,9 @@ def open_hash(head: DumpReader, subtables: list[Subtable]) -> PagedHash:
     return hash_
 
 
-def loading_hash(code: int, dump: DumpReader, registry: Subtables) -> Steps[Container]:
+def loading_hash(
+    dump: DumpReader, registry: Subtables, has_deadlines: bool = False
+) -> Steps[Container]:
     """Return the hash that `Hash.dump` described. Its fields wait in a tree for their values."""
     hash_, waiting = PagedHash(registry.new()), Tree(registry.new(), UNSORTED)
     count = unread = hash_.peak_entries = int.from_bytes(dump.read(4), "little")
@@ -193,13 +155,13 @@ def loading_hash(code: int, dump: DumpReader, registry: Subtables) -> Steps[Cont
         values, unread = items[unread:], max(unread - len(items), 0)
         hash_._names.append(waiting.between(0, len(values), 1), values)
         waiting.remove(0, len(values))
-        hash_.payload_bytes += total_size(items)
-        hash_.peak_item_bytes = max(hash_.peak_item_bytes, max(map(len, items)))
+        hash_._count_added(items)
         yield dump.step(at_least=0)
     waiting.pages.drop()
-    if code == EXPIRING_CODE:
+    if has_deadlines:
         deadlines = hash_.deadlines = PagedDeadlines(registry.new(), registry.new())
-        for fields, _ in row_parts(hash_):
+        for start, end in hash_.ranges():
+            fields = hash_.rows(start, end)[0]
             times: list[int] = dump.numbers("Q", len(fields)).tolist()
             expiring = [at for at, deadline_ms in enumerate(times) if deadline_ms != NEVER]
             deadlines.scored.load(

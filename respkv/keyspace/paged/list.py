@@ -11,7 +11,6 @@ from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.packed import pack_items
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.list import LIST_BYTES, List
-from respkv.keyspace.types.values import shrunk_elements
 from respkv.storage.prefetch import Probe
 
 LOOSE_LEAVES: Final = 4  # the ends together hold as much as this many leaves
@@ -24,7 +23,7 @@ class PagedList(List):
     """The items are `_left` backwards, `_tree`, and `_right`. Reading moves none of them."""
 
     def __init__(self, pages: Subtable) -> None:
-        super().__init__()
+        super().__init__(is_paged=True)
         self._tree = Tree(pages, UNSORTED)
         self._left: list[bytes] = []
         self._right: list[bytes] = []
@@ -68,9 +67,6 @@ class PagedList(List):
         self.payload_bytes -= len(item)
         return item
 
-    def pop_some(self, count: int, left: bool) -> list[bytes]:
-        return [self.pop(left) for _ in range(min(count, self.count))]
-
     def drop(self, count: int, left: bool) -> None:
         loose = min(count, len(self._left if left else self._right))
         self.pop_some(loose, left)
@@ -90,9 +86,6 @@ class PagedList(List):
         self._move_to_tree(False, 0)
         return self._tree
 
-    def get(self, index: int) -> bytes:
-        return self.between(index % self.count, index % self.count + 1)[0]
-
     def set(self, index: int, item: bytes) -> None:
         self._whole_tree().replace(index % self.count, item)
         self.payload_bytes = self._tree.size
@@ -111,17 +104,6 @@ class PagedList(List):
         if end > past:
             items += self._right[max(start - past, 0) : end - past]
         return items
-
-    def find(self, item: bytes, left: bool, skip: int, limit: int, within: int) -> list[int]:
-        found: list[int] = []
-        for position in self._positions_of(item, left, min(within, self.count)):
-            if skip:
-                skip -= 1
-                continue
-            found.append(position)
-            if len(found) == limit:
-                break
-        return found
 
     def _positions_of(self, item: bytes, left: bool, within: int) -> Iterator[int]:
         passed, step, step_max = 0, KEPT_ITEMS, self.part_items()
@@ -155,21 +137,12 @@ class PagedList(List):
             for rank in range(0, min(pops, PROBED_LEAVES * step), step):
                 tree.probe_rank(rank if left else tree.count - 1 - rank, probe)
 
-    def is_small(self) -> bool:
-        return False
-
-    def may_need_other_form(self, elements_max: int) -> bool:
-        return self.count <= shrunk_elements(elements_max)
-
     def memory_bytes(self) -> int:
-        each = 2 if self.payload_bytes < SHORT_BYTES * self.count else ITEM_BYTES  # as a `List`
+        each = 2 if self.payload_bytes < SHORT_BYTES * self.count else ITEM_BYTES  # as in memory
         return LIST_BYTES + self.payload_bytes + each * self.count
 
     def unpacked_bytes(self) -> int:
         return LIST_BYTES + self.payload_bytes + ITEM_BYTES * self.count
-
-    def is_paged(self) -> bool:
-        return True
 
     def subtables(self) -> list[Any]:
         return [self._tree.pages]

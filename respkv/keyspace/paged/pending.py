@@ -9,8 +9,7 @@ from librt.strings import read_i64_le
 from respkv.keyspace.cache.subtables import Subtable, Subtables
 from respkv.keyspace.paged.tree import Tree
 from respkv.keyspace.strings.dump_reader import DumpReader
-from respkv.keyspace.types.sorted_ids import SortedIds
-from respkv.keyspace.types.stream_groups import (
+from respkv.keyspace.types.streams.groups import (
     DELIVERY,
     PIECE_ENTRIES,
     Consumer,
@@ -20,6 +19,7 @@ from respkv.keyspace.types.stream_groups import (
     delivery_record,
     hashed_id,
 )
+from respkv.keyspace.types.streams.sorted_ids import SortedIds
 from respkv.keyspace.types.values import shrunk_elements
 from respkv.storage.prefetch import Probe
 
@@ -45,15 +45,11 @@ class PagedIds(SortedIds):
         if self._is_owner and numbers and _is_above_all(self.tree, numbers[0]):
             _append(self.tree, [hashed_id(number) for number in numbers])
         else:
-            for number in numbers:
-                self.add(number)
+            super().add_some(numbers)
 
     def remove(self, number: int) -> None:
         if self._is_owner:
             self.tree.discard(hashed_id(number))
-
-    def first(self) -> int:
-        return _id_in(self.tree.get(0))
 
     def last(self) -> int:
         return _id_in(self.tree.get(self.tree.count - 1))

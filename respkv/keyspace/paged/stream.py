@@ -8,9 +8,9 @@ from respkv.keyspace.cache.subtables import Subtable, Subtables
 from respkv.keyspace.paged.pending import PagedGroup, group_maker, open_group
 from respkv.keyspace.paged.tree import READ_AHEAD_PAGES, Tree
 from respkv.keyspace.strings.dump_reader import DumpReader
-from respkv.keyspace.types.stream import Stream, loading
-from respkv.keyspace.types.stream_groups import GroupDump
-from respkv.keyspace.types.stream_node import Node, Nodes
+from respkv.keyspace.types.streams.groups import GroupDump
+from respkv.keyspace.types.streams.node import Node, Nodes
+from respkv.keyspace.types.streams.stream import Stream, loading
 from respkv.keyspace.types.values import Container
 from respkv.steps import Steps, finish
 from respkv.storage.damage import RecordDamaged
@@ -69,7 +69,7 @@ class PagedNodes(Nodes):
             self.probe(index, probe)
 
     def index_of(self, entry_id: int) -> int:
-        if self.is_unsorted:  # the same steps as `Nodes.index_of`, so the same result
+        if self.is_unsorted:  # the same steps as `MemoryNodes.index_of`, so the same result
             low, high = 0, self.count
             while low < high:
                 middle = (low + high) // 2

@@ -1,24 +1,21 @@
 """A sorted set with a record for each member, and its order in a tree."""
 
 from array import array
-from collections.abc import Iterator
 from itertools import compress
-from struct import Struct, pack
+from struct import Struct
 from typing import Any, Final
 
 from librt.strings import read_f64_be
 
 from respkv.keyspace.cache.subtables import Subtable, Subtables
-from respkv.keyspace.paged.members import in_memory, members_bytes, row_parts
 from respkv.keyspace.paged.scored import REMOVED_AT_ONCE, SCORE_BYTES, ScoredNames
 from respkv.keyspace.paged.tree import Tree
 from respkv.keyspace.strings.dump_reader import DumpReader
-from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
-from respkv.keyspace.types.indexed_set import Rows
-from respkv.keyspace.types.pieces import Piece
-from respkv.keyspace.types.values import Container, shrunk_elements
+from respkv.keyspace.types.collection import Rows
+from respkv.keyspace.types.memory_estimate import members_bytes
+from respkv.keyspace.types.values import Container
 from respkv.keyspace.types.zset import ENTRY_BYTES, ZSET_BYTES, ZSet
-from respkv.keyspace.types.zset_index import Entry, ScoreIndex
+from respkv.keyspace.types.zset_index import Entry, ScoreOrder
 from respkv.steps import Steps
 from respkv.storage.damage import RecordDamaged
 from respkv.storage.prefetch import Probe
@@ -42,11 +39,10 @@ def score_in(item: bytes) -> float:
     return read_f64_be(item[:SCORE_BYTES].translate(_INVERTED), 0)
 
 
-class PagedOrder(ScoreIndex):
-    """The methods that commands use to read `ZSet.order`."""
+class PagedOrder(ScoreOrder):
+    """Reads the tree of a `ScoredNames`."""
 
     def __init__(self, tree: Tree) -> None:
-        super().__init__()
         self._tree = tree
 
     def _items(self, start: int, stop: int, reverse: bool) -> list[bytes]:
@@ -54,9 +50,6 @@ class PagedOrder(ScoreIndex):
         if reverse:
             items.reverse()
         return items
-
-    def slice(self, start: int, stop: int, reverse: bool = False) -> list[Entry]:
-        return [(score_in(item), item[SCORE_BYTES:]) for item in self._items(start, stop, reverse)]
 
     def members(self, start: int, stop: int, reverse: bool = False) -> list[bytes]:
         return [item[SCORE_BYTES:] for item in self._items(start, stop, reverse)]
@@ -75,14 +68,13 @@ class PagedOrder(ScoreIndex):
 
 
 class PagedZSet(ZSet):
-    """Uses neither `members` nor `scores`."""
+    """Its scores are stored as `sortable` returns them."""
 
     def __init__(self, names: Subtable, pages: Subtable) -> None:
-        super().__init__()
         self._scored = ScoredNames(names, pages)
         self._names = names
         self._tree = self._scored.tree
-        self.order = PagedOrder(self._tree)
+        super().__init__(PagedOrder(self._tree), is_paged=True)
 
     def __len__(self) -> int:
         return self._tree.count
@@ -91,9 +83,6 @@ class PagedZSet(ZSet):
         members, scores = self._names.rows(start, end)
         return members, array("d", [score_in(score) for score in scores])
 
-    def keeping(self, members: list[bytes], is_present: bool) -> list[bytes]:
-        return [each for each in members if (self._names.get(each) is not None) == is_present]
-
     def score(self, member: bytes) -> float | None:
         found = self._names.get(member)
         return None if found is None else score_in(found)
@@ -101,15 +90,18 @@ class PagedZSet(ZSet):
     def set(self, member: bytes, score: float) -> bool:
         is_new = self._scored.set(member, sortable(score))
         if is_new:
+            self._recount()
             self.peak_entries = max(self.peak_entries, self._tree.count)
-            self.peak_member_bytes = max(self.peak_member_bytes, len(member))
+            self.peak_item_bytes = max(self.peak_item_bytes, len(member))
         return is_new
 
-    def add_new(self, members: list[bytes], scores: list[float]) -> bool:
-        return False
-
     def remove(self, member: bytes) -> bool:
-        return self._scored.remove(member)
+        was_there = self._scored.remove(member)
+        self._recount()
+        return was_there
+
+    def _recount(self) -> None:
+        self.payload_bytes = self._tree.size - SCORE_BYTES * self._tree.count
 
     def pop_some(self, count: int, lowest: bool) -> list[Entry]:
         count = min(count, self._tree.count)
@@ -120,10 +112,12 @@ class PagedZSet(ZSet):
             popped.append((score_in(item), item[SCORE_BYTES:]))
             self._names.discard(popped[-1][1])
         self._tree.remove(start, start + count)
+        self._recount()
         return popped
 
     def remove_slice(self, start: int, stop: int) -> None:
         self._scored.remove_ranks(start, stop)
+        self._recount()
 
     def without(self, start: int, stop: int) -> ZSet:
         is_left = bytearray(len(self))
@@ -134,11 +128,8 @@ class PagedZSet(ZSet):
         names = self._names.selected(compress(range(len(self)), is_left))
         left = self.with_subtables([names, self._tree.pages.copy(names.registry)])
         left._tree.remove(start, stop)
+        left._recount()
         return left
-
-    def rank(self, member: bytes) -> int:
-        found = self._names.get(member)
-        return -1 if found is None else self._tree.rank(found + member)
 
     def probe_member(self, member: bytes, probe: Probe) -> None:
         """Probe a member's record and, unless that is cold, its leaf."""
@@ -160,37 +151,14 @@ class PagedZSet(ZSet):
         """Probe the leaf with a rank."""
         self._tree.probe_rank(rank, probe)
 
-    def is_small(self) -> bool:
-        return False
-
-    def may_need_other_form(self, elements_max: int) -> bool:
-        return self._tree.count <= shrunk_elements(elements_max)
-
     def memory_bytes(self) -> int:
-        each = ENTRY_BYTES - SCORE_BYTES
-        return ZSET_BYTES + self._tree.size + members_bytes(len(self)) + each * len(self)
-
-    def unpacked(self) -> Container:
-        return in_memory(self)
-
-    def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
-        return self.unpacked().dump(packer)
-
-    def pieces(self) -> Iterator[Piece]:
-        yield pack("<I", len(self))
-        for _, scores in row_parts(self):
-            yield scores.tobytes()
-        for members, _ in row_parts(self):
-            yield members
-
-    def is_paged(self) -> bool:
-        return True
+        return ZSET_BYTES + self.payload_bytes + members_bytes(len(self)) + ENTRY_BYTES * len(self)
 
     def subtables(self) -> list[Any]:
         return [self._names, self._tree.pages]
 
     def head(self) -> bytes:
-        return _MARKS.pack(self.peak_entries, self.peak_member_bytes) + self._tree.head()
+        return _MARKS.pack(self.peak_entries, self.peak_item_bytes) + self._tree.head()
 
     def with_subtables(self, subtables: list[Any]) -> "PagedZSet":
         return open_zset(DumpReader(self.head()), subtables)
@@ -199,8 +167,9 @@ class PagedZSet(ZSet):
 def open_zset(head: DumpReader, subtables: list[Subtable]) -> PagedZSet:
     """Return the sorted set that has this `head`."""
     zset = PagedZSet(subtables[0], subtables[1])
-    zset.peak_entries, zset.peak_member_bytes = head.unpack(_MARKS)
+    zset.peak_entries, zset.peak_item_bytes = head.unpack(_MARKS)
     zset._tree.load(head)
+    zset._recount()
     return zset
 
 
@@ -212,7 +181,7 @@ def loading_zset(dump: DumpReader, registry: Subtables) -> Steps[Container]:
     for members in dump.parts(count):
         own: list[float] = scores[start : start + len(members)].tolist()
         zset._scored.load(members, [sortable(score) for score in own])
-        zset.peak_member_bytes = max(zset.peak_member_bytes, max(map(len, members)))
+        zset._count_added(members)
         start += len(members)
         yield dump.step(at_least=0)
     del scores[:]

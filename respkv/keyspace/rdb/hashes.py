@@ -9,7 +9,7 @@ Types 22 and 23 of Redis, from the release candidates of 7.4, are 24 and 25 with
 and without the earliest one.
 """  # fmt: skip
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final
 
@@ -68,20 +68,22 @@ def load_expiring_hash(reader: Reader, kind: int, version: int) -> ExpiringHash:
     return hash_
 
 
-def dump_expiring_hash(hash_: ExpiringHash, version: int) -> bytes:
-    """Return the type byte and the value, for Valkey 9 or for Redis 7.4 and later."""
-    count = pack_length(len(hash_.deadlines))
-    if is_valkey(version):
-        parts = [bytes([VALKEY_TABLE]), count]
-        for field, value, deadline_ms in hash_.entries():
-            parts += (pack_strings([field, value]), deadline_ms.to_bytes(TIME_BYTES, "little"))
-        return b"".join(parts)
-    earliest_ms = min(min(hash_.deadlines), _REDIS_TIME_MAX_MS)
-    parts = [bytes([REDIS_TABLE]), earliest_ms.to_bytes(TIME_BYTES, "little"), count]
-    for field, value, deadline_ms in hash_.entries():
-        delta = min(deadline_ms, _REDIS_TIME_MAX_MS) - earliest_ms + 1
-        parts += (pack_length(0 if deadline_ms == NEVER else delta), pack_strings([field, value]))
-    return b"".join(parts)
+def dump_expiring_hash(
+    parts: Iterable[ExpiringHash], count: int, earliest_ms: int, version: int
+) -> Iterator[bytes]:
+    """Yield the type byte and the value, for Valkey 9 or for Redis 7.4 and later."""
+    earliest_ms, for_valkey = min(earliest_ms, _REDIS_TIME_MAX_MS), is_valkey(version)
+    redis_head = b"%c%b" % (REDIS_TABLE, earliest_ms.to_bytes(TIME_BYTES, "little"))
+    yield (b"%c" % VALKEY_TABLE if for_valkey else redis_head) + pack_length(count)
+    for part in parts:
+        packed: list[bytes] = []
+        for field, value, at_ms in part.entries():
+            if for_valkey:
+                packed += (pack_strings([field, value]), at_ms.to_bytes(TIME_BYTES, "little"))
+            else:
+                delta = 0 if at_ms == NEVER else min(at_ms, _REDIS_TIME_MAX_MS) - earliest_ms + 1
+                packed += (pack_length(delta), pack_strings([field, value]))
+        yield b"".join(packed)
 
 
 def _time(reader: Reader) -> int:

@@ -4,14 +4,15 @@ A listpack starts with its counts and the fields of its first entry. Each entry 
 differences, its values (with its own fields, if they differ), and its number of elements.
 """
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 
 from respkv.errors import BadDataFormat
 from respkv.keyspace.rdb.listpack import ListpackWriter, listpack_items
 from respkv.keyspace.rdb.stream_transcoder import DELETED, SAME_FIELDS, transcode
 from respkv.keyspace.strings.integers import NOT_INTEGER, integer_of
-from respkv.keyspace.types.stream import Stream
-from respkv.keyspace.types.stream_node import LONG_ITEM, SEQUENCE_MASK, signed_difference
+from respkv.keyspace.types.streams.node import LONG_ITEM, SEQUENCE_MASK, signed_difference
+from respkv.keyspace.types.streams.stream import Stream
 
 if TYPE_CHECKING:
     from mypy_extensions import i64
@@ -23,9 +24,8 @@ LISTPACK_BYTES_FULL: Final = 2 << 30
 
 def pack_entries(
     stream: Stream, bytes_full: "i64" = LISTPACK_BYTES_FULL
-) -> list[tuple[int, bytes]]:
-    """Return the live entries as listpacks, each with its base id."""
-    packed: list[tuple[int, bytes]] = []
+) -> Iterator[tuple[int, bytes]]:
+    """Yield the live entries as listpacks, each with its base id."""
     writer = ListpackWriter()
     fields: list[bytes] = []
     base = base_ms = base_sequence = planned = missing = 0
@@ -67,8 +67,7 @@ def pack_entries(
                 left += missing
                 missing = 0
             if not missing:
-                packed.append((base, writer.finish()))
-    return packed
+                yield base, writer.finish()
 
 
 def _begin_listpack(entries: int, fields: list[bytes]) -> ListpackWriter:

@@ -10,8 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from respkv.keyspace.rdb.listpack import back_length_bytes, copy_bytes
 from respkv.keyspace.strings.integers import NOT_INTEGER, integer_in
-from respkv.keyspace.types.stream import Stream
-from respkv.keyspace.types.stream_node import (
+from respkv.keyspace.types.streams.node import (
     LONG_ITEM,
     NODE_BYTES_MAX,
     NODE_ENTRIES_MAX,
@@ -19,6 +18,7 @@ from respkv.keyspace.types.stream_node import (
     integer_bytes,
     string_bytes,
 )
+from respkv.keyspace.types.streams.stream import Stream
 
 if TYPE_CHECKING:
     from mypy_extensions import i64

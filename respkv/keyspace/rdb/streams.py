@@ -3,6 +3,7 @@
 Each type of the format adds to the one before it.
 """
 
+from collections.abc import Iterable, Iterator
 from itertools import groupby
 from typing import Final, NamedTuple
 
@@ -12,15 +13,15 @@ from respkv.keyspace.rdb.back_lengths import with_short_back_lengths
 from respkv.keyspace.rdb.primitives import Reader, pack_length, pack_string
 from respkv.keyspace.rdb.stream_entries import pack_entries, read_entries
 from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_2, REDIS_8_6, REDIS_8_8, is_valkey
-from respkv.keyspace.types.stream import Stream
-from respkv.keyspace.types.stream_groups import NEVER
-from respkv.keyspace.types.stream_producers import (
+from respkv.keyspace.types.streams.groups import NEVER
+from respkv.keyspace.types.streams.producers import (
     DURATION_MAX_S,
     MAXSIZE_MAX,
     Producers,
     Record,
     added_ms,
 )
+from respkv.keyspace.types.streams.stream import Stream
 
 PLAIN: Final = 15
 WITH_COUNTERS: Final = 19
@@ -32,6 +33,8 @@ STREAM_TYPES: Final = (PLAIN, WITH_COUNTERS, WITH_ACTIVE_TIMES, WITH_PRODUCERS, 
 _TRAILER: Final = b"respkv:active-times"
 _U64: Final = (1 << 64) - 1
 _I64_END: Final = 1 << 63
+
+Listpack = tuple[int, bytes]  # with its base id
 
 
 class Pending:
@@ -144,15 +147,28 @@ def load_stream(reader: Reader, kind: int) -> NeutralStream:
 
 def dump_stream(stream: NeutralStream, version: int, short_back_lengths: bool = False) -> bytes:
     """Serialize a stream, type byte included, without the state that this RDB version lacks."""
-    kind = stream_type(version)
-    entries = stream.entries
-    listpacks = pack_entries(entries)
-    parts = [bytes([kind]), pack_length(len(listpacks))]
-    for base, listpack in listpacks:
-        packed = with_short_back_lengths(listpack) if short_back_lengths else listpack
-        parts += (pack_string(base.to_bytes(16, "big")), pack_string(packed))
-    parts.append(pack_length(len(entries)))
-    first_id = listpacks[0][0] if listpacks else 0
+    listpacks = list(pack_entries(stream.entries))
+    return b"".join(_parts(stream, version, short_back_lengths, len(listpacks), listpacks))
+
+
+def stream_parts(stream: NeutralStream, version: int, is_short: bool = False) -> Iterator[bytes]:
+    """Like `dump_stream`, in parts if it is paged. That takes a first pass to count the listpacks."""
+    if not stream.entries.is_paged():
+        return iter([dump_stream(stream, version, is_short)])
+    count = sum(1 for _ in pack_entries(stream.entries))
+    return _parts(stream, version, is_short, count, pack_entries(stream.entries))
+
+
+def _parts(
+    stream: NeutralStream, version: int, is_short: bool, count: int, listpacks: Iterable[Listpack]
+) -> Iterator[bytes]:
+    kind, first_id = stream_type(version), 0
+    yield b"%c%b" % (kind, pack_length(count))
+    for number, (base, listpack) in enumerate(listpacks):
+        first_id = first_id if number else base
+        yield pack_string(base.to_bytes(16, "big"))
+        yield pack_string(with_short_back_lengths(listpack) if is_short else listpack)
+    parts = [pack_length(len(stream.entries))]
     for entry_id in (stream.last_id, first_id, stream.max_deleted_id):
         parts.append(_pack_length_id(entry_id))
     parts += (pack_length(stream.entries_added), pack_length(len(stream.groups)))
@@ -160,7 +176,7 @@ def dump_stream(stream: NeutralStream, version: int, short_back_lengths: bool = 
         _pack_group(group, kind, parts)
     if kind >= WITH_PRODUCERS:
         _pack_producers(stream.producers or Producers(), parts)
-    return b"".join(parts)
+    yield b"".join(parts)
 
 
 def dump_trailer(stream: NeutralStream) -> bytes:

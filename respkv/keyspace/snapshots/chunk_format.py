@@ -39,7 +39,6 @@ from typing import Final
 from respkv.errors import InvariantViolation
 from respkv.keyspace.cache.value_records import load_object, needs_attachment
 from respkv.keyspace.database import Database, Databases
-from respkv.keyspace.packed.forms import packed_from_dump
 from respkv.keyspace.paged.forms import loading_large
 from respkv.keyspace.snapshots.large_dumps import hashed_pieces, shared_pieces
 from respkv.keyspace.strings.digests import StringHasher
@@ -47,7 +46,8 @@ from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.long_string import LongString
 from respkv.keyspace.strings.packed import CONTIGUOUS_PACKER, Packer, unpack_items
 from respkv.keyspace.strings.shared import SharedStrings, unpack_long
-from respkv.keyspace.type_table.table import LOADERS
+from respkv.keyspace.type_table.table import LOADERS, PACKED_FORMS
+from respkv.keyspace.types.packed import Packed
 from respkv.keyspace.types.values import Container
 from respkv.steps import Steps, finish
 
@@ -266,8 +266,9 @@ class Reader:
             _, db, type_code, key_size = _CONTAINER.unpack_from(chunk)
             start = _CONTAINER.size + key_size
             dumped = chunk[start:]
-            value: Container | None = packed_from_dump(type_code, dumped)
-            if value is None:
+            form = PACKED_FORMS.get(type_code)
+            value: Container | None = None if form is None else form(b"")
+            if not (isinstance(value, Packed) and value.load(dumped)):
                 value = finish(LOADERS[type_code](DumpReader(dumped, self._shared)))
             databases[db].load(chunk[_CONTAINER.size : start], value)
         elif kind == b"D":

@@ -6,7 +6,7 @@ from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import Layout, tag_of
 from respkv.keyspace.types.feed import DEFAULT_KEEP, FEED_NAME, Feed
-from respkv.keyspace.types.stream_groups import Group
+from respkv.keyspace.types.streams.groups import Group
 
 RENAMED: Final = (
     b"FEEDSPLIT a partition has split, so the change feed has other streams. No event is lost: "

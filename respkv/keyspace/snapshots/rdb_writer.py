@@ -1,6 +1,7 @@
 """Writes keyspaces as one RDB file, in the oldest version that holds their data."""
 
 from collections.abc import Iterator
+from itertools import chain
 from typing import IO, Final
 
 from respkv.clock import shifted_ms
@@ -8,20 +9,15 @@ from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.rdb import dialects
 from respkv.keyspace.rdb import file_format as opcodes
+from respkv.keyspace.rdb.back_lengths import may_be_ambiguous
 from respkv.keyspace.rdb.file_format import CHECKSUM_BYTES, HEADER_BYTES, header_of
-from respkv.keyspace.rdb.hashes import ExpiringHash
 from respkv.keyspace.rdb.payload import crc64
 from respkv.keyspace.rdb.primitives import pack_length, pack_string, pack_strings
-from respkv.keyspace.rdb.streams import dump_stream
+from respkv.keyspace.rdb.streams import stream_parts
 from respkv.keyspace.rdb.values import Neutral
 from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_4, REDIS_8_6, VALKEY_9, is_valkey
-from respkv.keyspace.type_table.table import (
-    TYPES,
-    dump_value,
-    is_ambiguous,
-    neutral_of,
-    shift_times,
-)
+from respkv.keyspace.type_table.stream import has_ambiguous_item
+from respkv.keyspace.type_table.table import TYPES, neutral_of, shift_times
 from respkv.keyspace.types.hash import has_only_expired_fields
 
 REDIS: Final = dialects.REDIS
@@ -88,29 +84,29 @@ class RdbWriter:
                 else:
                     neutral = shift_times(neutral_of(value, now_ms), offset_ms)
                     self.types.add(neutral[0])
-                    dumped = self._dump(db, key, neutral)
-                    write(dumped[:1] + pack_string(key))
-                    write(memoryview(dumped)[1:])
+                    self._write_value(db, key, neutral)
                 self.keys += 1
                 if self.keys % STEP_KEYS == 0:
                     yield STEP_KEYS
 
-    def _dump(self, db: int, key: bytes, value: Neutral) -> bytes:
-        version = self._version_for(key, value)
-        dumped = dump_value(value, version)
-        if not is_ambiguous(value, dumped):
-            return dumped
-        self.ambiguous_keys.append((db, key))
-        if not self.dialect.has_short_back_lengths:
-            return dumped
-        # The newest version makes older servers refuse the file, except for Valkey 9.0.
-        self.version = self.dialect.version_max
-        del dumped
-        return dump_stream(value[1], version, short_back_lengths=True)
+    def _write_value(self, db: int, key: bytes, value: Neutral) -> None:
+        version, file = self._version_for(key, value), self._file
+        is_stream = value[0] == "stream"
+        start, is_suspect = file.tell() if is_stream else 0, False
+        for part in _with_key(key, TYPES[value[0]].rdb_parts(value[1], version)):
+            file.write(part)
+            is_suspect = is_suspect or (is_stream and may_be_ambiguous(part))
+        if is_suspect and has_ambiguous_item(value[1]):
+            self.ambiguous_keys.append((db, key))
+            if self.dialect.has_short_back_lengths:
+                # The newest version makes older servers refuse the file, except for Valkey 9.0.
+                self.version = self.dialect.version_max
+                file.truncate(file.seek(start))
+                file.writelines(_with_key(key, stream_parts(value[1], version, is_short=True)))
 
     def _version_for(self, key: bytes, value: Neutral) -> int:
         version, version_max = TYPES[value[0]].needed_version(value[1]), self.dialect.version_max
-        if isinstance(value[1], ExpiringHash):
+        if version == VALKEY_9:  # a hash with deadlines
             if version_max < REDIS_7_4:
                 raise NeedsDialect(key)
             version = VALKEY_9 if is_valkey(version_max) else REDIS_7_4
@@ -134,3 +130,9 @@ class RdbWriter:
             checksum = crc64(data, checksum)
         file.write(checksum.to_bytes(CHECKSUM_BYTES, "little"))
         file.flush()
+
+
+def _with_key(key: bytes, parts: Iterator[bytes]) -> Iterator[bytes]:
+    """Insert a key after the type byte of its value."""
+    first = memoryview(next(parts))
+    return chain([b"".join([first[:1], pack_string(key), first[1:]])], parts)

@@ -6,7 +6,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import Layout, slot_of
 from respkv.keyspace.snapshots.feed_streams import name_obstacle, rename_feed, split_feed
 from respkv.keyspace.snapshots.state import inherited_chunks, load_state
-from respkv.keyspace.types.stream import Stream
+from respkv.keyspace.types.streams.stream import Stream
 from respkv.storage.damage import RecordDamaged
 
 

@@ -17,7 +17,7 @@ from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.packed import Packer
 from respkv.keyspace.strings.shared import SharedStrings
 from respkv.keyspace.types.feed import Feed
-from respkv.keyspace.types.stream import Stream
+from respkv.keyspace.types.streams.stream import Stream
 from respkv.keyspace.types.values import Container
 from respkv.semantics import SHARED_STRINGS_SEMANTICS
 from respkv.steps import Steps, finish

@@ -10,12 +10,11 @@ from hashlib import sha1
 from typing import Any, Final
 
 from respkv.keyspace.rdb.memory_estimate import estimate_memory
-from respkv.keyspace.rdb.primitives import (
-    Reader,
-)
+from respkv.keyspace.rdb.primitives import Reader
 from respkv.keyspace.rdb.values import Neutral
 from respkv.keyspace.rdb.versions import REDIS_7_0
 from respkv.keyspace.strings.dump_reader import DumpReader
+from respkv.keyspace.types.packed import Packed
 from respkv.keyspace.types.values import Container, Value
 from respkv.steps import Steps
 
@@ -33,6 +32,7 @@ class DataType:
     name: str  # as TYPE replies
     since = 0  # the semantics from which RESTORE accepts it
     loaders: tuple[tuple[int, Loader], ...] = ()  # for each `Container.dump_code`
+    packed_form: type[Packed] | None = None
     rdb_kinds: tuple[int, ...]  # its type bytes, or the 64-bit IDs of a module type
     object_type = 5  # Redis' number for it in DEBUG DIGEST; 5 is any module type
     is_idempotent = False  # whether `adding_command` may run twice
@@ -47,17 +47,21 @@ class DataType:
         """Return the type byte and the content, without the state that this RDB version lacks."""
         raise NotImplementedError
 
+    def rdb_parts(self, content: Any, version: int) -> Iterator[bytes]:
+        """Yield the result of `dump_rdb` in parts."""
+        yield self.dump_rdb(content, version)
+
     def value_of(self, content: Any, /) -> Value:
         """Return the value to store, or raise BadDataFormat."""
         raise NotImplementedError
 
     def content_of(self, value: Any, now_ms: int, /) -> Any:
-        """Return the content of an unpacked value, without the parts that have expired."""
-        raise NotImplementedError
+        """Return the content of an unpacked value, without the parts that have expired.
 
-    def content_in_parts(self, value: Any, /) -> Any:
-        """Return a content for `building_commands` alone, which may read a paged value lazily."""
-        return self.content_of(value.unpacked(), 0)
+        That of a paged value is read on demand, so the value must not change. It serves only to
+        write RDB and `building_commands`.
+        """
+        raise NotImplementedError
 
     def rdb_memory(self, reader: Reader, kind: int) -> int:
         """Estimate the memory of the value that `read_rdb` would read, without unpacking it."""

@@ -1,8 +1,10 @@
 """Declares strings, lists, sets, sorted sets and hashes."""
 
 from array import array
-from collections.abc import Iterator, Sequence
-from itertools import chain
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
+from itertools import chain, starmap
 from typing import Any, Final
 
 from respkv.clock import shifted_ms
@@ -28,21 +30,34 @@ from respkv.keyspace.type_table.base import (
     hashed,
     mixed,
 )
+from respkv.keyspace.types.collection import Collection
 from respkv.keyspace.types.field_deadlines import NEVER
-from respkv.keyspace.types.hash import EXPIRING_CODE, Hash, loading_expiring
-from respkv.keyspace.types.hash import loading as loading_hash
-from respkv.keyspace.types.list import List
-from respkv.keyspace.types.list import loading as loading_list
-from respkv.keyspace.types.set import Set
-from respkv.keyspace.types.set import loading as loading_set
-from respkv.keyspace.types.values import Container, StringValue
-from respkv.keyspace.types.zset import ZSet, zset_of
-from respkv.keyspace.types.zset import loading as loading_zset
+from respkv.keyspace.types.hash import (
+    EXPIRING_CODE,
+    Hash,
+    MemoryHash,
+    PackedHash,
+    loading_expiring,
+    loading_hash,
+)
+from respkv.keyspace.types.list import List, MemoryList, PackedList, loading_list
+from respkv.keyspace.types.set import MemorySet, PackedSet, Set, loading_set
+from respkv.keyspace.types.values import StringValue
+from respkv.keyspace.types.zset import MemoryZSet, PackedZSet, ZSet, loading_zset
 
 PIECE_ITEMS: Final = 4_000  # even, and far below what `refuse-huge-commands` allows
 
 Scored = list[tuple[bytes, float]]
 Fields = list[bytes] | ExpiringHash
+
+
+@dataclass
+class Parts:
+    """The content of a paged collection. Each call of `read` returns the contents of its parts."""
+
+    count: int  # of all elements
+    read: Callable[[], Iterable[Any]]
+    earliest_ms: int = NEVER  # of a hash's deadlines; with one, each part is an `ExpiringHash`
 
 
 class StringType(DataType):
@@ -85,26 +100,35 @@ class _Collection(DataType):
     def arguments(self, content: list[Any]) -> list[bytes]:
         return content
 
+    def content_of(self, value: Any, now_ms: int) -> Any:
+        if not value.is_paged():
+            return self.content_between(value, 0, len(value))
+        return Parts(len(value), partial(self._read_parts, value))
+
+    def _read_parts(self, value: Collection) -> Iterator[list[Any]]:
+        return (self.content_between(value, start, end) for start, end in value.ranges())
+
+    def _as_parts(self, content: Any) -> Parts:
+        return content if isinstance(content, Parts) else Parts(len(content), lambda: [content])
+
     def dump_rdb(self, content: Any, version: int) -> bytes:
-        count = pack_length(len(content) // self.width)
-        return b"%c%b%b" % (self.rdb_kinds[0], count, pack_strings(content))
+        return b"".join(self.rdb_parts(content, version))
+
+    def rdb_parts(self, content: Any, version: int) -> Iterator[bytes]:
+        parts = self._as_parts(content)
+        yield b"%c%b" % (self.rdb_kinds[0], pack_length(parts.count))
+        yield from map(self._rdb_elements, parts.read())
+
+    def _rdb_elements(self, content: Any) -> bytes:
+        return pack_strings(content.items if isinstance(content, ExpiringHash) else content)
 
     def adding_command(self, key: bytes, content: Any) -> Command | None:
         return (self.add_command, key, *self.arguments(content)) if type(content) is list else None
 
     def building_commands(self, key: bytes, content: Any, dump: Dump) -> Iterator[Command]:
-        for part in self._parts(content) if isinstance(content, Container) else [content]:
+        for part in self._as_parts(content).read():
             for piece in _pieces(self.arguments(part), self.width):
                 yield self.add_command, key, *piece
-
-    def content_in_parts(self, value: Any) -> Any:
-        has_deadlines = isinstance(value, Hash) and value.deadlines is not None
-        return super().content_in_parts(value) if has_deadlines else value
-
-    def _parts(self, value: Container) -> Iterator[list[Any]]:
-        step = value.part_items()
-        for start in range(0, len(value), step):
-            yield self.content_between(value, start, min(start + step, len(value)))
 
     def content_between(self, value: Any, start: int, end: int, /) -> list[Any]:
         """Return the content of the elements at some positions."""
@@ -115,6 +139,7 @@ class ListType(_Collection):
     """The content is a list of bytes."""
 
     name = List.type_name
+    packed_form = PackedList
     loaders = ((List.type_code, loading_list),)
     rdb_kinds = (rdb.LIST, rdb.LIST_ZIPLIST, rdb.LIST_QUICKLIST, rdb.LIST_QUICKLIST_2)
     object_type = 1
@@ -125,10 +150,7 @@ class ListType(_Collection):
         return _checked(rdb.list_items(kind, reader), 1)
 
     def value_of(self, items: list[bytes]) -> List:
-        return List(items)
-
-    def content_of(self, value: List, now_ms: int) -> list[bytes]:
-        return value.all()
+        return MemoryList(items)
 
     def content_between(self, value: List, start: int, end: int) -> list[bytes]:
         return value.between(start, end)
@@ -143,6 +165,7 @@ class SetType(_Collection):
     """The content is a list of bytes."""
 
     name = Set.type_name
+    packed_form = PackedSet
     loaders = ((Set.type_code, loading_set),)
     rdb_kinds = (rdb.SET, rdb.SET_INTSET, rdb.SET_LISTPACK)
     object_type = 2
@@ -154,19 +177,16 @@ class SetType(_Collection):
         return _checked(rdb.set_items(kind, reader), 1)
 
     def value_of(self, members: list[bytes]) -> Set:
-        set_ = Set()
+        set_ = MemorySet()
         if set_.add_all(members) != len(members):
             raise BadDataFormat
         return set_
-
-    def content_of(self, value: Set, now_ms: int) -> list[bytes]:
-        return value.all()
 
     def content_between(self, value: Set, start: int, end: int) -> list[bytes]:
         return value.rows(start, end)[0]
 
     def digest(self, digest: int, value: Set) -> int:
-        for member in value.members.items:
+        for member in chain.from_iterable(self._read_parts(value)):
             digest ^= hashed(member)
         return digest
 
@@ -178,6 +198,7 @@ class ZSetType(_Collection):
     """The content is [(member, score), ...]."""
 
     name = ZSet.type_name
+    packed_form = PackedZSet
     loaders = ((ZSet.type_code, loading_zset),)
     rdb_kinds = (rdb.ZSET_2, rdb.ZSET, rdb.ZSET_ZIPLIST, rdb.ZSET_LISTPACK)
     object_type = 3
@@ -192,26 +213,20 @@ class ZSetType(_Collection):
             raise BadDataFormat
         return scored
 
-    def dump_rdb(self, content: Scored, version: int) -> bytes:
-        parts = [b"%c" % rdb.ZSET_2, pack_length(len(content))]
-        for member, score in content:
-            parts += (pack_string(member), pack_double(score))
-        return b"".join(parts)
+    def _rdb_elements(self, content: Scored) -> bytes:
+        return b"".join([pack_string(member) + pack_double(score) for member, score in content])
 
     def value_of(self, scored: Scored) -> ZSet:
-        zset = zset_of([member for member, _ in scored], [score for _, score in scored])
-        if len(zset.members.positions) < len(scored):
+        zset = MemoryZSet()
+        if not zset.add_new([member for member, _ in scored], [score for _, score in scored]):
             raise BadDataFormat
         return zset
-
-    def content_of(self, value: ZSet, now_ms: int) -> Scored:
-        return self.content_between(value, 0, len(value))
 
     def content_between(self, value: ZSet, start: int, end: int) -> Scored:
         return list(zip(*value.rows(start, end), strict=True))
 
     def digest(self, digest: int, value: ZSet) -> int:
-        for member, score in zip(value.members.items, value.scores, strict=True):
+        for member, score in chain.from_iterable(self._read_parts(value)):
             digest ^= _pair_digest(member, b"%.17g" % score)
         return digest
 
@@ -229,6 +244,7 @@ class HashType(_Collection):
     """The content is [field, value, ...], or an `ExpiringHash` if a field has a deadline."""
 
     name = Hash.type_name
+    packed_form = PackedHash
     loaders = ((Hash.type_code, loading_hash), (EXPIRING_CODE, loading_expiring))
     rdb_kinds = (
         *(rdb.HASH, rdb.HASH_ZIPMAP, rdb.HASH_ZIPLIST, rdb.HASH_LISTPACK),
@@ -248,31 +264,43 @@ class HashType(_Collection):
             return load_with_own_template(reader, kind)
         return _checked(rdb.hash_items(kind, reader), 2)
 
-    def dump_rdb(self, content: Fields, version: int) -> bytes:
+    def rdb_parts(self, content: Fields | Parts, version: int) -> Iterator[bytes]:
+        parts = self._as_parts(content)
+        if parts.earliest_ms == NEVER or version < REDIS_7_4:
+            return super().rdb_parts(parts, version)
+        return hashes.dump_expiring_hash(parts.read(), parts.count, parts.earliest_ms, version)
+
+    def _as_parts(self, content: Fields | Parts) -> Parts:
         if isinstance(content, ExpiringHash):
-            if version >= REDIS_7_4:
-                return hashes.dump_expiring_hash(content, version)
-            content = content.items
-        return super().dump_rdb(content, version)
+            return Parts(len(content.deadlines), lambda: [content], min(content.deadlines))
+        return Parts(len(content) // 2, lambda: [content]) if isinstance(content, list) else content
 
     def value_of(self, content: Fields) -> Hash:
         items = content.items if isinstance(content, ExpiringHash) else content
-        hash_ = Hash()
+        hash_ = MemoryHash()
         if hash_.set_all(items) * 2 != len(items):
             raise BadDataFormat
         if isinstance(content, ExpiringHash):
             hash_.ensure_deadlines().set_all(array("Q", content.deadlines))
         return hash_
 
-    def content_of(self, value: Hash, now_ms: int) -> Fields:
-        if value.deadlines is not None:
-            live = ExpiringHash([], [])
-            for at, deadline_ms in enumerate(value.deadlines.by_position):
+    def content_of(self, value: Hash, now_ms: int) -> Any:
+        if value.deadlines is None:
+            return super().content_of(value, now_ms)
+        earliest_ms = value.deadlines.next_ms(now_ms)
+
+        def live_between(start: int, end: int) -> Fields:
+            live, (fields, values) = ExpiringHash([], []), value.rows(start, end)
+            for at, deadline_ms in enumerate(value.deadlines_between(start, end)):
                 if deadline_ms >= now_ms:
-                    live.items += (value.fields.items[at], value.values[at])
+                    live.items += (fields[at], values[at])
                     live.deadlines.append(deadline_ms)
-            return live.simplified()
-        return self.content_between(value, 0, len(value))
+            return live.items if earliest_ms == NEVER else live
+
+        if not value.is_paged():
+            return live_between(0, len(value))
+        count = len(value) - value.count_expired(now_ms)
+        return Parts(count, lambda: starmap(live_between, value.ranges()), earliest_ms)
 
     def content_between(self, value: Hash, start: int, end: int) -> list[bytes]:
         fields, values = value.rows(start, end)
@@ -281,30 +309,36 @@ class HashType(_Collection):
         return items
 
     def needed_version(self, content: Fields) -> int:
-        return VALKEY_9 if isinstance(content, ExpiringHash) else REDIS_7_0
+        return REDIS_7_0 if self._as_parts(content).earliest_ms == NEVER else VALKEY_9
 
-    def shift_times(self, content: Fields, by_ms: int) -> None:
+    def shift_times(self, content: Fields | Parts, by_ms: int) -> None:
+        def shifted(times: list[int]) -> list[int]:
+            return [at if at == NEVER else max(shifted_ms(at, by_ms), 0) for at in times]
+
         if isinstance(content, ExpiringHash):
-            content.deadlines = [
-                at if at == NEVER else max(shifted_ms(at, by_ms), 0) for at in content.deadlines
-            ]
+            content.deadlines = shifted(content.deadlines)
+        elif isinstance(content, Parts) and content.earliest_ms != NEVER:
+            read, content.earliest_ms = content.read, shifted([content.earliest_ms])[0]
+            content.read = lambda: (ExpiringHash(at.items, shifted(at.deadlines)) for at in read())
 
     def digest(self, digest: int, value: Hash) -> int:
-        for field, content in zip(value.fields.items, value.values, strict=True):
+        for field, content in chain.from_iterable(map(_pairs, self._read_parts(value))):
             digest ^= _pair_digest(field, content)
         return digest
 
     def building_commands(self, key: bytes, content: Fields, dump: Dump) -> Iterator[Command]:
-        if not isinstance(content, ExpiringHash):
+        parts = self._as_parts(content)
+        if parts.earliest_ms == NEVER:
             yield from super().building_commands(key, content, dump)
             return
-        by_deadline: dict[int, list[bytes]] = {}
-        for field, value, deadline_ms in content.entries():
-            by_deadline.setdefault(deadline_ms, []).extend((field, value))
-        for deadline_ms, items in by_deadline.items():
-            expiry = () if deadline_ms == NEVER else (b"PXAT", deadline_ms)
-            for piece in _pieces(items, 2):
-                yield b"HSETEX", key, *expiry, b"FIELDS", len(piece) // 2, *piece
+        for part in parts.read():
+            by_deadline: dict[int, list[bytes]] = {}
+            for field, value, deadline_ms in part.entries():
+                by_deadline.setdefault(deadline_ms, []).extend((field, value))
+            for deadline_ms, items in by_deadline.items():
+                expiry = () if deadline_ms == NEVER else (b"PXAT", deadline_ms)
+                for piece in _pieces(items, 2):
+                    yield b"HSETEX", key, *expiry, b"FIELDS", len(piece) // 2, *piece
 
     def comparable(self, content: Fields, now_ms: int) -> Any:
         if not isinstance(content, ExpiringHash):

@@ -5,20 +5,12 @@ from typing import Any
 
 from respkv.keyspace.rdb import streams
 from respkv.keyspace.rdb.back_lengths import AMBIGUOUS_LENGTHS
-from respkv.keyspace.rdb.primitives import (
-    Reader,
-)
+from respkv.keyspace.rdb.primitives import Reader
 from respkv.keyspace.rdb.streams import NeutralConsumer, NeutralGroup, NeutralStream, Pending
-from respkv.keyspace.type_table.base import (
-    Command,
-    DataType,
-    Dump,
-    Text,
-    mixed,
-)
+from respkv.keyspace.type_table.base import Command, DataType, Dump, Text, mixed
 from respkv.keyspace.type_table.basic import fields_as_json
-from respkv.keyspace.types.stream import EXTENDED_CODE, MAX_ID, Entry, Stream, loading
-from respkv.keyspace.types.stream_groups import Delivery, Group, hashed_id
+from respkv.keyspace.types.streams.groups import Delivery, Group, hashed_id
+from respkv.keyspace.types.streams.stream import EXTENDED_CODE, MAX_ID, Entry, Stream, loading
 
 
 class StreamType(DataType):
@@ -35,6 +27,9 @@ class StreamType(DataType):
 
     def dump_rdb(self, content: NeutralStream, version: int) -> bytes:
         return streams.dump_stream(content, version)
+
+    def rdb_parts(self, content: NeutralStream, version: int) -> Iterator[bytes]:
+        return streams.stream_parts(content, version)
 
     def value_of(self, neutral: NeutralStream) -> Stream:
         stream = neutral.entries

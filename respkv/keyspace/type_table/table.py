@@ -13,11 +13,13 @@ from respkv.keyspace.type_table.base import DataType, Loader
 from respkv.keyspace.type_table.basic import HashType, ListType, SetType, StringType, ZSetType
 from respkv.keyspace.type_table.document import DocumentType
 from respkv.keyspace.type_table.stream import StreamType, has_ambiguous_item
+from respkv.keyspace.types.packed import Packed
 from respkv.keyspace.types.values import Container, Value, type_name
 
 TYPES: Final[dict[str, DataType]] = {}  # by name
 LOADERS: Final[dict[int, Loader]] = {}  # by the code of a dump
 TYPE_NAMES: Final[dict[int, str]] = {}  # likewise
+PACKED_FORMS: Final[dict[int, type[Packed]]] = {}  # likewise
 RDB_TYPES: Final[dict[int, DataType]] = {}  # by the result of `value_kind`
 
 
@@ -28,6 +30,8 @@ def declare(*types: DataType) -> None:
         LOADERS.update(each.loaders)
         TYPE_NAMES.update(dict.fromkeys(dict(each.loaders), each.name))
         RDB_TYPES.update(dict.fromkeys(each.rdb_kinds, each))
+        if each.packed_form is not None:
+            PACKED_FORMS[each.packed_form.type_code] = each.packed_form
 
 
 declare(StringType(), HashType(), ListType(), SetType(), ZSetType(), StreamType(), DocumentType())

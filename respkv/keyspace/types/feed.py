@@ -5,7 +5,7 @@ from typing import Final
 
 from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.packed import pack_items
-from respkv.keyspace.types.stream import Stream
+from respkv.keyspace.types.streams.stream import Stream
 
 FEED_NAME: Final = b"__feed__"  # in cluster mode, with a suffix; see `snapshots/feed_streams.py`
 # Events about a whole database. Their key is empty, and prefixes do not apply to them.

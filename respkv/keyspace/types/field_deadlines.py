@@ -5,6 +5,7 @@ keeps its expiring fields sorted. The order, by deadline and then by name, follo
 so snapshots do not store it.
 """
 
+from abc import abstractmethod
 from array import array
 from typing import Final
 
@@ -18,28 +19,59 @@ SORTED_BYTES: Final = 18  # per entry of the sorted index
 
 
 class FieldDeadlines:
-    """`by_position[i]` is the deadline of `fields.items[i]`, in log time.
+    """The base of both forms. A field has expired when log time > deadline, as a key has."""
 
-    A field has expired when now > deadline, as a key has. The sorted index holds floats, which are
-    exact for 285,000 years; later deadlines are only out of order among themselves.
+    __slots__ = ("count", "indexed_ms")
+
+    def __init__(self) -> None:
+        self.count: int = 0  # of the fields that have a deadline
+        self.indexed_ms: int = NEVER  # the time under which `ExpiringHashes` has the hash
+
+    @abstractmethod
+    def get(self, field: bytes) -> int:
+        """Return the deadline of `field`; NEVER if it has none or does not exist."""
+
+    @abstractmethod
+    def set(self, field: bytes, deadline_ms: int) -> None:
+        """Set the deadline of an existing field; NEVER removes it."""
+
+    @abstractmethod
+    def earliest_ms(self) -> int:
+        """Return the earliest deadline, or NEVER."""
+
+    @abstractmethod
+    def count_expired(self, now_ms: int) -> int:
+        """Return how many fields have expired."""
+
+    @abstractmethod
+    def first_fields(self, count: int) -> list[bytes]:
+        """Return the `count` fields with the earliest deadlines."""
+
+    @abstractmethod
+    def next_ms(self, now_ms: int) -> int:
+        """Return the earliest deadline of the fields that have not expired, or NEVER."""
+
+
+class MemoryDeadlines(FieldDeadlines):
+    """`by_position[i]` is the deadline of `fields.items[i]`.
+
+    The sorted index holds floats, which are exact for 285,000 years; later deadlines are only out
+    of order among themselves.
     """
 
-    __slots__ = ("_fields", "_sorted", "by_position", "count", "indexed_ms")
+    __slots__ = ("_fields", "_sorted", "by_position")
 
     def __init__(self, fields: IndexedSet) -> None:
+        super().__init__()
         self.by_position: array[int] = array("Q", [NEVER]) * len(fields)
-        self.count = 0  # of the fields that have a deadline
-        self.indexed_ms = NEVER  # the time under which `ExpiringHashes` has the hash
         self._fields = fields
         self._sorted: ScoreIndex | None = ScoreIndex() if len(fields) > UNSORTED_MAX else None
 
     def get(self, field: bytes) -> int:
-        """Return the deadline of `field`; NEVER if it has none or does not exist."""
         position = self._fields.positions.get(field, -1)
         return NEVER if position < 0 else self.by_position[position]
 
     def set(self, field: bytes, deadline_ms: int) -> None:
-        """Set the deadline of an existing field; NEVER removes it."""
         position = self._fields.positions[field]
         self._forget(field, position)
         self.by_position[position] = deadline_ms
@@ -67,13 +99,11 @@ class FieldDeadlines:
         close_gap(self.by_position, position)
 
     def earliest_ms(self) -> int:
-        """Return the earliest deadline, or NEVER."""
         if not self.count:
             return NEVER
         return min(self.by_position) if self._sorted is None else int(self._sorted.first_score())
 
     def next_ms(self, now_ms: int) -> int:
-        """Return the earliest deadline of the fields that have not expired, or NEVER."""
         expired = self.count_expired(now_ms)
         if expired == self.count:
             return NEVER
@@ -82,7 +112,6 @@ class FieldDeadlines:
         return self.get(self._sorted.members(expired, expired + 1)[0])
 
     def count_expired(self, now_ms: int) -> int:
-        """Return how many fields have expired."""
         if self.earliest_ms() >= now_ms:
             return 0
         if self._sorted is None:
@@ -90,7 +119,6 @@ class FieldDeadlines:
         return self._sorted.rank_of_score(float(now_ms), False)
 
     def first_fields(self, count: int) -> list[bytes]:
-        """Return the `count` fields with the earliest deadlines."""
         if self._sorted is not None:
             return self._sorted.members(0, count)
         ordered = sorted(zip(self.by_position, self._fields.items, strict=True))
@@ -101,9 +129,9 @@ class FieldDeadlines:
         sorted_bytes = 0 if self._sorted is None else SORTED_BYTES * self.count
         return FIXED_BYTES + 8 * len(self.by_position) + sorted_bytes
 
-    def copy_for(self, fields: IndexedSet) -> "FieldDeadlines":
+    def copy_for(self, fields: IndexedSet) -> "MemoryDeadlines":
         """Return an independent copy, for a copy of the hash's fields."""
-        other = FieldDeadlines(fields)
+        other = MemoryDeadlines(fields)
         other.by_position = self.by_position[:]
         other.count = self.count
         other._sorted = None if self._sorted is None else self._sorted.copy()

@@ -1,12 +1,10 @@
 """A set of byte strings in a dense list, for O(1) random picks and cursor scans."""
 
 from collections.abc import MutableSequence
-from typing import Any, Final, TypeVar
+from typing import Final, TypeVar
 
 from respkv.keyspace.types.memory_estimate import positions_bytes, strings_overhead
-from respkv.keyspace.types.values import Container
 
-Rows = tuple[list[bytes], Any]  # fields or members, and their values or scores if they have any
 Item = TypeVar("Item")
 
 BULK: Final = 16  # items; adding this many together is faster than one by one
@@ -114,18 +112,6 @@ class IndexedSet:
                 return freed
             self.positions.popitem()
         return count
-
-
-class IndexedContainer(Container):
-    """A hash, set or sorted set: elements at dense positions, in the order of an `IndexedSet`."""
-
-    def rows(self, start: int, end: int) -> Rows:
-        """Return the elements at the positions start <= position < end, in new sequences."""
-        raise NotImplementedError
-
-    def keeping(self, members: list[bytes], is_present: bool) -> list[bytes]:
-        """Return those of `members` that a set or sorted set has, or else those that it lacks."""
-        raise NotImplementedError
 
 
 def close_gap(items: MutableSequence[Item], position: int) -> None:

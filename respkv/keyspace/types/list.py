@@ -1,17 +1,31 @@
-"""The list type: a sequence of blocks, similar to Redis' quicklist."""
+"""The list type: its abstract base, and its two forms in memory."""
 
+from abc import abstractmethod
 from collections.abc import Iterator
+from itertools import islice
 from struct import pack
 from typing import ClassVar, Final
 
+from respkv.buffers import concatenate
 from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.packed import SHARED_AT_ONCE, VERBATIM_PACKER, Packer, share_equal
 from respkv.keyspace.strings.shared import SHORT_BYTES
+from respkv.keyspace.types.collection import Collection
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.list_block import BLOCK_ITEMS, Block
 from respkv.keyspace.types.memory_estimate import SLOT_BYTES
+from respkv.keyspace.types.packed import (
+    BYTE,
+    HEADER_BYTES,
+    Packed,
+    are_short,
+    header,
+    sizes_of,
+    split,
+    total_size,
+)
 from respkv.keyspace.types.pieces import Piece
-from respkv.keyspace.types.values import ATTACHED_BYTES, SMALL_ELEMENTS, Container
+from respkv.keyspace.types.values import SMALL_ELEMENTS
 from respkv.steps import Steps
 
 # Measured: an empty list, a block without its items, a bytes object with its slot in a block.
@@ -20,31 +34,98 @@ BLOCK_BYTES: Final = 170
 LOOSE_ITEM_BYTES: Final = 48
 
 
-class List(Container):
-    """Byte strings from left to right, in blocks; those between the two ends are packed.
-
-    No block is empty.
-    """
+class List(Collection):
+    """Byte strings from left to right."""
 
     type_code: ClassVar[int] = 2
     type_name: ClassVar[str] = "list"
 
-    def __init__(self, items: list[bytes] | None = None) -> None:
-        super().__init__()
+    def __init__(self, is_paged: bool) -> None:
+        super().__init__(is_paged)
         self.count: int = 0
-        self.payload_bytes: int = 0
+
+    def __len__(self) -> int:
+        return self.count
+
+    @abstractmethod
+    def push(self, items: list[bytes], left: bool) -> None:
+        """Add items at one end, one after the other."""
+
+    @abstractmethod
+    def pop(self, left: bool) -> bytes:
+        """Remove and return the item at one end; the list must not be empty."""
+
+    @abstractmethod
+    def drop(self, count: int, left: bool) -> None:
+        """Like `pop_some`, but discard the items; entire blocks are dropped without unpacking."""
+
+    @abstractmethod
+    def set(self, index: int, item: bytes) -> None:
+        """Replace the item at an existing position, counted from the end if negative."""
+
+    @abstractmethod
+    def insert(self, index: int, item: bytes) -> None:
+        """Add an item in front of position `index`, or at the end."""
+
+    @abstractmethod
+    def between(self, start: int, end: int) -> list[bytes]:
+        """Return the items of the existing positions start <= position < end."""
+
+    def find(self, item: bytes, left: bool, skip: int, limit: int, within: int) -> list[int]:
+        """Return the positions of `item`, searching from one end and skipping `skip` matches.
+
+        Returns at most `limit` positions (0: all), and examines at most `within` items.
+        """
+        positions = self._positions_of(item, left, min(within, self.count))
+        end = min(skip + limit, self.count) if limit else None
+        return list(islice(positions, min(skip, self.count), end))
+
+    @abstractmethod
+    def _positions_of(self, item: bytes, left: bool, within: int) -> Iterator[int]:
+        """Yield the positions of `item` among the `within` items at one end."""
+
+    @abstractmethod
+    def remove(self, item: bytes, left: bool, limit: int) -> int:
+        """Remove at most `limit` items (0: all) equal to `item`, beginning at one end."""
+
+    def pop_some(self, count: int, left: bool) -> list[bytes]:
+        """Remove and return at most `count` items of one end, the outermost first."""
+        return [self.pop(left) for _ in range(min(count, self.count))]
+
+    def get(self, index: int) -> bytes:
+        """Return the item at an existing position, counted from the end if negative."""
+        return self.between(index % self.count, index % self.count + 1)[0]
+
+    def all(self) -> list[bytes]:
+        """Return all items."""
+        return self.between(0, self.count)
+
+    def parts(self) -> Iterator[list[bytes]]:
+        """Yield all items, a bounded number at a time; nothing may change the list meanwhile."""
+        for start, end in self.ranges():
+            yield self.between(start, end)
+
+    def encoding(self, limits: Limits) -> bytes:
+        return b"quicklist"
+
+    def pieces(self) -> Iterator[Piece]:
+        yield pack("<I", self.count)
+        yield from self.parts()
+
+
+class MemoryList(List):
+    """Blocks, as in Redis' quicklist. None is empty, and those between the two ends are packed."""
+
+    def __init__(self, items: list[bytes] | None = None) -> None:
+        super().__init__(is_paged=False)
         self._blocks: list[Block] = []
         self._packed_items: int = 0
         if items:
             self.push(items, left=False)
 
-    def __len__(self) -> int:
-        return self.count
-
     # --- the ends ----------------------------------------------------------------------------
 
     def push(self, items: list[bytes], left: bool) -> None:
-        """Add items at one end, one after the other."""
         blocks = self._blocks
         end = 0 if left else -1
         start = 0
@@ -67,7 +148,6 @@ class List(Container):
         self.payload_bytes += len(items[0]) if len(items) == 1 else sum(map(len, items))
 
     def pop(self, left: bool) -> bytes:
-        """Remove and return the item at one end; the list must not be empty."""
         end = 0 if left else -1
         block = self._blocks[end]
         item = self._loose(block).pop(end)
@@ -79,7 +159,6 @@ class List(Container):
         return item
 
     def pop_some(self, count: int, left: bool) -> list[bytes]:
-        """Remove and return at most `count` items of one end, the outermost first."""
         end = 0 if left else -1
         popped: list[bytes] = []
         while len(popped) < count and self._blocks:
@@ -100,7 +179,6 @@ class List(Container):
         return popped
 
     def drop(self, count: int, left: bool) -> None:
-        """Like `pop_some`, but discard the items; entire blocks are dropped without unpacking."""
         blocks = self._blocks
         whole = 0
         while whole < len(blocks) and blocks[whole if left else -1 - whole].count <= count:
@@ -117,12 +195,10 @@ class List(Container):
     # --- by position -------------------------------------------------------------------------
 
     def get(self, index: int) -> bytes:
-        """Return the item at an existing position, counted from the end if negative."""
         at, offset = self._locate(index % self.count)
         return self._blocks[at].item(offset)
 
     def set(self, index: int, item: bytes) -> None:
-        """Replace the item at an existing position, counted from the end if negative."""
         at, offset = self._locate(index % self.count)
         loose = self._loose(self._blocks[at])
         self.payload_bytes += len(item) - len(loose[offset])
@@ -130,7 +206,6 @@ class List(Container):
         self._compact(at, at + 1)
 
     def insert(self, index: int, item: bytes) -> None:
-        """Add an item in front of position `index`, or at the end."""
         if index == self.count:
             self.push([item], left=False)
             return
@@ -146,7 +221,6 @@ class List(Container):
         self._compact(at, at + len(parts))
 
     def between(self, start: int, end: int) -> list[bytes]:
-        """Return the items of the existing positions start <= position < end."""
         if start == end:
             return []
         at, offset = self._locate(start)
@@ -158,13 +232,9 @@ class List(Container):
             items += block.read() if block.count <= missing else block.read()[:missing]
         return items
 
-    def all(self) -> list[bytes]:
-        """Return all items."""
-        return self.between(0, self.count)
-
-    def part(self, start: int, end: int) -> "List":
+    def part(self, start: int, end: int) -> "MemoryList":
         """Return the same items as `between`, as a new list; whole blocks are not unpacked."""
-        other = List()
+        other = MemoryList()
         if start == end:
             return other
         first, before = self._locate(start)
@@ -176,20 +246,9 @@ class List(Container):
         other.pop_some(before, left=True)
         return other
 
-    def parts(self) -> Iterator[list[bytes]]:
-        """Yield all items, a bounded number at a time; nothing may change the list meanwhile."""
-        step = self.part_items()
-        for start in range(0, self.count, step):
-            yield self.between(start, min(start + step, self.count))
-
     # --- by value ----------------------------------------------------------------------------
 
-    def find(self, item: bytes, left: bool, skip: int, limit: int, within: int) -> list[int]:
-        """Return the positions of `item`, searching from one end and skipping `skip` matches.
-
-        Returns at most `limit` positions (0: all), and examines at most `within` items.
-        """
-        found: list[int] = []
+    def _positions_of(self, item: bytes, left: bool, within: int) -> Iterator[int]:
         passed = 0
         for at in range(len(self._blocks)):
             block = self._blocks[at if left else -1 - at]
@@ -197,19 +256,11 @@ class List(Container):
                 break
             if block.may_hold(item) and item in (candidates := block.read()):
                 for step in range(min(block.count, within - passed)):
-                    if candidates[step if left else -1 - step] != item:
-                        continue
-                    if skip:
-                        skip -= 1
-                        continue
-                    found.append(passed + step if left else self.count - 1 - passed - step)
-                    if len(found) == limit:
-                        return found
+                    if candidates[step if left else -1 - step] == item:
+                        yield passed + step if left else self.count - 1 - passed - step
             passed += block.count
-        return found
 
     def remove(self, item: bytes, left: bool, limit: int) -> int:
-        """Remove at most `limit` items (0: all) equal to `item`, beginning at one end."""
         blocks = self._blocks
         wanted = limit or self.count
         removed = 0
@@ -292,11 +343,8 @@ class List(Container):
     def is_small(self) -> bool:
         return self.count <= SMALL_ELEMENTS and self.payload_bytes < SHORT_BYTES * self.count
 
-    def may_need_other_form(self, elements_max: int) -> bool:
-        return self.count > elements_max or self.payload_bytes > ATTACHED_BYTES
-
-    def encoding(self, limits: Limits) -> bytes:
-        return b"quicklist"
+    def packed(self) -> Packed | None:
+        return new_packed_list(self.all())
 
     def memory_bytes(self) -> int:
         are_shared = self.payload_bytes <= self.count  # by the interpreter, up to one byte
@@ -307,22 +355,15 @@ class List(Container):
     def unpacked_bytes(self) -> int:
         return self.memory_bytes() + LOOSE_ITEM_BYTES * self._packed_items
 
-    def copy(self) -> "List":
+    def copy(self) -> "MemoryList":
         return self.part(0, self.count)
 
     def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
-        head = self._dump_head()
+        head = pack("<I", self.count)
         if not self._packed_items:
             return head + packer.pack(self.all())
         longest = max([max(map(len, block.items), default=0) for block in self._blocks])
         return head + packer.pack_parts(self.parts(), longest)
-
-    def pieces(self) -> Iterator[Piece]:
-        yield self._dump_head()
-        yield from self.parts()
-
-    def _dump_head(self) -> bytes:
-        return pack("<I", self.count)
 
     def free_some(self, items: int) -> int:
         freed = min(items, self.count)
@@ -354,10 +395,10 @@ def without(items: list[bytes], item: bytes, left: bool, limit: int) -> list[byt
     return remaining if left else remaining[::-1]
 
 
-def loading(dump: DumpReader, empty: List | None = None) -> Steps[List]:
+def loading_list(dump: DumpReader, empty: List | None = None) -> Steps[List]:
     """Return the list that `List.dump` described; `empty` has the form that it should get."""
     count = int.from_bytes(dump.read(4), "little")
-    list_ = List() if empty is None else empty
+    list_ = MemoryList() if empty is None else empty
     for items in dump.parts(count):
         if count >= SHARED_AT_ONCE:
             share_equal(items, 0)
@@ -365,3 +406,58 @@ def loading(dump: DumpReader, empty: List | None = None) -> Steps[List]:
         if size := dump.step():
             yield size
     return list_
+
+
+class PackedList(Packed):
+    """The items from left to right; the header has only their count."""
+
+    __slots__ = ()
+
+    type_code: ClassVar[int] = 2
+    type_name: ClassVar[str] = "list"
+
+    def push(self, items: list[bytes], left: bool) -> None:
+        for item in items:
+            data = self.data
+            first = HEADER_BYTES + data[0]
+            head, size, sizes = header(data[0] + 1, 0, 0), BYTE[len(item)], data[HEADER_BYTES:first]
+            if left:
+                self.data = concatenate([head, size, sizes, item, data[first:]])
+            else:
+                self.data = concatenate([head, sizes, size, data[first:], item])
+
+    def pop(self, left: bool) -> bytes:
+        data = self.data
+        first = HEADER_BYTES + data[0]
+        head = header(data[0] - 1, 0, 0)
+        if left:
+            end = first + data[HEADER_BYTES]
+            self.data = head + data[HEADER_BYTES + 1 : first] + data[end:]
+            return data[first:end]
+        start = len(data) - data[first - 1]
+        self.data = head + data[HEADER_BYTES : first - 1] + data[first:start]
+        return data[start:]
+
+    def remove(self, item: bytes, left: bool, limit: int) -> int:
+        count = self.data[0]
+        items = without(self.between(0, count), item, left, limit or count)
+        if len(items) < count:
+            self.data = header(len(items), 0, 0) + sizes_of(items) + b"".join(items)
+        return count - len(items)
+
+    def between(self, start: int, end: int) -> list[bytes]:
+        data = self.data
+        return split(data, HEADER_BYTES + data[0] + total_size(data, start), start, end - start)
+
+    def unpacked(self) -> MemoryList:
+        return MemoryList(self.between(0, self.data[0]))
+
+    def _header_for(self, dumped: bytes, longest: int) -> bytes:
+        return header(dumped[0], 0, 0)
+
+
+def new_packed_list(items: list[bytes]) -> PackedList | None:
+    """Return a list of these items, from left to right; None if it is not small."""
+    if len(items) > SMALL_ELEMENTS or not are_short(items):
+        return None
+    return PackedList(header(len(items), 0, 0) + sizes_of(items) + concatenate(items))

@@ -45,6 +45,11 @@ def positions_bytes(count: int) -> int:
     return slots * index_bytes + 2 * slots // 3 * 24 + 32 * max(0, count - SHARED_INTEGERS)
 
 
+def members_bytes(count: int) -> int:
+    """Return the `overhead_bytes` of an `IndexedSet`, so that `maxmemory` counts both forms alike."""
+    return positions_bytes(count) + (SLOT_BYTES + STRING_BYTES) * count
+
+
 def memory_of(key: bytes, value: Value) -> int:
     """Return the estimated memory of a key and its value, without traversing the value."""
     if isinstance(value, (bytes, bytearray)):

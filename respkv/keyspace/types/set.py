@@ -1,16 +1,29 @@
-"""The set type: distinct byte strings at dense positions."""
+"""The set type: its abstract base, and its two forms in memory."""
 
+from abc import abstractmethod
 from collections.abc import Iterator
 from struct import Struct
 from typing import ClassVar, Final
 
+from respkv.buffers import concatenate
 from respkv.keyspace.strings.dump_reader import DumpReader
-from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.strings.shared import SHORT_BYTES
+from respkv.keyspace.types.collection import IndexedContainer, Rows
 from respkv.keyspace.types.encoding_limits import Limits
-from respkv.keyspace.types.indexed_set import BULK, IndexedContainer, IndexedSet, Rows
-from respkv.keyspace.types.pieces import Column, Piece, column_pieces, dump_columns
-from respkv.keyspace.types.values import ATTACHED_BYTES, SMALL_ELEMENTS, SMALL_PEAK
+from respkv.keyspace.types.indexed_set import BULK, IndexedSet
+from respkv.keyspace.types.packed import (
+    BYTE,
+    HEADER_BYTES,
+    Packed,
+    are_distinct,
+    are_short,
+    header,
+    position_of,
+    sizes_of,
+    split,
+)
+from respkv.keyspace.types.pieces import Piece
+from respkv.keyspace.types.values import SMALL_ELEMENTS, SMALL_PEAK
 from respkv.steps import Steps
 
 SET_BYTES: Final = 320  # an empty one
@@ -25,13 +38,83 @@ class Set(IndexedContainer):
     type_code: ClassVar[int] = 3
     type_name: ClassVar[str] = "set"
 
+    def __init__(self, is_paged: bool) -> None:
+        super().__init__(is_paged)
+        self.only_integers: bool = True  # a high-water mark too
+
+    @abstractmethod
+    def _append(self, members: list[bytes]) -> None:
+        """Like `extend`, without counting their bytes or updating the high-water marks."""
+
+    @abstractmethod
+    def pop(self, position: int) -> bytes:
+        """Remove and return the member at a position."""
+
+    def add(self, member: bytes) -> bool:
+        """Add `member`; return whether it is new."""
+        if self.contains(member):
+            return False
+        self._append([member])
+        self.payload_bytes += len(member)
+        self.peak_entries = max(self.peak_entries, len(self))
+        self.only_integers = self.only_integers and is_integer(member)
+        return True
+
+    def add_all(self, members: list[bytes]) -> int:
+        """Add members; return how many are new."""
+        added = 0
+        for member in members:
+            if self.add(member):
+                added += 1
+        return added
+
+    def extend(self, members: list[bytes]) -> None:
+        """Add members, all distinct and new."""
+        self._append(members)
+        self._count_added(members)
+
+    def _count_added(self, items: list[bytes]) -> None:
+        self.payload_bytes += sum(map(len, items))
+        self.peak_entries = max(self.peak_entries, len(self))
+        if self.only_integers:
+            self.only_integers = all_integers(items)
+
+    def all(self) -> list[bytes]:
+        """Return all members as a new list."""
+        return self.rows(0, len(self))[0]
+
+    def of_remaining(self, members: list[bytes]) -> "Set":
+        """Return a new set of some of the members, with the same high-water marks."""
+        other = MemorySet()
+        other.peak_entries, other.only_integers = self.peak_entries, self.only_integers
+        other.extend(members)
+        return other
+
+    def in_order(self, limits: Limits) -> list[bytes]:
+        """Return all members; sorted if Redis would keep them in an intset."""
+        return sorted(self.all(), key=int) if self.encoding(limits) == b"intset" else self.all()
+
+    def encoding(self, limits: Limits) -> bytes:
+        return set_encoding(self.peak_entries, self.only_integers, limits)
+
+    def high_water_marks(self) -> tuple[int, int]:
+        return 0, 0
+
+    def set_high_water_marks(self, elements: int, element_bytes: int) -> None:
+        """Do nothing. The dump has the marks, as recomputing them would read every member."""
+
+    def pieces(self) -> Iterator[Piece]:
+        yield DUMP_HEADER.pack(len(self), self.peak_entries, self.only_integers)
+        for start, end in self.ranges():
+            yield self.rows(start, end)[0]
+
+
+class MemorySet(Set):
+    """Has an object for each member."""
+
     def __init__(self) -> None:
-        super().__init__()
+        super().__init__(is_paged=False)
         self.members: IndexedSet = IndexedSet()
-        self.payload_bytes: int = 0
-        # High-water marks: a Redis set that has left the compact encoding never returns to it.
-        self.peak_entries: int = 0
-        self.only_integers: bool = True
 
     def __len__(self) -> int:
         return len(self.members.items)
@@ -43,16 +126,10 @@ class Set(IndexedContainer):
         positions = self.members.positions
         return [member for member in members if (member in positions) == is_present]
 
-    def all(self) -> list[bytes]:
-        """Return all members as a new list."""
-        return self.rows(0, len(self))[0]
-
     def contains(self, member: bytes) -> bool:
-        """Return whether `member` is there."""
         return member in self.members.positions
 
     def add(self, member: bytes) -> bool:
-        """Add `member`; return whether it is new."""
         items, positions = self.members.items, self.members.positions
         if member in positions:
             return False
@@ -65,56 +142,26 @@ class Set(IndexedContainer):
             self.only_integers = False
         return True
 
-    def extend(self, members: list[bytes]) -> None:
-        """Add members, all distinct and new."""
-        self.append_members(members)
-        self._added(members)
-
-    def append_members(self, members: list[bytes]) -> None:
-        """Like `extend`, without counting their bytes or updating the high-water marks."""
+    def _append(self, members: list[bytes]) -> None:
         self.members.extend(members)
 
     def add_all(self, members: list[bytes]) -> int:
-        """Add members; return how many are new."""
         if len(members) < BULK:
-            added = 0
-            for member in members:
-                if self.add(member):
-                    added += 1
-            return added
+            return super().add_all(members)
         new = self.members.add_all(members)
-        self._added(new)
+        self._count_added(new)
         return len(new)
 
-    def _added(self, members: list[bytes]) -> None:
-        self.payload_bytes += sum(map(len, members))
-        self.peak_entries = max(self.peak_entries, len(self))
-        if self.only_integers:
-            self.only_integers = all_integers(members)
-
     def remove(self, member: bytes) -> bool:
-        """Remove `member`; return whether it was there."""
         if self.members.remove(member) < 0:
             return False
         self.payload_bytes -= len(member)
         return True
 
     def pop(self, position: int) -> bytes:
-        """Remove and return the member at a position."""
         member = self.members.pop(position)
         self.payload_bytes -= len(member)
         return member
-
-    def of_remaining(self, members: list[bytes]) -> "Set":
-        """Return a new set of some of the members, with the same high-water marks."""
-        other = Set()
-        other.peak_entries, other.only_integers = self.peak_entries, self.only_integers
-        other.extend(members)
-        return other
-
-    def in_order(self, limits: Limits) -> list[bytes]:
-        """Return all members; sorted if Redis would keep them in an intset."""
-        return sorted(self.all(), key=int) if self.encoding(limits) == b"intset" else self.all()
 
     def is_small(self) -> bool:
         count = len(self.members.items)
@@ -124,35 +171,20 @@ class Set(IndexedContainer):
             and self.payload_bytes < SHORT_BYTES * count
         )
 
-    def may_need_other_form(self, elements_max: int) -> bool:
-        return len(self.members.items) > elements_max or self.payload_bytes > ATTACHED_BYTES
-
-    def encoding(self, limits: Limits) -> bytes:
-        return set_encoding(self.peak_entries, self.only_integers, limits)
+    def packed(self) -> Packed | None:
+        items = self.members.items
+        return _packed(items, self.peak_entries, self.only_integers) if are_short(items) else None
 
     def memory_bytes(self) -> int:
         return SET_BYTES + self.payload_bytes + self.members.overhead_bytes()
 
-    def copy(self) -> "Set":
-        other = Set()
+    def copy(self) -> "MemorySet":
+        other = MemorySet()
         other.members = self.members.copy()
         other.payload_bytes = self.payload_bytes
         other.peak_entries = self.peak_entries
         other.only_integers = self.only_integers
         return other
-
-    def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
-        head, columns = self._dump_layout()
-        return dump_columns(head, columns, packer)
-
-    def pieces(self) -> Iterator[Piece]:
-        head, columns = self._dump_layout()
-        return column_pieces(head, columns)
-
-    def _dump_layout(self) -> tuple[bytes, list[Column]]:
-        """The head has the high-water marks: recomputing them would read every member."""
-        head = DUMP_HEADER.pack(len(self), self.peak_entries, self.only_integers)
-        return head, [self.members.items]
 
     def free_some(self, items: int) -> int:
         return self.members.free_some(items)
@@ -189,13 +221,86 @@ def all_integers(members: list[bytes]) -> bool:
     return True
 
 
-def loading(dump: DumpReader, empty: Set | None = None) -> Steps[Set]:
+def loading_set(dump: DumpReader, empty: Set | None = None) -> Steps[Set]:
     """Return the set that `Set.dump` described; `empty` has the form that it should get."""
-    set_ = Set() if empty is None else empty
+    set_ = MemorySet() if empty is None else empty
     count, set_.peak_entries, set_.only_integers = dump.unpack(DUMP_HEADER)
     for members in dump.parts(count):
-        set_.append_members(members)
+        set_._append(members)
         set_.payload_bytes += sum(map(len, members))
         if size := dump.step():
             yield size
     return set_
+
+
+class PackedSet(Packed):
+    """The items are the members; the header has `peak_entries` and `only_integers` of `Set`."""
+
+    __slots__ = ()
+
+    type_code: ClassVar[int] = 3
+    type_name: ClassVar[str] = "set"
+    dump_head_bytes: ClassVar[int] = DUMP_HEADER.size
+
+    def contains(self, member: bytes) -> bool:
+        return position_of(self.data, HEADER_BYTES + self.data[0], member) >= 0
+
+    def add(self, member: bytes) -> bool:
+        if self.contains(member):
+            return False
+        data = self.data
+        count = data[0]
+        first = HEADER_BYTES + count
+        only_integers = 1 if data[2] and is_integer(member) else 0
+        head = header(count + 1, max(data[1], count + 1), only_integers)
+        self.data = concatenate(
+            [head, data[HEADER_BYTES:first], BYTE[len(member)], data[first:], member]
+        )
+        return True
+
+    def add_all(self, members: list[bytes]) -> int:
+        added = 0
+        for member in members:
+            if self.add(member):
+                added += 1
+        return added
+
+    def in_order(self, limits: Limits) -> list[bytes]:
+        members = self._members()
+        if self.encoding(limits) == b"intset":
+            members.sort(key=int)
+        return members
+
+    def _members(self) -> list[bytes]:
+        count = self.data[0]
+        return split(self.data, HEADER_BYTES + count, 0, count)
+
+    def unpacked(self) -> MemorySet:
+        data = self.data
+        set_ = MemorySet()
+        set_.members.extend(self._members())
+        set_.payload_bytes = len(data) - HEADER_BYTES - data[0]
+        set_.peak_entries, set_.only_integers = data[1], data[2] != 0
+        return set_
+
+    def encoding(self, limits: Limits) -> bytes:
+        return set_encoding(self.data[1], self.data[2] != 0, limits)
+
+    def _dump_head(self) -> bytes:
+        return DUMP_HEADER.pack(self.data[0], self.data[1], self.data[2])
+
+    def _header_for(self, dumped: bytes, longest: int) -> bytes:
+        count, peak, only_integers = DUMP_HEADER.unpack_from(dumped)
+        return header(count, peak, 1 if only_integers else 0) if peak <= SMALL_PEAK else b""
+
+
+def new_packed_set(members: list[bytes]) -> PackedSet | None:
+    """Return a set of these members; None if it is not small, or members repeat."""
+    if len(members) > SMALL_ELEMENTS or not are_short(members) or not are_distinct(members):
+        return None
+    return _packed(members, len(members), all(is_integer(member) for member in members))
+
+
+def _packed(members: list[bytes], peak_entries: int, only_integers: bool) -> PackedSet:
+    head = header(len(members), peak_entries, 1 if only_integers else 0)
+    return PackedSet(head + sizes_of(members) + concatenate(members))

@@ -13,7 +13,7 @@ from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.pieces import PIECE_BYTES, PIECE_ITEMS, Piece
 
-# The bounds of a container that has a packed form (`keyspace/packed`).
+# The bounds of a container that has a packed form (`packed.py`).
 SMALL_ELEMENTS: Final = 32
 SMALL_PEAK: Final = 255  # the most elements that it has ever had
 ATTACHED_BYTES: Final = 4 << 20  # serializing more would pause the server for several milliseconds
@@ -47,8 +47,12 @@ class Container:
         """Return whether this unpacked value may have a packed form, without traversing it."""
         return False
 
+    def packed(self) -> "Container | None":
+        """Return the packed form of a value that `is_small`; None if an element is too long."""
+        return None
+
     def unpacked(self) -> "Container":
-        """Return this value, or an independent copy if its elements are not in its attributes."""
+        """Return this value, or an independent copy with all methods of its type if it is packed."""
         return self
 
     def encoding(self, limits: Limits) -> bytes:
@@ -71,8 +75,8 @@ class Container:
         return self.memory_bytes()
 
     def copy(self) -> "Container":
-        """Return an independent copy of a value that is not paged; see `copy_value`."""
-        raise NotImplementedError
+        """Return an independent copy. Whoever holds a paged one must drop its subtables."""
+        return self.with_subtables([each.copy(each.registry) for each in self.subtables()])
 
     def dump_code(self) -> int:
         """Return the type code of the dump; state that older releases lack needs its own."""
@@ -91,8 +95,8 @@ class Container:
         return iter([self.dump()])
 
     def free_some(self, items: int) -> int:
-        """Drop at most `items` elements and return how many were dropped; 0 when none is left."""
-        raise NotImplementedError
+        """Drop at most `items` elements and return how many were dropped; 0 when no object is left."""
+        return 0
 
     def part_items(self) -> int:
         """Return how many elements a loop over all of them should take at a time."""
@@ -164,11 +168,7 @@ def type_name(value: Value) -> str:
 
 def copy_value(value: Value) -> Value:
     """Return a value that shares nothing mutable with `value`."""
-    if isinstance(value, bytes):
-        return value
-    if isinstance(value, Container) and value.is_paged():
-        return value.with_subtables([each.copy(each.registry) for each in value.subtables()])
-    return value.copy()
+    return value if isinstance(value, bytes) else value.copy()
 
 
 def shrunk_elements(elements_max: int) -> int:

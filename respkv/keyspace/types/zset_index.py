@@ -5,6 +5,7 @@ bisecting the scores touches no other memory, and members are compared only if s
 Ranks are counted with the summed lengths of groups of blocks.
 """
 
+from abc import abstractmethod
 from array import array
 from bisect import bisect_left, bisect_right
 from functools import partial
@@ -21,11 +22,36 @@ SORTED_AS_PAIRS: Final = 32  # entries; for more, sorting the columns pays for i
 REMOVED_SINGLY: Final = 32  # entries; removing more rebuilds the block metadata
 
 
-class ScoreIndex:
+class ScoreOrder:
     """Entries (score, member), sorted: equal scores by their members' bytes.
 
-    Members are unique, and no score is NaN. Rank 0 has the lowest score. No block is empty.
+    Members are unique, and no score is NaN. Rank 0 has the lowest score.
     """
+
+    def slice(self, start: int, stop: int, reverse: bool = False) -> list[Entry]:
+        """Return the entries of ranks start <= rank < stop, the last one first if `reverse`."""
+        scores, members = self.scores(start, stop, reverse), self.members(start, stop, reverse)
+        return list(zip(scores, members, strict=True))
+
+    @abstractmethod
+    def members(self, start: int, stop: int, reverse: bool = False) -> list[bytes]:
+        """Return the members of the same entries as `slice`."""
+
+    @abstractmethod
+    def scores(self, start: int, stop: int, reverse: bool = False) -> "array[float]":
+        """Return the scores of the same entries as `slice`."""
+
+    @abstractmethod
+    def rank_of_score(self, score: float, past: bool) -> int:
+        """Return how many entries have a lower score; with `past`, a lower or equal one."""
+
+    @abstractmethod
+    def rank_of_member(self, score: float, member: bytes, past: bool) -> int:
+        """Return how many entries come before (score, member); with `past`, including that one."""
+
+
+class ScoreIndex(ScoreOrder):
+    """The form in memory. No block is empty."""
 
     def __init__(self) -> None:
         self._count: int = 0
@@ -119,18 +145,7 @@ class ScoreIndex:
         self._rebuild_firsts()
         return removed
 
-    def slice(self, start: int, stop: int, reverse: bool = False) -> list[Entry]:
-        """Return the entries of ranks start <= rank < stop, the last one first if `reverse`."""
-        found: list[Entry] = []
-        for at, offset, end in self._parts(start, stop):
-            scores, members = self._scores[at][offset:end], self._members[at][offset:end]
-            found.extend(zip(scores, members, strict=True))
-        if reverse:
-            found.reverse()
-        return found
-
     def members(self, start: int, stop: int, reverse: bool = False) -> list[bytes]:
-        """Return the members of the same entries as `slice`."""
         found: list[bytes] = []
         for at, offset, end in self._parts(start, stop):
             found += self._members[at][offset:end]
@@ -139,7 +154,6 @@ class ScoreIndex:
         return found
 
     def scores(self, start: int, stop: int, reverse: bool = False) -> "array[float]":
-        """Return the scores of the same entries as `slice`."""
         found = array("d")
         for at, offset, end in self._parts(start, stop):
             found += self._scores[at][offset:end]
@@ -162,18 +176,12 @@ class ScoreIndex:
             at += 1
         return parts
 
-    def rank(self, score: float, member: bytes) -> int:
-        """Return how many entries come before this one."""
-        return self.rank_of_member(score, member, False)
-
     def rank_of_score(self, score: float, past: bool) -> int:
-        """Return how many entries have a lower score; with `past`, a lower or equal one."""
         bisect = bisect_right if past else bisect_left
         at = bisect(self._first_scores, score) - 1
         return 0 if at < 0 else self._before(at) + bisect(self._scores[at], score)
 
     def rank_of_member(self, score: float, member: bytes, past: bool) -> int:
-        """Return how many entries come before (score, member); with `past`, including that one."""
         if not self._members:
             return 0
         at = self._block(score, member)

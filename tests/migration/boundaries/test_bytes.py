@@ -9,7 +9,7 @@ from respkv.keyspace.rdb.payload import version_of
 from respkv.keyspace.rdb.stream_entries import pack_entries
 from respkv.keyspace.snapshots.rdb_writer import NeedsDialect, RdbWriter
 from respkv.keyspace.type_table.table import neutral_of
-from respkv.keyspace.types.stream import Stream
+from respkv.keyspace.types.streams.stream import Stream
 from tests.backup.tools import fail, run
 from tests.commands.reference import Ours
 from tests.keyspace.test_stream_payloads import random_stream, restored, state
@@ -104,8 +104,8 @@ def test_a_logged_script_stores_the_payload_that_it_stored_at_first():
 @pytest.mark.parametrize("bytes_full", [1, 300, 5_000])
 def test_a_full_listpack_takes_no_further_entry(bytes_full):
     stream = random_stream(5)
-    listpacks = pack_entries(stream, bytes_full)
-    assert len(listpacks) > len(pack_entries(stream))
+    listpacks = list(pack_entries(stream, bytes_full))
+    assert len(listpacks) > len(list(pack_entries(stream)))
     assert sum(packed[6] for _, packed in listpacks) == len(stream)
     assert state(restored(listpacks)) == state(stream)
 

@@ -12,7 +12,7 @@ from typing import Any, ClassVar, Final
 from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.types.encoding_limits import Limits
-from respkv.keyspace.types.stream_groups import (
+from respkv.keyspace.types.streams.groups import (
     UNKNOWN,
     Group,
     GroupDump,
@@ -21,8 +21,8 @@ from respkv.keyspace.types.stream_groups import (
     loading_group,
     new_group,
 )
-from respkv.keyspace.types.stream_node import NODE_ENTRIES_MAX, Node, Nodes, load_node
-from respkv.keyspace.types.stream_producers import Producers, loading_producers
+from respkv.keyspace.types.streams.node import NODE_ENTRIES_MAX, MemoryNodes, Node, Nodes, load_node
+from respkv.keyspace.types.streams.producers import Producers, loading_producers
 from respkv.keyspace.types.values import ATTACHED_BYTES, Container
 from respkv.steps import Steps, finish
 
@@ -51,7 +51,7 @@ class Stream(Container):
 
     def __init__(self) -> None:
         super().__init__()
-        self.nodes: Nodes = Nodes()
+        self.nodes: Nodes = MemoryNodes()
         self.length: int = 0
         self.first_id: int = 0
         self.last_id: int = 0
@@ -353,7 +353,9 @@ class Stream(Container):
             size += self.producers.memory_bytes
         return size + sum([group.memory_bytes() for group in self.groups.values()])
 
-    def copy(self) -> "Stream":
+    def copy(self) -> Container:
+        if self.is_paged():
+            return super().copy()
         return finish(loading(DumpReader(b"", (), self.pieces())))
 
     def _has_extension(self) -> bool:

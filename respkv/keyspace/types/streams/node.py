@@ -6,6 +6,7 @@ stream-node-max-entries and stream-node-max-bytes. These are not configurable he
 replicas must agree.
 """
 
+from abc import abstractmethod
 from array import array
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
@@ -237,51 +238,38 @@ class Nodes:
         self.count: int = 0
         self.last: Node | None = None
         self.sealed_bytes: int = 0  # the memory of all nodes but the last
-        self._nodes: list[Node] = []
-        self._firsts: list[int] = []
 
+    @abstractmethod
     def at(self, index: int, ahead: int = 0) -> Node:
         """Return a node. `ahead` is 1 or -1 if the caller will go on in that direction."""
-        return self._nodes[index]
 
+    @abstractmethod
     def index_of(self, entry_id: int) -> int:
         """Return the index of the last node that begins at or below an id; -1 if there is none."""
-        return bisect_right(self._firsts, entry_id) - 1
+
+    @abstractmethod
+    def append(self, node: Node) -> None:
+        """Add a last node."""
+
+    @abstractmethod
+    def delete_entry(self, index: int, position: int) -> None:
+        """Mark a live entry as deleted. An earlier result of `at` need not show that."""
+
+    @abstractmethod
+    def remove(self, start: int, stop: int) -> None:
+        """Remove the nodes start <= index < stop."""
+
+    @abstractmethod
+    def firsts(self) -> list[int]:
+        """Return the first id of each node."""
 
     def live_at(self, index: int) -> int:
-        """Return a node's `live`. This and the next two methods read no page with entries."""
-        return self._nodes[index].live
+        """Return a node's `live`. This, `last_id_at` and `firsts` read no page with entries."""
+        return self.at(index).live
 
     def last_id_at(self, index: int) -> int:
         """Return a node's `last`."""
-        return self._nodes[index].last
-
-    def firsts(self) -> list[int]:
-        """Return the first id of each node."""
-        return self._firsts
-
-    def append(self, node: Node) -> None:
-        """Add a last node."""
-        if self.last is not None:
-            self.sealed_bytes += self.last.memory_bytes()
-        self._nodes.append(node)
-        self._firsts.append(node.first)
-        self.count, self.last = self.count + 1, node
-
-    def delete_entry(self, index: int, position: int) -> None:
-        """Mark a live entry as deleted. An earlier result of `at` need not show that."""
-        self._nodes[index].delete(position)
-
-    def remove(self, start: int, stop: int) -> None:
-        """Remove the nodes start <= index < stop."""
-        self.sealed_bytes = self.memory_bytes() - sum(
-            [node.memory_bytes() for node in self._nodes[start:stop]]
-        )
-        del self._nodes[start:stop]
-        del self._firsts[start:stop]
-        self.count, self.last = len(self._nodes), self._nodes[-1] if self._nodes else None
-        if self.last is not None:
-            self.sealed_bytes -= self.last.memory_bytes()
+        return self.at(index).last
 
     def memory_bytes(self) -> int:
         """Return the estimated memory of all nodes."""
@@ -295,6 +283,44 @@ class Nodes:
     def subtables(self) -> list[Any]:
         """See `Container.subtables`."""
         return []
+
+
+class MemoryNodes(Nodes):
+    """Has all nodes in a list."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._nodes: list[Node] = []
+        self._firsts: list[int] = []
+
+    def at(self, index: int, ahead: int = 0) -> Node:
+        return self._nodes[index]
+
+    def index_of(self, entry_id: int) -> int:
+        return bisect_right(self._firsts, entry_id) - 1
+
+    def firsts(self) -> list[int]:
+        return self._firsts
+
+    def append(self, node: Node) -> None:
+        if self.last is not None:
+            self.sealed_bytes += self.last.memory_bytes()
+        self._nodes.append(node)
+        self._firsts.append(node.first)
+        self.count, self.last = self.count + 1, node
+
+    def delete_entry(self, index: int, position: int) -> None:
+        self._nodes[index].delete(position)
+
+    def remove(self, start: int, stop: int) -> None:
+        self.sealed_bytes = self.memory_bytes() - sum(
+            [node.memory_bytes() for node in self._nodes[start:stop]]
+        )
+        del self._nodes[start:stop]
+        del self._firsts[start:stop]
+        self.count, self.last = len(self._nodes), self._nodes[-1] if self._nodes else None
+        if self.last is not None:
+            self.sealed_bytes -= self.last.memory_bytes()
 
 
 def load_node(dump: DumpReader) -> Node:

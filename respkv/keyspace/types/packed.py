@@ -7,12 +7,15 @@ Record files store these bytes, so the layout is a disk format. Compiled, the lo
 than `max`, `sum` and `map`.
 """
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, ClassVar, Final
 
 from librt.strings import BytesWriter
 
+from respkv.buffers import concatenate
+from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.strings.shared import SHORT_BYTES
-from respkv.keyspace.types.values import SMALL_ELEMENTS, Container
+from respkv.keyspace.types.encoding_limits import Limits
+from respkv.keyspace.types.values import SMALL_ELEMENTS, Container, Value
 
 if TYPE_CHECKING:
     from mypy_extensions import i64
@@ -34,10 +37,15 @@ HOT_USES: Final = (1 << USE_BITS) - 1
 class Packed(Container):
     """At most `SMALL_ELEMENTS` elements, all short: longer strings may be shared between values.
 
+    A subclass has only the most common methods of its type, with the contracts of its base.
     A change replaces `data`. Before a handler adds or overwrites elements, it asks `accepts`.
     """
 
     __slots__ = ("data",)
+
+    width: ClassVar[int] = 1  # items for each element
+    score_bytes: ClassVar[int] = 0  # likewise
+    dump_head_bytes: ClassVar[int] = 4
 
     def __init__(self, data: bytes) -> None:
         super().__init__()
@@ -70,11 +78,51 @@ class Packed(Container):
     def unpacked_bytes(self) -> int:
         return self.memory_bytes() + UNPACKED_ELEMENT_BYTES * self.data[0]
 
-    def free_some(self, items: int) -> int:
-        return 0
+    def encoding(self, limits: Limits) -> bytes:
+        return self.unpacked().encoding(limits)
+
+    def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
+        data = self.data
+        scores_at = HEADER_BYTES + self.width * data[0]
+        first = scores_at + self.score_bytes * data[0]
+        sizes = bytearray(4 * (scores_at - HEADER_BYTES))
+        sizes[::4] = data[HEADER_BYTES:scores_at]
+        return b"".join([self._dump_head(), data[scores_at:first], sizes, data[first:]])
+
+    def _dump_head(self) -> bytes:
+        return BYTE[self.data[0]] + b"\0\0\0"
+
+    def load(self, dumped: bytes) -> bool:
+        """Take the content of a dump of this type, if it is small; return whether it is."""
+        count, scores_at = dumped[0], self.dump_head_bytes
+        if not 0 < count <= SMALL_ELEMENTS or dumped[1:4] != b"\0\0\0":
+            return False
+        sizes_at = scores_at + self.score_bytes * count
+        first = sizes_at + 4 * self.width * count
+        sizes = dumped[sizes_at:first:4]
+        longest = largest(sizes)
+        head = self._header_for(dumped, longest)
+        # The sum differs if any size has more than the low byte.
+        if not head or longest >= SHORT_BYTES or sum(sizes) != len(dumped) - first:
+            return False
+        self.data = concatenate([head, sizes, dumped[scores_at:sizes_at], dumped[first:]])
+        return True
+
+    def _header_for(self, dumped: bytes, longest: int) -> bytes:
+        """Return the `header` for a dump; it is empty if a high-water mark does not fit."""
+        return header(dumped[0], dumped[0], longest)
+
+    def copy(self) -> "Packed":
+        return type(self)(self.data)
 
     def may_need_other_form(self, elements_max: int) -> bool:
         return elements_max < SMALL_ELEMENTS
+
+
+def packed_if_small(value: Value) -> Value:
+    """Return the packed form of a value, or the value itself if it has none; it is not changed."""
+    packed = value.packed() if isinstance(value, Container) and value.is_small() else None
+    return value if packed is None else packed
 
 
 def are_short(items: list[bytes]) -> bool:
@@ -144,21 +192,3 @@ def split(data: bytes, start: int, first: int, count: int) -> list[bytes]:
         items[number] = data[start:end]
         start = end
     return items
-
-
-def dumped_sizes(data: bytes, count: int) -> bytearray:
-    """Return the sizes of the first `count` items as a dump has them, u32 each."""
-    sizes = bytearray(4 * count)
-    sizes[::4] = data[HEADER_BYTES : HEADER_BYTES + count]
-    return sizes
-
-
-def sizes_in_dump(dumped: bytes, at: int, count: int) -> bytes:
-    """Return the sizes of the `count` items that a dump has from offset `at` to its end, u8 each.
-
-    The result is empty unless all items are short.
-    """
-    end = at + 4 * count
-    sizes = dumped[at:end:4]
-    # The sum differs if any size has more than the low byte.
-    return sizes if sum(sizes) == len(dumped) - end and largest(sizes) < SHORT_BYTES else b""

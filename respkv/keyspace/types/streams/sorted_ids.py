@@ -1,5 +1,6 @@
 """A sorted set of stream IDs, optimized for appends; it backs the pending entries lists."""
 
+from abc import abstractmethod
 from bisect import bisect_left, bisect_right, insort
 from typing import Final
 
@@ -7,6 +8,52 @@ BLOCK_MAX: Final = 512  # inserting moves half a block on average: 2 KiB
 
 
 class SortedIds:
+    """The base of both forms."""
+
+    @abstractmethod
+    def __len__(self) -> int:
+        """Return how many numbers it has."""
+
+    @abstractmethod
+    def add(self, number: int) -> None:
+        """Add a new number."""
+
+    @abstractmethod
+    def remove(self, number: int) -> None:
+        """Remove an existing number."""
+
+    def first(self) -> int:
+        """Return the smallest number; there must be one."""
+        return self.not_below(0, 1)[0]
+
+    @abstractmethod
+    def last(self) -> int:
+        """Return the largest number; there must be one."""
+
+    @abstractmethod
+    def not_below(self, start: int, count: int) -> list[int]:
+        """Return the `count` smallest numbers from `start` on, or fewer."""
+
+    def add_some(self, numbers: list[int]) -> None:
+        """Add new numbers, given in ascending order."""
+        for number in numbers:
+            self.add(number)
+
+    def discard(self, number: int) -> None:
+        """Remove a number if it is there."""
+        if self.not_below(number, 1) == [number]:
+            self.remove(number)
+
+    def all(self) -> list[int]:
+        """Return all numbers in ascending order."""
+        return self.not_below(0, len(self))
+
+    def pop_last(self, count: int) -> list[int]:
+        """Remove and return at most `count` of the largest numbers that are objects in memory."""
+        return []
+
+
+class MemoryIds(SortedIds):
     """Distinct numbers in blocks; `_firsts[i]` is above block i - 1 and not above block i."""
 
     def __init__(self) -> None:
@@ -26,7 +73,6 @@ class SortedIds:
         self._count += len(numbers)
 
     def add(self, number: int) -> None:
-        """Add a new number."""
         self._count += 1
         if not self._blocks or number > self._blocks[-1][-1]:
             if self._blocks and len(self._blocks[-1]) < BLOCK_MAX:
@@ -46,17 +92,14 @@ class SortedIds:
             self._firsts.insert(at + 1, half[0])
 
     def add_some(self, numbers: list[int]) -> None:
-        """Add new numbers, given in ascending order."""
         last = self._blocks[-1] if self._blocks else []
         if numbers and last and numbers[0] > last[-1] and len(last) + len(numbers) <= BLOCK_MAX:
             last += numbers
             self._count += len(numbers)
         else:
-            for number in numbers:
-                self.add(number)
+            super().add_some(numbers)
 
     def remove(self, number: int) -> None:
-        """Remove an existing number."""
         at = bisect_right(self._firsts, number) - 1
         block = self._blocks[at]
         del block[bisect_left(block, number)]
@@ -65,21 +108,10 @@ class SortedIds:
             del self._blocks[at]
             del self._firsts[at]
 
-    def discard(self, number: int) -> None:
-        """Remove a number if it is there."""
-        if self.not_below(number, 1) == [number]:
-            self.remove(number)
-
-    def first(self) -> int:
-        """Return the smallest number; there must be one."""
-        return self._blocks[0][0]
-
     def last(self) -> int:
-        """Return the largest number; there must be one."""
         return self._blocks[-1][-1]
 
     def not_below(self, start: int, count: int) -> list[int]:
-        """Return the `count` smallest numbers from `start` on, or fewer."""
         at = max(bisect_right(self._firsts, start) - 1, 0)
         found: list[int] = []
         while at < len(self._blocks) and len(found) < count:
@@ -89,12 +121,7 @@ class SortedIds:
             at += 1
         return found
 
-    def all(self) -> list[int]:
-        """Return all numbers in ascending order."""
-        return self.not_below(0, len(self))
-
     def pop_last(self, count: int) -> list[int]:
-        """Remove and return at most `count` of the largest numbers; empty if there are none."""
         if not self._blocks:
             return []
         block = self._blocks[-1]

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.packed import pack_items
-from respkv.keyspace.types.sorted_ids import SortedIds
+from respkv.keyspace.types.streams.sorted_ids import MemoryIds, SortedIds
 from respkv.steps import Steps, finish
 
 UNKNOWN: Final = -1  # the number of entries read cannot be determined
@@ -73,7 +73,7 @@ class Group:
         self.entries_read = entries_read
         self.consumers: dict[bytes, Consumer] = {}
         self.deliveries: MutableMapping[bytes, Delivery] = {}  # by `hashed_id`
-        self.pending: SortedIds = SortedIds()
+        self.pending: SortedIds = MemoryIds()
         self.released = Consumer(b"", 0, self.new_ids())  # has the entries without one (XNACK)
         self.serial = 0  # for new deliveries
         # An index of `_age_key`s for XREADGROUP CLAIM. It is built on first use, and node-local.
@@ -81,7 +81,7 @@ class Group:
 
     def new_ids(self) -> SortedIds:
         """Return an empty pending entries list for a consumer."""
-        return SortedIds()
+        return MemoryIds()
 
     def consumer(self, name: bytes, now_ms: int) -> Consumer:
         """Return the consumer of that name, created if necessary, and note that it was seen now."""
@@ -173,7 +173,7 @@ class Group:
     def oldest_first(self) -> Iterator[int]:
         """Yield the pending ids: released ones in the order of release, then by delivery time."""
         if self._by_age is None:
-            self._by_age = SortedIds()
+            self._by_age = MemoryIds()
             self._by_age.extend(sorted(self._age_keys(self.pending.all())))
         start = 0
         while keys := self._by_age.not_below(start, 16):

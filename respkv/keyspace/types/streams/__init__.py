@@ -1,0 +1,1 @@
+"""The stream type: its entries, consumer groups and idempotent producers."""
