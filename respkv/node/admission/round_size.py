@@ -18,7 +18,7 @@ class _Estimate:
     """How many commands of one kind fill a round."""
 
     def __init__(self) -> None:
-        self.size: float = FIRST_SIZE
+        self.size = float(FIRST_SIZE)
         self._recent_commands = self._recent_ms = 0.0  # decaying sums
 
     def record(self, commands: int, work_ms: float, wanted_ms: float, growth: float) -> None:
@@ -38,7 +38,7 @@ class RoundSize:
 
     def __init__(self, runtime: NodeRuntime) -> None:
         self.whole_ms = ROUND_MS
-        self.target_ms: float = ROUND_MS  # this node's share of that
+        self.target_ms = float(ROUND_MS)  # this node's share of that
         self._runtime = runtime
         self._syncs, self._sync_seconds, self._sync_ms = 0, 0.0, 0.0
         self._estimates: dict[int, _Estimate] = {}  # by kind
