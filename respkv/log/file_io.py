@@ -46,8 +46,18 @@ class CachedReader:
         self._buffers: list[_Buffer | None] = [None] * (REUSED_BYTES_MAX + 1)  # by size
 
     def read(self, file: Any, offset: int, size: int) -> bytes | None:
-        """Like `File.read_at`, but return None rather than wait for the device."""
+        """Like `File.read_at`, but return None rather than wait for the device.
+
+        The device has then been asked for the data, so a later call succeeds. Linux 5.9 to 6.11
+        start no I/O for a failed RWF_NOWAIT read, and vendors' version numbers do not tell.
+        """
         fd: int = file.fd
+        data = self._read(fd, offset, size)
+        if data is None:
+            system.start_reading(fd, size, offset)
+        return data
+
+    def _read(self, fd: int, offset: int, size: int) -> bytes | None:
         if self._flag:
             try:
                 if size > REUSED_BYTES_MAX:

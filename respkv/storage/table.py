@@ -459,7 +459,8 @@ class Table:
         if isinstance(known, Fetched) and known.address == address and _suffices(known, is_whole):
             return 0
         if volume.fetched_bytes > FETCHED_BYTES_MAX and is_whole:
-            return address if file.is_cold(address) else 0
+            # `is_cold` starts to read only the last page, which must not arrive alone.
+            return address if file.is_cold(address) and file.fetch(address, True) is None else 0
         fetched = file.fetch(address, is_whole)
         if fetched is None:
             return address

@@ -62,6 +62,10 @@ class Linux(Posix):
             os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_RANDOM)
             fcntl.fcntl(fd, fcntl.F_SETFL, os.O_NOATIME)
 
+    def start_reading(self, fd: int, size: int, offset: int) -> None:
+        with suppress(OSError):
+            os.posix_fadvise(fd, offset, size, os.POSIX_FADV_WILLNEED)
+
     def start_writeback(self, fd: int) -> None:
         _libc.sync_file_range(fd, ctypes.c_int64(0), ctypes.c_int64(0), _SYNC_FILE_RANGE_WRITE)
 

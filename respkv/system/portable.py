@@ -102,6 +102,9 @@ class System(ABC):
     def advise_random(self, fd: int) -> None:
         """Turn readahead and access times off for a descriptor; the system may ignore this."""
 
+    def start_reading(self, fd: int, size: int, offset: int) -> None:
+        """Begin to bring these bytes into the page cache; the system may ignore this."""
+
     def start_writeback(self, fd: int) -> None:
         """Begin to write a file's dirty pages; errors are left to a sync. May do nothing."""
 
