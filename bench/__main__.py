@@ -29,6 +29,7 @@ from bench.applications.feed import feed
 from bench.applications.recording.recorder import PROGRAMS, recording_of
 from bench.applications.retries import retries
 from bench.applications.scenarios import APPLICATIONS, WORKLOAD_NAMES
+from bench.cliffs.cost_table import cost_table
 from bench.cliffs.scenario import cliffs
 from bench.cluster import cluster
 from bench.cpu.scenarios import CONTROL, CPU
@@ -81,7 +82,7 @@ SCENARIOS = {
     "retries": retries,
     "feed": feed,
     "http": request_rate,
-    "cliffs": cliffs,
+    "cliffs": lambda bench: cliffs(bench) + cost_table(bench),
     "many-keys": many_keys,
     "backlog": backlog,
     "overwrites": overwrites,
@@ -407,7 +408,7 @@ def _save_results(
     about["took"] = f"{seconds / 60:.1f} minutes"
     lines = [f"{key}: {value}" for key, value in about.items()]
     lines += ["", *report.table(figures), "", *report.baseline_table(figures)]
-    lines += [*report.cpu_table(figures), "", "```"]
+    lines += [*report.regressions(figures), *report.cpu_table(figures), "", "```"]
     lines += [*report.command_lines(figures), "```"]
     if arguments.out is not None:
         arguments.out.mkdir(parents=True, exist_ok=True)

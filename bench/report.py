@@ -12,6 +12,7 @@ REDIS, VALKEY, ETCD = PEERS = "redis-server", "valkey-server", "etcd"
 PURE, COMPILED = "respkv", "respkv compiled"
 BUILDS = (*PEERS, PURE, COMPILED)
 BASELINE = "baseline"  # another version of respkv, to measure the effect of a change
+REGRESSION_RATIO = 1.2
 FASTEST = "the fastest peer"
 
 logger = logging.getLogger("bench")
@@ -121,6 +122,24 @@ def baseline_table(figures: list[Figure]) -> list[str]:
             lines.append(f"| {figure.name} | {figure.unit} | {median:.3f} | {spread} |")
     head = ["| what | unit | median ratio to the baseline | range |", "|---|---|--:|--:|"]
     return [*head, *lines, ""] if lines else []
+
+
+def regressions(figures: list[Figure]) -> list[str]:
+    """Return the CPU times and sizes that are well above the baseline's, the worst first."""
+    ratios = [
+        ((figure.median(build) or 0) / old, build, figure.name)
+        for figure in figures
+        if figure.unit in ("µs", "MB") and (old := figure.median(BASELINE))
+        for build in figure.rounds
+        if build not in PEERS
+    ]
+    lines = [
+        f"- {ratio:.2f} in {build}: {name}"
+        for ratio, build, name in sorted(ratios, reverse=True)
+        if ratio > REGRESSION_RATIO
+    ]
+    head = f"{len(lines)} costs are above {REGRESSION_RATIO} times the baseline's."
+    return [head, *lines, ""] if ratios else []
 
 
 def cpu_table(figures: list[Figure]) -> list[str]:

@@ -48,7 +48,10 @@ def cliffs(bench: Bench, cases: Sequence[Case] = CASES) -> list[Figure]:
             plans.setdefault(size, []).append((case, figure))
 
     with contextlib.ExitStack() as stack:
-        links = {build: stack.enter_context(_connected(build, bench)) for build in bench.builds}
+        links = {
+            build: stack.enter_context(connected(build, bench, *no_checkpoints(build)))
+            for build in bench.builds
+        }
         for number in range(bench.rounds):
             bench.say(f"cliffs, round {number + 1} of {bench.rounds}")
             for size, planned in plans.items():
@@ -58,11 +61,13 @@ def cliffs(bench: Bench, cases: Sequence[Case] = CASES) -> list[Figure]:
                     for build in bench.builds_of_round(number):
                         with contextlib.suppress(PeerLacksCommand):
                             figure.add(build.name, sessions[build].cpu_us(case))
-                        figure.commands[build.name] = build.command_line(POLICY, *_options(build))
+                        figure.commands[build.name] = build.command_line(
+                            POLICY, *no_checkpoints(build)
+                        )
     return [figure for planned in plans.values() for _, figure in planned]
 
 
-def _options(build: Build) -> tuple[str, str]:
+def no_checkpoints(build: Build) -> tuple[str, str]:
     """Return the option that keeps a server from writing snapshots."""
     if build.is_redis:
         return "--auto-aof-rewrite-percentage", "0"
@@ -70,9 +75,10 @@ def _options(build: Build) -> tuple[str, str]:
 
 
 @contextlib.contextmanager
-def _connected(build: Build, bench: Bench) -> Iterator[tuple[Server, socket.socket]]:
+def connected(build: Build, bench: Bench, *options: str) -> Iterator[tuple[Server, socket.socket]]:
+    """Run a server, and connect to it."""
     with (
-        running(build, bench.scratch, POLICY, *_options(build)) as server,
+        running(build, bench.scratch, POLICY, *options) as server,
         socket.create_connection(("127.0.0.1", server.port), REPLY_TIMEOUT_SECONDS) as link,
     ):
         yield server, link
@@ -82,7 +88,7 @@ class Session:
     """Runs cases of one size on a server, which it empties first."""
 
     def __init__(self, server: Server, link: socket.socket, size: int) -> None:
-        self._server = server
+        self.server = server
         self._link = link
         self._size = size
         self._reader = Reader()
@@ -98,18 +104,22 @@ class Session:
         before = [self._request(line) for line in case.before]
         request = self._request(case.line)
         samples: list[float] = []
-        began = ended = self._server.cpu_seconds_when_idle()
+        began = ended = self.server.cpu_seconds_when_idle()
         while len(samples) < SAMPLES_MAX and ended - began < CASE_SECONDS:
             self._exchange(before)
-            if not samples and self._size > LAZY_ABOVE and not self._server.build.is_redis:
+            if not samples and self._size > LAZY_ABOVE and not self.server.build.is_redis:
                 time.sleep(TICK_SECONDS)
             if before:
                 self._exchange([_WRITE])
-            started = self._server.cpu_seconds_when_idle()
-            self._exchange([request])
-            ended = self._server.cpu_seconds_when_idle()
-            samples.append(ended - started)
+            samples.append(self.cpu_seconds([request]))
+            ended = self.server.cpu_seconds_when_idle()
         return min(samples) * 1e6
+
+    def cpu_seconds(self, requests: list[bytes]) -> float:
+        """Return the server's CPU time for a pipeline."""
+        started = self.server.cpu_seconds_when_idle()
+        self._exchange(requests)
+        return self.server.cpu_seconds_when_idle() - started
 
     def _request(self, line: str) -> bytes:
         """Encode a line; a last word `{dump:key}` stands for the server's own DUMP of that key."""
@@ -136,12 +146,12 @@ class Session:
             while (reply := self._reader.gets()) is False:
                 data = self._link.recv(1 << 18)
                 if not data:
-                    raise RuntimeError(f"no reply to {request[:80]!r}:\n{self._server.log_end()}")
+                    raise RuntimeError(f"no reply to {request[:80]!r}:\n{self.server.log_end()}")
                 self._reader.feed(data)
             if isinstance(reply, ReplyError):
                 is_unknown = str(reply).startswith(("ERR unknown command", "ERR syntax error"))
                 # In a pipeline, the remaining replies would stay unread.
-                if is_unknown and self._server.build.is_redis and len(requests) == 1:
+                if is_unknown and self.server.build.is_redis and len(requests) == 1:
                     raise PeerLacksCommand
                 raise RuntimeError(f"{request[:80]!r} failed: {reply}")
             replies.append(reply)

@@ -9,10 +9,12 @@ import pytest
 
 from bench.cliffs.case import expand
 from bench.cliffs.commands import COMMANDS
+from bench.cliffs.cost_table import cost_table
+from bench.cliffs.families import FAMILIES
 from bench.cliffs.scenario import CASES, cliffs
 from bench.harness.bench import Bench
 from bench.harness.processes import Build
-from bench.report import PURE
+from bench.report import BASELINE, PURE, VALKEY, Figure, regressions
 from respkv.commands.table import INTERNAL, TABLE, resolve
 from tests.harness.reference_programs import CONDA_PEERS, peer_server
 
@@ -40,6 +42,24 @@ def test_every_case_runs_without_an_error_reply(
     bench = Bench([build], None, tmp_path, 1, 0, 0, random.Random(1), print)
     figures = cliffs(bench, [dataclasses.replace(case, sizes=(10,)) for case in CASES])
     assert [len(figure.rounds[PURE]) for figure in figures] == [1] * len(CASES)
+
+
+@pytest.mark.slow
+def test_every_row_of_the_cost_table_runs_without_an_error_reply(tmp_path: Path) -> None:
+    build = Build(PURE, str(Path(sys.executable).with_name("respkv")), False)
+    bench = Bench([build], None, tmp_path, 1, 0, 0, random.Random(1), print)
+    small = [
+        dataclasses.replace(each, sizes=(1_000,), calls=min(each.calls, 100)) for each in FAMILIES
+    ]
+    names = {figure.name for figure in cost_table(bench, small)}
+    assert names >= {f"{each.name}: {row}, n = 1,000" for each in small for row in each.rows()}
+
+
+def test_only_costs_well_above_the_baseline_are_listed() -> None:
+    figure = Figure("row", "µs")
+    for build, cost in {BASELINE: 10, VALKEY: 50, "similar": 11, "slow": 13}.items():
+        figure.add(build, cost)
+    assert regressions([figure])[1:] == ["- 1.30 in slow: row", ""]
 
 
 @pytest.mark.reference
