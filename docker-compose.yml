@@ -7,7 +7,7 @@ x-node: &node
   depends_on:
     build-image: {condition: service_completed_successfully}
   # Protected mode is off, so the ports below are published on the host's loopback interface only.
-  command: ["server", "--bind", "0.0.0.0", "--protected-mode", "no", "--dir", "/data", "--cluster-enabled", "yes", "--cluster-peers", "node-1:6379 node-2:6379 node-3:6379"]
+  command: ["server", "--bind", "0.0.0.0", "--protected-mode", "no", "--dir", "/data", "--servers-per-host", "3", "--cluster-enabled", "yes", "--cluster-peers", "node-1:6379 node-2:6379 node-3:6379"]
   restart: unless-stopped
 
 # Three nodes in replicated mode: docker compose up one-1 one-2 one-3. Any client can use any node, at
@@ -16,7 +16,7 @@ x-node: &node
 x-one: &one
   <<: *node
   profiles: ["one-server"]
-  command: ["server", "--bind", "0.0.0.0", "--protected-mode", "no", "--dir", "/data", "--cluster-peers", "one-1:6379 one-2:6379 one-3:6379"]
+  command: ["server", "--bind", "0.0.0.0", "--protected-mode", "no", "--dir", "/data", "--servers-per-host", "3", "--cluster-peers", "one-1:6379 one-2:6379 one-3:6379"]
   environment:
     RESPKV_CLUSTER_SECRET: "${RESPKV_CLUSTER_SECRET:-respkv}"
     # Each node looks like a plain Redis server. Existing volumes keep their settings.

@@ -83,8 +83,8 @@ def elements(bench: Bench) -> list[Figure]:
 
 
 def no_snapshots(build: Build) -> list[str]:
-    """Return the options that keep checkpoints out of the measured memory."""
-    return [] if build.is_redis else ["--snapshot-log-bytes", "2gb"]
+    """Return the options that keep checkpoints and the machine's size out of the measured memory."""
+    return [] if build.is_redis else ["--snapshot-log-bytes", "2gb", *build.small_cache()]
 
 
 def _growth(bench: Bench, build: Build, commands: Iterator[list[bytes]]) -> int:

@@ -48,6 +48,10 @@ class Build:
             return [self.program, *common, "--appendonly", "yes", "--save", "", *more]
         return [self.program, "server", *common, *more]
 
+    def small_cache(self) -> list[str]:
+        """Return the options for a cache that does not depend on the machine."""
+        return [] if self.is_redis else ["--cache-memory", "128mb"]
+
     def command_line(self, policy: str, *more: str) -> str:
         """Return the command line as printed in reports, with placeholders for local paths."""
         argv = self.command("PORT", "DIR", policy, *more)

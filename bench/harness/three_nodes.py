@@ -254,8 +254,8 @@ class ReplicatedNodes(RespkvNodes):
     is_sharded = False
     forwards_writes = True
 
-    def __init__(self, build: Build, home: Path) -> None:
-        super().__init__(build, home, "--cluster-enabled", "no")
+    def __init__(self, build: Build, home: Path, *more: str) -> None:
+        super().__init__(build, home, "--cluster-enabled", "no", *more)
 
     def leader(self) -> Node | None:
         """Return the leader; None if there is none, the nodes disagree, or one is loading."""

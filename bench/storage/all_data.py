@@ -46,7 +46,7 @@ def all_data(bench: Bench) -> list[Figure]:
 
 class _Deployment:
     def __init__(self, build: Build, home: Path, keys: int, figures: Figures) -> None:
-        self.nodes = ReplicatedNodes(build, home)
+        self.nodes = ReplicatedNodes(build, home, *build.small_cache())
         self._build = build
         self._home = home
         self._keys = keys

@@ -89,7 +89,7 @@ def backlog(bench: Bench) -> list[Figure]:
             figures = Figures(f"{name}, {size:,}")
             for build in bench.builds_of_all_rounds():
                 bench.say(f"{name}, {size:,}: {build.name}")
-                with running(build, bench.scratch, POLICY) as server:
+                with running(build, bench.scratch, POLICY, *build.small_cache()) as server:
                     _measure(server, work, size, figures)
             found += figures.all()
     return found
@@ -103,7 +103,9 @@ def _measure(server: Server, work: Work, size: int, figures: Figures) -> None:
         starts = range(0, size, PER_BATCH)
         _send(server, (work.batch(range(at, min(at + PER_BATCH, size)), size) for at in starts))
         server.snapshot()
-    add("running", peak.value / MB, "MB").commands[build.name] = build.command_line(POLICY)
+    add("running", peak.value / MB, "MB").commands[build.name] = build.command_line(
+        POLICY, *build.small_cache()
+    )
     writes = [work.write(size + at, size) for at in range(count + FEW_WRITES)]
     before = server.cpu_seconds()
     _send(server, _pipelines(writes[:count]))

@@ -29,7 +29,7 @@ def many_keys(bench: Bench) -> list[Figure]:
     for keys in bench.keys or SIZES:
         figures = Figures(f"{keys:,} keys")
         for build in bench.builds_of_all_rounds():
-            with running(build, bench.scratch, POLICY) as server:
+            with running(build, bench.scratch, POLICY, *build.small_cache()) as server:
                 _fill_save_restart(server, keys, figures)
         found += figures.all()
     return found
@@ -45,7 +45,7 @@ def _fill_save_restart(server: Server, keys: int, figures: Figures) -> None:
         with longest_wait_ms(server.port, b"PING") as pause:
             send(server.port, in_order(MIX, keys))
         figure = add("longest pause while filling", pause.value, "ms")
-        figure.commands[build.name] = build.command_line(POLICY)
+        figure.commands[build.name] = build.command_line(POLICY, *build.small_cache())
         server.snapshot()
         add("CPU of filling and saving", server.cpu_seconds(), "s")
         send(server.port, in_order(MIX, min(keys, FEW_WRITES)))
@@ -74,7 +74,7 @@ def overwrites(bench: Bench) -> list[Figure]:
         figures = Figures(f"uniform overwrites of {keys:,} keys")
         for build in bench.respkv_builds():
             if build.name != BASELINE:  # it may have no record files
-                with running(build, bench.scratch, POLICY) as server:
+                with running(build, bench.scratch, POLICY, *build.small_cache()) as server:
                     _overwrite(bench, server, keys, figures)
         found += figures.all()
     return found
@@ -114,7 +114,7 @@ def cold_data(bench: Bench) -> list[Figure]:
     for keys in bench.keys or [LONG_VALUES]:
         figures = Figures(f"{keys:,} values of 1 KB")
         for build in bench.respkv_builds():
-            with running(build, bench.scratch, POLICY) as server:
+            with running(build, bench.scratch, POLICY, *build.small_cache()) as server:
                 _use_cold_data(bench, server, keys, figures)
         found += figures.all()
     return found

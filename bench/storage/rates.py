@@ -36,7 +36,7 @@ def _measure(bench: Bench, name: str, load: Load) -> list[Figure]:
         servers, before, requests = {}, {}, dict.fromkeys(bench.builds, 0)
         for build in bench.builds:
             home = stack.enter_context(cluster_directory(bench.scratch))
-            server = servers[build] = OneNode(build, home)
+            server = servers[build] = OneNode(build, home, *build.small_cache())
             stack.enter_context(running_nodes(server))
             drive_resp(program, server, Load("fill", 8, 128, load.keys), 0, 0)
             drive_resp(program, server, load, bench.seconds, 0)

@@ -33,7 +33,9 @@ def split(bench: Bench) -> list[Figure]:
         figures = Figures(f"split of {keys:,} keys")
         for build in bench.respkv_builds():
             with cluster_directory(bench.scratch) as home:
-                nodes = _OnePartition(build, home, "--cluster-partitions", "1")
+                nodes = _OnePartition(
+                    build, home, "--cluster-partitions", "1", *build.small_cache()
+                )
                 with running_nodes(nodes):
                     for name, (value, unit) in _measure(nodes, keys).items():
                         figure = figures.add(build, name, value, unit)

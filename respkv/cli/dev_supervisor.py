@@ -60,6 +60,7 @@ class DevNode:
             "--dir", os.path.join(directory, f"node-{number}"),
             "--cluster-enabled", "no" if replicated else "yes", "--cluster-peers", peers,
             "--processes", "0",  # overrides RESPKV_PROCESSES
+            "--servers-per-host", str(len(peers.split(","))),
             *(_PLAIN_OPTIONS if is_plain else ()),
         ]  # fmt: skip
 

@@ -84,7 +84,7 @@ class Config:
         self.declares_users = False  # False if the only `user` line just sets a password
         self.given: set[str] = set()  # options that some source has set, even to the default
         self.given_after_file: set[str] = set()  # those that the environment or a flag has set
-        self.lowered: dict[str, str] = {}  # defaults that this machine's limits have replaced
+        self.derived: dict[str, str] = {}  # defaults that follow from this machine's memory
         self.set_at_run_time: set[str] = set()  # options that CONFIG SET has set on this node
         self.configured: dict[str, str] = {}  # the shared options among them, with their values
         # The hash of the requirepass that the log holds, or b"" for none, while that is in effect.
@@ -140,15 +140,14 @@ class Config:
         self.given.add(option.name)
         self.note_configured(option.name)
 
-    def lower_default(self, name: str, size: int) -> None:
-        """Use at most `size` for an option that nobody has set; a later call may raise it again.
+    def derive_default(self, name: str, size: int) -> None:
+        """Use `size` for an option that nobody has set.
 
         CONFIG REWRITE does not store such a value.
         """
-        size = min(size, OPTIONS[name].default_value())
         if name not in self.given and name not in self.set_at_run_time and size != self[name]:
             self.apply([(OPTIONS[name], str(size))])
-            self.lowered[name] = self.text(name)
+            self.derived[name] = self.text(name)
 
     def note_configured(self, name: str) -> None:
         """Record that the next start will read an option's current value from its sources."""

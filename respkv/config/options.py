@@ -264,8 +264,17 @@ _OPTIONS: Final = (
         "128mb",
         parsers.size(),
         True,
-        "memory for recently used values; the others are read from the data directory. A memory "
-        "limit may lower the default, and shrinks the cache when memory is short",
+        "memory for recently used values; the others are read from the data directory. The default "
+        "grows to an eighth of the machine's memory, at most 1gb. Under a memory limit it follows "
+        "that limit, and the cache shrinks when memory is short",
+    ),
+    Option(
+        "servers-per-host",
+        "1",
+        parsers.number(1, 65535),
+        False,
+        "number of servers on this machine that share the default of cache-memory; the nodes of "
+        "one server's processes share its part",
     ),
     Option(
         "memory-limit",

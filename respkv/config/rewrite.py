@@ -44,7 +44,7 @@ def rewritten(config: Config, content: bytes, users: list[bytes] | None = None) 
         if name not in seen
         and (
             name in config.included
-            or config.text(name) != config.lowered.get(name, default.text(name))
+            or config.text(name) != config.derived.get(name, default.text(name))
         )
     ]
     for name, option in OPTIONS.items():

@@ -106,6 +106,7 @@ class Cluster(Service):
         shared = {"cluster_secret": os.urandom(16).hex(), **self._options}
         if "cluster_secret_file" in shared:
             del shared["cluster_secret"]
+        shared.setdefault("servers_per_host", self._count)
         shared["cluster_enabled"] = not self._is_replicated
         shared["cluster_peers"] = [f"{HOST}:{port}" for port, _ in ports]
         children = []

@@ -84,7 +84,10 @@ class Process(LifeCycle):
             login_token=secrets.token_hex(32),
             clock=time.perf_counter,
             memory=HostMemory(
-                system.group_memory_limit, system.current_resident_bytes, system.trim_heap
+                system.group_memory_limit,
+                system.current_resident_bytes,
+                system.trim_heap,
+                system.memory_bytes(),
             ),
             saved_indexes=SavedIndexes(runtime, directory),
         )

@@ -91,7 +91,11 @@ class SimulatedProcess(LifeCycle):
             run_id=f"{host.id}",
             login_token=f"token of {host.id}.{host.incarnation}",
             clock=float,
-            memory=HostMemory(lambda: host.group_memory_limit, scale=host.memory_scale),
+            memory=HostMemory(
+                lambda: host.group_memory_limit,
+                machine_bytes=host.memory_bytes,
+                scale=host.memory_scale,
+            ),
             segment_bytes=SEGMENT_BYTES,
         )
         super().__init__(host.config, environment)
@@ -134,6 +138,7 @@ class Machine(Host):
         self.number = number  # the member number; changes when the node is replaced
         self.stopped = False  # permanently
         self.incarnation = 0
+        self.memory_bytes = 0  # 0: unknown
         self.group_memory_limit = 0  # in bytes, as of a control group; 0: none
         self.memory_scale = 1  # divides the memory that a limit leaves the next process
         self.bootstrap_error = ""  # why bootstrap is not complete

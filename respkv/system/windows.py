@@ -44,6 +44,10 @@ class Windows(System):
             return False
         return True
 
+    def memory_bytes(self) -> int:
+        status = (ctypes.c_uint64 * 8)(64)  # MEMORYSTATUSEX: its size, then ullTotalPhys
+        return int(status[1]) if ctypes.WinDLL("kernel32").GlobalMemoryStatusEx(status) else 0
+
     def is_alive(self, process_id: int) -> bool:
         try:
             handle = _winapi.OpenProcess(_winapi.SYNCHRONIZE, False, process_id)

@@ -31,6 +31,8 @@ HTTP_BYTES: Final = 50 * MIB
 USABLE_BYTES_MIN: Final = 12 * MIB
 SPARE_SHARE: Final = 8  # of the limit: for buffers, checkpoints and fragmentation
 CACHE_SHARE: Final = 3  # of the usable memory, by default
+MACHINE_SHARE: Final = 8  # of the machine's memory: the default cache without a limit
+MACHINE_CACHE_BYTES_MAX: Final = 1024 * MIB
 CACHE_SHARE_MIN: Final = 32  # of the usable memory, which the index may not take
 BUFFER_SHARE: Final = 16  # of the usable memory, for each queue
 UPDATES_SHARE: Final = 16  # the last part of the index's memory is kept for existing keys
@@ -61,6 +63,7 @@ class HostMemory(NamedTuple):
     group_limit: Callable[[], int] = lambda: 0  # in bytes; 0: none
     resident_bytes: Callable[[], int] = lambda: 0
     release: Callable[[], None] = lambda: None  # returns the free heap to the system
+    machine_bytes: int = 0  # 0: unknown
     scale: int = 1  # divides the usable memory, so that the simulator's few keys can fill it
 
 
@@ -154,7 +157,7 @@ class MemoryLimit:
     """Divides what a node may use between its cache and its index. `limit_bytes` 0: no limit."""
 
     def __init__(self, config: Config, host: HostMemory, runtime: NodeRuntime) -> None:
-        """Lower the defaults of `config` that do not fit, and size the runtime's storage."""
+        """Fit the defaults of `config` to the memory, and size the runtime's storage."""
         self.group_limit_bytes = host.group_limit()
         self.limit_bytes = 0  # of all nodes of `processes` together
         self.cache_bytes_max = 0  # `cache-memory`, or less while memory is short
@@ -171,7 +174,7 @@ class MemoryLimit:
         self._refusal = ""
         self.config_changed()
         queue = "cluster-peer-queue-bytes"  # the links read it only once
-        config.lower_default(queue, self._buffer_bytes(OPTIONS[queue].default_value()))
+        config.derive_default(queue, self._buffer_bytes(OPTIONS[queue].default_value()))
         runtime.storage.trim_cache(self.cache_bytes_max)
 
     # --- dividing the limit ------------------------------------------------------------------
@@ -188,7 +191,7 @@ class MemoryLimit:
         config, earlier_limit = self._config, self.limit_bytes
         limit = self.limit_bytes = lower_limit(self.group_limit_bytes, config["memory-limit"])
         usable = max(usable_bytes(config, limit), USABLE_BYTES_MIN) if limit else UNLIMITED
-        config.lower_default("cache-memory", usable // CACHE_SHARE // MIB * MIB)
+        config.derive_default("cache-memory", self._default_cache_bytes())
         cache = config["cache-memory"]
         if (limit, usable, cache) == self._divided:
             return
@@ -207,6 +210,20 @@ class MemoryLimit:
             self.index_bytes_max, self.cache_bytes_max = 0, cache
             if earlier_limit:
                 logger.info("there is no memory limit now: cache-memory is %dmb", cache // MIB)
+
+    def _default_cache_bytes(self) -> int:
+        """Return this node's share. Only a limit takes it below the option's declared default."""
+        config, machine = self._config, self._host.machine_bytes
+        least: int = OPTIONS["cache-memory"].default_value()
+        if self.limit_bytes:
+            usable = usable_bytes(config, lower_limit(self.limit_bytes, machine))
+            size = max(usable, USABLE_BYTES_MIN) // CACHE_SHARE
+            least = min(least, size)
+        else:
+            size = min(machine // MACHINE_SHARE, MACHINE_CACHE_BYTES_MAX)
+            size //= max(config["processes"], 1)
+        size //= config["servers-per-host"]
+        return max(size, least) // MIB * MIB
 
     def share_bytes(self) -> int:
         """Return this node's part of the limit."""

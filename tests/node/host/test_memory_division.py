@@ -82,6 +82,36 @@ def test_a_higher_limit_ends_the_refusal(limit):
         assert client.set("new", 1)
 
 
+@pytest.mark.parametrize(
+    ("machine", "limit", "sharing", "cache"),
+    [
+        (0, 0, (), 128),
+        (512, 0, (), 128),
+        (4096, 0, (), 512),
+        (24_000, 0, (), 1024),
+        (24_000, 0, ("processes", "4"), 256),
+        (24_000, 0, ("servers-per-host", "3"), 341),
+        (2048, 0, ("servers-per-host", "3"), 128),
+        (24_000, 4096, (), 1175),
+        (4096, 100_000, (), 1175),
+        (24_000, 4096, ("processes", "4"), 279),
+        (24_000, 4096, ("servers-per-host", "3"), 391),
+        (24_000, 256, ("servers-per-host", "3"), 55),
+    ],
+)
+def test_the_default_cache_fits_the_machine(machine, limit, sharing, cache):
+    with SimulatedServer() as server:
+        node = server.nodes[0]
+        node.kill()
+        node.machine.memory_bytes = machine * MIB
+        server.start(node)
+        node.machine.config.given.remove("cache-memory")  # the simulator always sets it
+        if sharing:
+            node.machine.config.set(*sharing, "the test")
+        node.redis().config_set("memory-limit", limit * MIB)
+        assert storage(node, "cache_limit_bytes") == cache * MIB
+
+
 def test_the_lower_limit_applies_and_the_default_cache_follows_it():
     with SimulatedServer() as server:
         node = server.nodes[0]

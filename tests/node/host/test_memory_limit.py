@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 import redis
 
+from respkv.system import system
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
@@ -79,8 +80,9 @@ def test_a_cache_beyond_the_limit_is_reduced_with_a_warning(tmp_path):
 
 
 def test_a_changed_limit_is_noticed(tmp_path):
+    unlimited = min(max(system.memory_bytes() // 8 // MIB, 128), 1024)
     with Limited(tmp_path / "data", 128) as server:
-        for limit, cache in ((256 * MIB, 55), (96 * MIB, 8), ("max", 128)):
+        for limit, cache in ((256 * MIB, 55), (96 * MIB, 8), ("max", unlimited)):
             server.change_limit(limit)
             wait_until(lambda cache=cache: server.cache_mebibytes() == cache)
 
@@ -123,8 +125,8 @@ def test_a_rewritten_file_does_not_keep_the_lowered_default(tmp_path):
     with Limited(tmp_path / "data", 128, file) as server:
         assert server.cache_mebibytes() < 32
         server.client.config_rewrite()
-    with Limited(tmp_path / "data", 4096, file) as server:
-        assert server.cache_mebibytes() == 128
+    with Limited(tmp_path / "data", 1024, file) as server:
+        assert server.cache_mebibytes() == 279
 
 
 def test_the_nodes_of_one_service_share_the_limit(tmp_path):
