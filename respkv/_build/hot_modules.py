@@ -27,7 +27,7 @@ MODULES = {
         *("blocked", "command_stats", "context", "counters", "database", "expires"),
         *("halves", "iteration", "keyspace", "local", "lru_lfu", "packing", "paging", "slots"),
     ),
-    "keyspace/cache/": (*("cache", "keys", "miss_sample", "origins", "page", "pinned", "subtables"), "value_records"),
+    "keyspace/cache/": (*("cache", "keys", "miss_sample", "origins", "page", "pinned", "subtables"), "sharded_dict", "value_records"),
     "keyspace/cluster_wide/": ("functions", "indexes", "settings", "users", "versioned"),
     "keyspace/paged/": (
         *("expiring_hashes", "forms", "hash", "list"),

@@ -18,6 +18,7 @@ from respkv.keyspace.blocked import BlockedCall, BlockedCallId, BlockedCalls
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cache.cache import BYPASSING, CacheBudget, CachedKey
 from respkv.keyspace.cache.keys import KeyCache
+from respkv.keyspace.cache.sharded_dict import ShardedDict
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.indexes import IndexDefinitions
 from respkv.keyspace.cluster_wide.settings import Settings
@@ -201,7 +202,7 @@ class Keyspace:
         # Cache the selected database's containers as attributes: saves 20 ns per command.
         self.database: Database = database
         self._cache: KeyCache = database.cache
-        self._cached: dict[bytes, CachedKey] = database.cache.by_key
+        self._cached: ShardedDict[bytes, CachedKey] = database.cache.by_key
         self._uncounted: dict[bytes, None] = database.uncounted
         self._misplaced: dict[bytes, None] = database.misplaced
         self._watched_keys: dict[bytes, WatchedKey] = self.watch_table.keys_of(db)

@@ -50,6 +50,7 @@ logger = logging.getLogger("respkv")
 
 LOADING_SLICE_SECONDS = 0.005
 NEW_OBJECTS_MAX = 20_000  # collecting this many takes about 5 ms
+COLLECTED_CACHE_BYTES_MAX = 192 << 20  # after loading; a full collection scans the whole cache
 COLLECTIONS_DUE_MAX = 100  # postponed GC runs, after which one runs despite streamed replies
 
 
@@ -305,7 +306,8 @@ class Process(LifeCycle):
         if self.node.progress is not None:
             self.node.progress.done()
         self._rdb_saver.announce()
-        gc.collect()
+        if self._runtime.storage.budget.used_bytes <= COLLECTED_CACHE_BYTES_MAX:
+            gc.collect()
         gc.freeze()
         if not is_compiled and os.environ.get("RESPKV_COMPILED") != "no":
             logger.info(

@@ -28,6 +28,14 @@ def cluster(shared):
     assert all(node.client().incr("healed") for node in shared.nodes)
 
 
+def test_the_nodes_share_the_default_cache(cluster):
+    client = cluster.nodes[0].client()
+    whole = min(client.info("memory")["total_system_memory"] // 8, 1 << 30)
+    assert client.config_get("servers-per-host") == {"servers-per-host": "3"}
+    if not client.info("memory")["mem_limit"]:
+        assert client.info("storage")["cache_limit_bytes"] >> 20 == max(whole // 3 >> 20, 128)
+
+
 def test_client_keeps_working_whichever_node_is_killed(cluster):
     client = cluster.client()
     client.set("key", "value")

@@ -12,7 +12,7 @@ def change_forms(keyspace: Keyspace, wants_packed: Callable[[], bool]) -> tuple[
     """Ask `wants_packed` for each container; return how many were packed, and how many unpacked."""
     packed = unpacked = 0
     for database in keyspace.databases.values():
-        for key in list(database.cache.by_key):
+        for key in [cached.key for cached in database.cache.by_key.values()]:
             value = database.get(key)
             if not isinstance(value, Container):
                 continue

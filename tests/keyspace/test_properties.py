@@ -62,7 +62,7 @@ def check(keyspace: Keyspace) -> None:
     """Check that the three views of a database agree."""
     for database in keyspace.databases.values():
         assert database.size() == len(database.cache.by_position)
-        assert set(database.copy_keys()) == set(database.cache.by_key)
+        assert set(database.copy_keys()) == {each.key for each in database.cache.by_key.values()}
         assert all(
             database.cache.position_of(key) == at for at, key in enumerate(database.copy_keys())
         )

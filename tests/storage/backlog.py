@@ -188,6 +188,11 @@ def main():
     arguments = parser.parse_args()
     with tempfile.TemporaryDirectory() as directory:
         peaks = run_backlog(
-            Path(directory), arguments.kind, arguments.megabytes, arguments.job_bytes
+            Path(directory),
+            arguments.kind,
+            arguments.megabytes,
+            arguments.job_bytes,
+            "--cache-memory",
+            "128mb",
         )
     return 1 if max(peaks.values()) > arguments.limit_mb else 0

@@ -14,6 +14,7 @@ from collections.abc import Callable
 from typing import Final
 
 from respkv.keyspace.cache.miss_sample import MissSample
+from respkv.keyspace.cache.sharded_dict import ShardedDict
 from respkv.keyspace.cache.value_records import (
     ATTACHED_ELEMENTS,
     PACKED,
@@ -182,8 +183,8 @@ class Cache:
     """The cached keys of a table. Without a limit nothing is evicted, and no files are needed."""
 
     def __init__(self, table: Table, budget: CacheBudget) -> None:
-        self.by_key: dict[bytes, CachedKey] = {}
-        self.by_position: dict[int, CachedKey] = {}
+        self.by_key: ShardedDict[bytes, CachedKey] = ShardedDict()
+        self.by_position: ShardedDict[int, CachedKey] = ShardedDict()
         self.table = table
         self.budget = budget
         self.epoch: int = 1  # counts the checkpoints
@@ -313,24 +314,29 @@ class Cache:
         moved = None if cached.position == last else self.by_position.get(last)
         if moved is not None:
             self._write_if_pending(moved)
-            del self.by_position[last]
+            self.by_position.remove(last)
             moved.position = cached.position
-            self.by_position[moved.position] = moved
+            self.by_position.add(moved.position, moved)
         self.table.remove(cached.position)
 
     def swap(self, first: int, second: int) -> None:
         """Exchange the positions of two keys."""
-        moved = [self.by_position.pop(at) for at in (first, second) if at in self.by_position]
+        moved: list[CachedKey] = []
+        for at in first, second:
+            if at in self.by_position:
+                moved.append(self.by_position[at])
+                self.by_position.remove(at)
         for cached in moved:
             self._write_if_pending(cached)
             cached.position = first + second - cached.position
-            self.by_position[cached.position] = cached
+            self.by_position.add(cached.position, cached)
         self.table.swap(first, second)
 
     # --- admission and eviction --------------------------------------------------------------
 
     def _admit(self, cached: CachedKey) -> CachedKey:
-        self.by_key[cached.key] = self.by_position[cached.position] = cached
+        self.by_key.add(cached.key, cached)
+        self.by_position.add(cached.position, cached)
         self._cold_bytes -= cached.stored_size
         self._list(cached, memory_size(cached.value))
         if not self._first_number and self.budget.limit_bytes != UNLIMITED:
@@ -345,8 +351,8 @@ class Cache:
         self._forget(cached)
 
     def _forget(self, cached: CachedKey) -> None:
-        del self.by_key[cached.key]
-        del self.by_position[cached.position]
+        self.by_key.remove(cached.key)
+        self.by_position.remove(cached.position)
         self._cold_bytes += cached.stored_size
         self._unlist(cached)
 

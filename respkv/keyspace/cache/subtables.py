@@ -21,6 +21,8 @@ from respkv.storage.store import FileHold, Store
 from respkv.storage.table import Table, key_in, payload_in
 
 RECENT_PAGES_MAX: Final = 64  # that a subtable without a budget keeps
+DIRTY_FIELDS_MAX: Final = 400_000  # more are written through, as a view copies them in one step
+SLACK_BYTES_MAX: Final = 16 << 20  # the slack is evicted in one step
 SLACK_PAGES: Final = 256  # beside an eighth of the cache; see `Subtable.relieve`
 SAMPLED_ROWS: Final = 4
 
@@ -59,7 +61,7 @@ class Subtable(Cache):
     def relieve(self) -> None:
         """Evict own records if the cache is far above its limit, as one command can touch them all."""
         budget = self.budget
-        slack = (budget.limit_bytes >> 3) + SLACK_PAGES * budget.page_bytes
+        slack = min(budget.limit_bytes >> 3, SLACK_BYTES_MAX) + SLACK_PAGES * budget.page_bytes
         while budget.used_bytes - slack > budget.limit_bytes and self._evictable.size > slack >> 1:
             self.evict_some()
 
@@ -193,6 +195,7 @@ class Subtable(Cache):
             cached.value = value
             if len(value) != memory_size(old):
                 self.resize(cached)
+            self._limit_dirty(cached)
             return old
         if last is not None and last.key == key:
             self.table.write(last.position, key, STRING, value, False)
@@ -200,16 +203,21 @@ class Subtable(Cache):
         self.relieve()
         cached = self._head(key)
         if cached is None:
-            self.add(key, value)
+            self._limit_dirty(self.add(key, value))
             return None
         old = cached.value
         self.overwrite(cached, value)
+        self._limit_dirty(cached)
         return old
+
+    def _limit_dirty(self, cached: CachedKey) -> None:
+        if self.dirty_count > DIRTY_FIELDS_MAX and cached.dirty_in != CLEAN and self._first_number:
+            self._write(cached)
 
     def append(self, keys: list[bytes], values: list[bytes]) -> None:
         """Store fields, all distinct and new."""
         for at in range(len(keys)):
-            self.add(keys[at], values[at])
+            self._limit_dirty(self.add(keys[at], values[at]))
         self.relieve()
 
     def pop(self, key: bytes) -> Value | None:

@@ -30,6 +30,8 @@ from respkv.storage.damage import RecordDamaged, RecordLost
 from respkv.storage.manifest import owner_chunks
 
 WRITTEN_PER_STEP: Final = 256 << 10  # see `Cache.write_pending`; about a millisecond
+COUNTED_CACHE_BYTES: Final = 128 << 20
+COUNTED_SHARE_MIN: Final = 8  # with less, a huge cache would be written all the time
 
 
 class KeyspaceCheckpoint:
@@ -44,6 +46,7 @@ class KeyspaceCheckpoint:
         keyspace.rearrange()
         subtables = list(registry.by_number.values())
         is_portable = is_portable and not any([each.table.rows.number for each in subtables])
+        self._cache_bytes = keyspace.backing.budget.used_bytes
         self._semantics = keyspace.context.semantics
         self._key_caches = {db: database.cache for db, database in databases}
         self._caches = [*self._key_caches.values(), *([] if is_portable else subtables)]
@@ -62,6 +65,7 @@ class KeyspaceCheckpoint:
         """Make it durable under this name.
 
         Returns the size of what it wrote whole, however little of it had changed: collections.
+        The log may grow with that size, and so does a restart. A large cache therefore counts in part.
 
         Raises:
             OSError: see `Checkpoint.committing`.
@@ -72,7 +76,8 @@ class KeyspaceCheckpoint:
                 yield WRITTEN_PER_STEP
         yield from self._checkpoint.committing(name, self._chunks())
         dumped_bytes = sum([cache.dumped_bytes for cache in self._key_caches.values()])
-        return self._checkpoint.written_bytes + dumped_bytes
+        share = min(max(self._cache_bytes / COUNTED_CACHE_BYTES, 1), COUNTED_SHARE_MIN)
+        return self._checkpoint.written_bytes + int(dumped_bytes / share)
 
     def close(self) -> None:
         """End the checkpoint, complete or not."""
