@@ -45,11 +45,17 @@ def test_every_case_runs_without_an_error_reply(
 
 
 @pytest.mark.slow
-def test_every_row_of_the_cost_table_runs_without_an_error_reply(tmp_path: Path) -> None:
+def test_every_row_of_the_cost_table_runs_without_an_error_reply(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("bench.cliffs.cost_table.SLOW_SECONDS", 0)  # one call of each row
+    monkeypatch.setattr("bench.cliffs.cost_table.TICK_SECONDS", 0)
     build = Build(PURE, str(Path(sys.executable).with_name("respkv")), False)
     bench = Bench([build], None, tmp_path, 1, 0, 0, random.Random(1), print)
     small = [
-        dataclasses.replace(each, sizes=(1_000,), calls=min(each.calls, 100)) for each in FAMILIES
+        dataclasses.replace(each, sizes=(1_000,), calls=min(each.calls, 100))
+        for each in FAMILIES
+        if each.cache != "128mb"  # those repeat `feeds`
     ]
     names = {figure.name for figure in cost_table(bench, small)}
     assert names >= {f"{each.name}: {row}, n = 1,000" for each in small for row in each.rows()}
