@@ -23,6 +23,7 @@ from respkv.steps import Steps
 from respkv.storage.damage import RecordLost
 from respkv.storage.prefetch import Probe
 from respkv.storage.records import SMALL_BYTES_MAX, size_at
+from respkv.storage.store import FileHold, Store
 from respkv.storage.table import Table, key_in, payload_in
 
 COLUMNS: Final = 2  # of a table: the arrays of `Deadlines`
@@ -59,6 +60,7 @@ class Database:
         self.unpacked_earlier: dict[bytes, None] = {}
         self.unpacked_lately: dict[bytes, None] = {}
         self.walks: list[Callable[[], Any]] = []  # weak references to each `KeyWalk`
+        self.views: list[Callable[[], Any]] = []  # likewise, to each `DatabaseView`
         self.round_end_ms: int = 0
         self.unpackings: int = 0  # since the last step of packing
 
@@ -326,6 +328,8 @@ class Database:
 
     def remove(self, cached: CachedKey) -> None:
         """Remove a key."""
+        if self.views:
+            self.before_change(cached.key)
         if self.walks:
             for walk in self._live_walks():
                 walk.before_removal(cached.position)
@@ -385,15 +389,33 @@ class Database:
         self.accesses.swap(position, last)
 
     def drop(self) -> None:
-        """Leave the store; the database must not be freed while it has `walks`."""
-        for walk in self._live_walks():
-            walk.before_drop()
+        """Leave the store; the database must not be freed while it has `walks` or `views`."""
+        for reader in self._live_walks() + self.live_views():
+            reader.before_drop()
         self.uncounted.clear()
         if self.registry.may_page():
             self.cache.write_pending_paged()
         for subtable in self.subtables():
             subtable.drop()
         self.cache.drop()
+
+    def keep_files(self, store: Store | None) -> FileHold | None:
+        """Keep the records readable after `drop`, for as long as the result is referenced."""
+        if store is None or store.is_closed:
+            return None
+        hold = FileHold(store)
+        for table in self.tables():
+            table.kept_files = hold.files
+        return hold
+
+    def before_change(self, key: bytes) -> None:
+        """Announce to the views that the container at `key` may be changed, replaced or removed."""
+        for view in self.live_views():
+            view.before_change(key)
+
+    def live_views(self) -> list[Any]:
+        """Return each `DatabaseView`."""
+        return [view for each in self.views.copy() if (view := each()) is not None]
 
     def _live_walks(self) -> list[Any]:
         return [walk for each in self.walks.copy() if (walk := each()) is not None]

@@ -139,10 +139,7 @@ class KeyWalk:
 
     def before_drop(self) -> None:
         """Keep the records of a database that is being flushed or split, as compaction no longer will."""
-        if self._store is not None and not self._store.is_closed:
-            self._hold = FileHold(self._store)
-            for table in self._database.tables():
-                table.kept_files = self._hold.files
+        self._hold = self._database.keep_files(self._store)
 
     def _check_open(self) -> None:
         if self._loss is not None:

@@ -251,6 +251,8 @@ class Keyspace:
         if not self.context.applying:
             self.local.stats.hits += 1
         elif not isinstance(value, bytes):  # not every handler reports its changes
+            if self.database.views:
+                self.database.before_change(key)
             if cached.dirty_in != self._cache.epoch:
                 self._cache.will_change(cached)
             if self.touched is not None:
@@ -375,6 +377,8 @@ class Keyspace:
     def _replace(self, cached: CachedKey, value: Value) -> None:
         if cached.dirty_in != self._cache.epoch:
             if cached.slot == BYPASSING:
+                if self.database.views:
+                    self.database.before_change(cached.key)
                 self._cache.overwrite(cached, value)
                 self.database.track(cached)
                 return
@@ -384,6 +388,8 @@ class Keyspace:
             cached.value = value
             return
         if old is not value:
+            if self.database.views:
+                self.database.before_change(cached.key)
             self.database.discount(cached)
             self._release(old)
         cached.value = value
@@ -617,6 +623,7 @@ class Keyspace:
 
     def expire_fields(self, key: bytes, hash_: Hash, fields: list[bytes]) -> None:
         """Remove expired fields, but not all fields, from the hash at `key`; WATCH ignores this."""
+        self.database.before_change(key)
         self._cache.will_change(self._cached[key])
         if self.touched is not None:
             self.touched.add(key)

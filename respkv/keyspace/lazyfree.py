@@ -81,6 +81,7 @@ class LazyFreeQueue:
             elif (
                 self._databases
                 and not self._databases[-1].walks
+                and not self._databases[-1].views
                 and not self._databases[-1].cache.pending_count
             ):
                 items -= self._free_values(items)

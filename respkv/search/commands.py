@@ -8,6 +8,7 @@ from respkv.commands.table import HOST_DEPENDENT, INDEXED, READONLY, VARIES, Arg
 from respkv.errors import BadSyntax, CommandError, StillIndexing
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.unsaved import lost_values
+from respkv.scripts.preemption import checkpoint
 from respkv.search.aggregation.replies import aggregated, next_part
 from respkv.search.arguments import Arguments, parse_count, quoted, unsupported
 from respkv.search.definitions import checked_schema, index_name
@@ -15,20 +16,22 @@ from respkv.search.documents import Sources
 from respkv.search.indexer import Indexer, LocalIndex
 from respkv.semantics import AGGREGATE_SEMANTICS, SEARCH_SEMANTICS
 from respkv.storage.damage import RecordLost
-from respkv.wire.reply import OK, Reply
+from respkv.wire.reply import OK, Reply, SteppedReply
 
 _FLAGS: Final = READONLY | HOST_DEPENDENT | INDEXED
 
 
 @command(name="FT.SEARCH", arity=-3, flags=_FLAGS, group="search", since=SEARCH_SEMANTICS)
 def search(keyspace: Keyspace, argv: Argv) -> Reply:
-    return _complete(keyspace, argv).index.search(argv[2:], Sources(keyspace))
+    return _paced(keyspace, _complete(keyspace, argv).index.search(argv[2:], Sources(keyspace)))
 
 
 @command(name="FT.AGGREGATE", arity=-3, flags=_FLAGS, group="search", since=AGGREGATE_SEMANTICS)
 def aggregate(keyspace: Keyspace, argv: Argv) -> Reply:
     local = _complete(keyspace, argv)
-    return aggregated(*local.index.aggregate(argv[2:], Sources(keyspace)), local.cursors)
+    return _paced(
+        keyspace, aggregated(*local.index.aggregate(argv[2:], Sources(keyspace)), local.cursors)
+    )
 
 
 @command(name="FT.CURSOR", arity=-4, flags=_FLAGS, group="search", tips=VARIES,
@@ -45,17 +48,34 @@ def cursor(keyspace: Keyspace, argv: Argv) -> Reply:
     if arguments.remaining:
         raise BadSyntax
     cursors = _find(keyspace, argv)[1].cursors
-    found = cursors.take(number)
+    found = cursors.find(number)
+    if action == b"DEL":
+        cursors.remove(found)
+        return OK
     found.count = count or found.count
-    return OK if action == b"DEL" else next_part(cursors, found, number)
+    return _paced(keyspace, next_part(cursors, found))
 
 
 @command(name="FT.INFO", arity=2, flags=_FLAGS, group="search", tips=VARIES, since=SEARCH_SEMANTICS)
 def info(keyspace: Keyspace, argv: Argv) -> Reply:
-    local = _find(keyspace, argv)[1]
+    indexer, local = _find(keyspace, argv)
+    counted = indexer.previous.get(argv[1], local)
     if not local.is_in_long_build():
-        _current(keyspace, argv)
-    return local.index.info(local.fraction_indexed(), len(local.cursors))
+        counted = _current(keyspace, argv)
+    return counted.index.info(local.fraction_indexed(), len(local.cursors))
+
+
+def _paced(keyspace: Keyspace, reply: Reply) -> Reply:
+    """Compute a reply that will be logged now, with pauses. Encoding it would be one long step."""
+    context = keyspace.context
+    if not (context.logs_replies and isinstance(reply, SteppedReply)) or context.in_script:
+        return reply
+    try:
+        while True:
+            next(reply.steps)
+            checkpoint()
+    except StopIteration as end:
+        return end.value
 
 
 def _complete(keyspace: Keyspace, argv: Argv) -> LocalIndex:
@@ -70,7 +90,12 @@ def _complete(keyspace: Keyspace, argv: Argv) -> LocalIndex:
 
 def _current(keyspace: Keyspace, argv: Argv) -> LocalIndex:
     indexer, local = _find(keyspace, argv)
-    if indexer.make_current(local):
+    previous = indexer.previous_for(argv)
+    if previous and indexer.make_current(previous):
+        return previous
+    if previous and not previous.is_dropped:  # it may be superseded while a script pauses
+        local = previous
+    elif indexer.make_current(local):
         return local
     progress = b"%d keys are left" % local.backlog_size()
     if local.is_building:

@@ -64,15 +64,14 @@ def create(keyspace: Keyspace, argv: Argv) -> Reply:
 @command(name="FT.ALTER", arity=-6, flags=_CHANGES | DENYOOM, group="search",
          since=AGGREGATE_SEMANTICS)  # fmt: skip
 def alter(keyspace: Keyspace, argv: Argv) -> Reply:
-    """Append fields to the definition. Each node then builds the index again."""
+    """Append fields to the definition. Each node then builds a new index beside the old one."""
     before = checked_schema(keyspace, argv, selector.READ)
     if argv[2].upper() == b"SKIPINITIALSCAN":
         raise unsupported("the option SKIPINITIALSCAN of FT.ALTER")
     if [word.upper() for word in argv[2:4]] != [b"SCHEMA", b"ADD"]:
         raise invalid("FT.ALTER needs SCHEMA ADD and at least one field")
     arguments = [*keyspace.indexes.by_name[argv[1]], *argv[4:]]
-    after = list(parse_schema(arguments).fields.values())
-    if len(after) == len(before.fields) or after[: len(before.fields)] != [*before.fields.values()]:
+    if not parse_schema(arguments).extends(before):
         raise invalid("the first added field may not have the name of a field's option")
     return _change(keyspace, PUT, pack_definition([argv[1], *arguments]))
 

@@ -5,6 +5,7 @@ from functools import partial
 from typing import Any, Final
 
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshots.database_view import DatabaseView
 from respkv.keyspace.snapshots.later_reads import LaterReads
 from respkv.keyspace.types.document import Document
 from respkv.keyspace.types.values import Value, type_name
@@ -12,7 +13,9 @@ from respkv.search.schema import Schema
 
 Source = dict[bytes, bytes] | bytes  # the fields of a hash, or the text of a JSON document
 Load = Callable[[bytes], Source | Callable[[], Source]]
+View = DatabaseView[Source]
 
+LOADED_KEYS_MAX: Final = 1_000  # a command reads more documents than this through a view
 CACHED_BYTES_MAX: Final = 2 << 20
 _LOOKUP_BYTES: Final = 2_000  # a lookup takes as long as loading this much
 
@@ -24,15 +27,11 @@ def has_type(schema: Schema, value: Value | None) -> bool:
     )
 
 
-def indexed_source(schema: Schema, value: Any, now_ms: int) -> Source:
-    """Like `whole_source`, without the fields of a hash that the schema does not name."""
+def partial_source(fields: tuple[bytes, ...], value: Any, now_ms: int) -> Source:
+    """Like `whole_source`, with only these fields of a hash."""
     if isinstance(value, Document):
         return value.dump()
-    return {
-        field: found
-        for field in schema.hash_fields
-        if (found := value.get(field, now_ms)) is not None
-    }
+    return {field: found for field in fields if (found := value.get(field, now_ms)) is not None}
 
 
 def whole_source(value: Any, now_ms: int) -> Source:
@@ -50,13 +49,13 @@ class Sources:
     """The documents of one command's reply. Beyond `CACHED_BYTES_MAX`, it reads no record yet."""
 
     def __init__(self, keyspace: Keyspace) -> None:
-        self._keyspace = keyspace
+        self.keyspace = keyspace
         self._later: LaterReads | None = None
         self._room = CACHED_BYTES_MAX
 
     def __call__(self, key: bytes) -> Source | Callable[[], Source]:
         """Return the source of an existing document, or a function that reads it as it is now."""
-        keyspace = self._keyspace
+        keyspace = self.keyspace
         if self._room < 0:
             self._later = self._later or LaterReads(keyspace)
             if read := self._later.reader(key):
@@ -64,6 +63,24 @@ class Sources:
         source = whole_source(keyspace.lookup(key), keyspace.now_ms)
         self._room -= _LOOKUP_BYTES + size_of(source)
         return source
+
+
+def view_for(
+    load: Load, count: int, schema: Schema, fields: tuple[bytes, ...] | None
+) -> View | None:
+    """Return a view if `count` documents are too many for one step. None selects all `fields`."""
+    if count <= LOADED_KEYS_MAX or not isinstance(load, Sources):
+        return None
+    now_ms = load.keyspace.now_ms
+
+    def copy(value: Value) -> Source | None:
+        if not has_type(schema, value):
+            return None
+        return (
+            whole_source(value, now_ms) if fields is None else partial_source(fields, value, now_ms)
+        )
+
+    return DatabaseView(load.keyspace, schema.prefixes, copy, size_of)
 
 
 def _source_of(read: Callable[[], Value], now_ms: int) -> Source:

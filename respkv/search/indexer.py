@@ -16,7 +16,7 @@ from respkv.keyspace.types.memory_estimate import memory_of
 from respkv.scripts.preemption import checkpoint, in_steps, is_running
 from respkv.search.aggregation.cursors import Cursors
 from respkv.search.deadlines import DocumentDeadlines
-from respkv.search.documents import Source, has_type, indexed_source
+from respkv.search.documents import Source, has_type, partial_source
 from respkv.search.schema import Schema, parse_schema
 from respkv.steps import Steps
 from respkv.storage.damage import RecordLost, RecordUnreadable
@@ -32,6 +32,7 @@ STEP_WORK: Final = 4_000  # about a millisecond
 BUILD_SPEEDUP: Final = 16  # a build takes this much more work in a step
 INLINE_WORK_MAX: Final = 1_000_000  # the most that is done without serving other clients
 INLINE_BUILD_KEYS: Final = 1_000  # a command itself builds an index over a database this small
+CAUGHT_UP_KEYS: Final = 100  # an altered index takes over with a backlog at most this much longer
 RETRY_TICKS: Final = 10  # until an index is built again after a read error; doubles each time
 RETRY_TICKS_MAX: Final = 3_000
 
@@ -103,6 +104,7 @@ class LocalIndex:
         self.has_met_read_error = False
         self.is_dropped = False
         self.changes = 0  # grows before each change of the built index
+        self.work_done = 0
         self.backlog: dict[bytes, None] = {}
         self.deadlines = DocumentDeadlines()
         self._keyspace = keyspace
@@ -171,7 +173,9 @@ class LocalIndex:
         work = 0
         while work < STEP_WORK and self.has_work():
             try:
-                work += self._begin_job() if self._job is None else 0
+                begun = self._begin_job() if self._job is None else 0
+                work += begun
+                self.work_done += begun
                 if self._job is not None and next(self._job, None) is not None:
                     return work + STEP_WORK
             except Exception:  # a damaged record, or a bug: neither may lead to a partial result
@@ -215,7 +219,7 @@ class LocalIndex:
             value = None if database.has_expired(key, now_ms) else database.peek(key)
             if not has_type(self.schema, value):
                 return None
-            source = indexed_source(self.schema, value, now_ms)
+            source = partial_source(self.schema.hash_fields, value, now_ms)
         except RecordLost:  # searches fail until the key is deleted or replaced
             return None
         self.deadlines.set(key, database.next_expiry_ms(key, now_ms))
@@ -235,8 +239,6 @@ class LocalIndex:
 
     def free_some(self) -> bool:
         """Free part of an index that is no longer used; return whether more is left."""
-        self.is_dropped = True
-        self.changes += 1
         if self._job is not None:  # dropped, it would run to its end in one step
             with suppress(Exception):
                 if next(self._job, None) is not None:
@@ -260,6 +262,8 @@ class Indexer:
         added: Callable[[LocalIndex], None],
     ) -> None:
         self.by_name: dict[bytes, LocalIndex] = {}
+        # The indexes from before FT.ALTER. Each is kept current until its successor takes over.
+        self.previous: dict[bytes, LocalIndex] = {}
         self._keyspace = keyspace
         self._database = keyspace.databases[0]
         self._new = new
@@ -281,14 +285,30 @@ class Indexer:
         """Stop collecting changes, and free the indexes."""
         if self._keyspace.touched is self._touched:
             self._keyspace.touched = None
-        while self.by_name:
-            self._free(self.by_name.popitem()[1].free_some)
+        for local in self._all():
+            self._drop(local)
+        self.by_name, self.previous = {}, {}
+
+    def _all(self) -> list[LocalIndex]:
+        return [*self.by_name.values(), *self.previous.values()]
+
+    def _drop(self, local: LocalIndex) -> None:
+        local.is_dropped = True
+        local.changes += 1
+        self._free(local.free_some)
+
+    def previous_for(self, argv: list[bytes]) -> LocalIndex | None:
+        """Return the index from before FT.ALTER, if that is to answer a call."""
+        if not self.previous or argv[0].upper() not in (b"FT.SEARCH", b"FT.AGGREGATE"):
+            return None
+        previous = self.previous.get(argv[1])
+        return previous if previous and previous.index.can_answer(argv) else None
 
     def count_memory(self) -> None:
         """Update the estimated memory of all indexes, which counts toward `maxmemory`."""
         memory = self._keyspace.local.index_memory
         memory.used_bytes, memory.key_bytes = 0, []
-        for local in self.by_name.values():
+        for local in self._all():
             memory.used_bytes += local.index.memory_bytes() + local.deadlines.memory_bytes
             memory.key_bytes.append((local.schema.prefixes, local.index.mean_document_bytes()))
         if not any([local.backlog for local in self.by_name.values()]):
@@ -298,43 +318,73 @@ class Indexer:
 
     def collect(self) -> None:
         """Move the changed keys to the backlogs, and adopt the current definitions."""
+        if self.previous:
+            self._drop_superseded()
         if self._touched:
             changed = sorted(self._touched)  # so that a simulation does not depend on the hash seed
             self._touched.clear()
-            for local in self.by_name.values():
+            for local in self._all():
                 prefixes = local.schema.prefixes
                 local.backlog |= {key: None for key in changed if key.startswith(prefixes)}
         if self._version != self._keyspace.indexes.version:
             self._adopt_definitions()
 
+    def _drop_superseded(self) -> None:
+        for name, previous in list(self.previous.items()):
+            local = self.by_name[name]
+            is_behind = local.backlog_size() > previous.backlog_size() + CAUGHT_UP_KEYS
+            if previous.has_failed or not (local.is_building or local.has_failed or is_behind):
+                self._drop(self.previous.pop(name))
+
     def tick(self) -> None:
         """After a pause, drop the indexes that a read error has left incomplete, to build them anew."""
+        self.collect()  # no definition may change while only its previous index exists
         failed = [name for name, local in self.by_name.items() if local.has_met_read_error]
         self._failed_ticks = self._failed_ticks + 1 if failed else 0
         if self._failed_ticks >= self._retry_ticks:
             self._retry_ticks = min(2 * self._retry_ticks, RETRY_TICKS_MAX)
             for name in failed:
-                self._free(self.by_name.pop(name).free_some)
+                self._drop(self.by_name.pop(name))
             self._adopt_definitions()
 
     def _adopt_definitions(self) -> None:
         keyspace, definitions = self._keyspace, self._keyspace.indexes
+        walk = Walk(keyspace)
+        cursors: dict[bytes, Cursors] = {}
         for name, local in list(self.by_name.items()):
             if definitions.by_name.get(name) is not local.arguments:
-                self._free(self.by_name.pop(name).free_some)
-        walk = Walk(keyspace)
+                del self.by_name[name]
+                arguments = definitions.by_name.get(name)
+                if arguments and (schema := parse_schema(arguments)).extends(local.schema):
+                    cursors[name] = local.cursors
+                    self._keep_previous(local, schema, walk)
+                else:
+                    self._drop(local)
+                    if name in self.previous:
+                        self._drop(self.previous.pop(name))
         for name, arguments in definitions.by_name.items():
             if name not in self.by_name:
                 index = self._new(name, parse_schema(arguments))
-                self.by_name[name] = LocalIndex(
-                    keyspace, index, arguments, walk, self._new_cursors()
-                )
+                kept = cursors[name] if name in cursors else self._new_cursors()
+                self.by_name[name] = LocalIndex(keyspace, index, arguments, walk, kept)
                 self._added(self.by_name[name])
         self._version = definitions.version
 
+    def _keep_previous(self, local: LocalIndex, schema: Schema, walk: Walk) -> None:
+        """Keep one complete index of an altered definition, unless a command can build the new one."""
+        name = local.index.name
+        is_small = walk.total <= INLINE_BUILD_KEYS and local.work_done < INLINE_WORK_MAX // 2
+        if name in self.previous or local.is_building or local.has_failed or is_small:
+            self._drop(local)
+        else:
+            self.previous[name] = local
+        if previous := self.previous.get(name):
+            previous.changes += 1  # abandons a save
+            previous.index.schema = schema
+
     def built(self) -> list[LocalIndex]:
         """Return the indexes whose build has ended."""
-        return [local for local in self.by_name.values() if not local.is_building]
+        return [local for local in self._all() if not local.is_building]
 
     def walks(self) -> list[Walk]:
         """Return the unfinished walks."""
@@ -344,7 +394,7 @@ class Indexer:
 
     def advance(self) -> int | None:
         """Take a step for the next index or walk in turn. It may be a `Prefetch`; None: all done."""
-        busy = [local for local in self.by_name.values() if local.has_work()]
+        busy = [local for local in self._all() if local.has_work()]
         waiting: list[Walk | LocalIndex] = [*self.walks(), *busy]
         if not waiting:
             return None
@@ -373,7 +423,7 @@ class Indexer:
         if local.backlog_size() * KEY_WORK > work_left:
             return False
         while local.is_building or local.backlog_size():
-            if work_left < 0 or checkpoint() or self.by_name.get(local.index.name) is not local:
+            if work_left < 0 or checkpoint() or local.is_dropped:
                 return False
             if local.walk:
                 self._walk_on(local.walk)

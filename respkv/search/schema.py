@@ -3,7 +3,7 @@
 Definitions are stored as those arguments, so whatever a release accepts must stay valid.
 """
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from respkv.json.paths import compile_paths
@@ -75,6 +75,15 @@ class Schema:
     flags: list[str] = field(default_factory=list)
     fields: dict[bytes, Field] = field(default_factory=dict)  # by name
     hash_fields: tuple[bytes, ...] = ()  # all that indexing reads of a hash
+
+    def extends(self, other: "Schema") -> bool:
+        """Return whether this is the other schema with more fields, as after FT.ALTER."""
+        own, count = list(self.fields.values()), len(other.fields)
+        return (
+            len(own) > count
+            and own[:count] == list(other.fields.values())
+            and replace(self, fields=other.fields, hash_fields=other.hash_fields) == other
+        )
 
 
 def parse_schema(items: list[bytes]) -> Schema:

@@ -54,6 +54,7 @@ SMALL_LIMITS = (
     ("BACKLOG_MAX", 2, (backpressure,)),
     ("DROP_STEP_KEYS", 3, (definitions, drop, scheduler)),
     ("STEP_KEYS", 2, (key_walk,)),
+    ("LOADED_KEYS_MAX", 0, (documents,)),
 )
 
 

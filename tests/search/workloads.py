@@ -82,6 +82,8 @@ class Changes:
             return call_of([[*wrapper, "FT.DROPINDEX", kind, *["DD"] * (roll % 2)]])
         if roll < 16:
             return self.create(kind)
+        if roll < 19:
+            return call_of([["FT.ALTER", kind, "SCHEMA", "ADD", f"$.new{rng.randrange(9)}", "TAG"]])
         if roll < 45:
             return call_of([random_change(rng) for _ in range(3)], db=db)
         return call_of([wrapper + random_change(rng)], db=db)

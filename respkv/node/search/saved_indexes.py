@@ -176,5 +176,6 @@ def _is_stale(local: LocalIndex, state: _State) -> bool:
 
 
 def _needs_saving(local: LocalIndex, state: _State) -> bool:
-    is_usable = not (local.is_building or local.has_failed or local.is_dropped)
+    is_altered = local.index.schema.extends(local.schema)
+    is_usable = not (local.is_building or local.has_failed or local.is_dropped or is_altered)
     return is_usable and state.saved_count is None and len(local.index) >= DOCUMENTS_MIN

@@ -51,8 +51,9 @@ class SearchScheduler:
         self._is_polling = False
         self._build_log = BuildLog()
         self._has_been_ready = False
-        # By command and index: the clients, and since when the first has waited for the backlog.
-        self._waiting: dict[tuple[Command, bytes], tuple[list[Session], int]] = {}
+        # By command, index and whether the index from before FT.ALTER suffices: the clients, and
+        # since when the first has waited for the backlog.
+        self._waiting: dict[tuple[Command, bytes, bool], tuple[list[Session], int]] = {}
         self._released: Session | None = None  # whose next command is not held again
         self._is_overdue = False  # nor retried
 
@@ -128,10 +129,10 @@ class SearchScheduler:
             client.call_when_answered(lambda: None)
         elif name not in replica.keyspace.indexes.by_name and not replica.is_current():
             self._defer(client, command, sent)  # perhaps it was just created on another node
-            node.confirm_users(lambda _: node.call_soon(partial(self._wait, client, command, name)))
-        elif not self._is_ready(command, name):
+            node.confirm_users(lambda _: node.call_soon(partial(self._wait, client, command, argv)))
+        elif not self._is_ready(command, name, self._previous_suffices(argv)):
             self._defer(client, command, sent)
-            self._wait(client, command, name)
+            self._wait(client, command, argv)
         else:
             return False
         return True
@@ -147,7 +148,7 @@ class SearchScheduler:
         if client.barriers != 1 or client.held or client.is_waiting or client.closing:
             return False
         self._defer(client, command, argv)
-        self._node.call_soon(partial(self._wait, client, command, index_name(argv)))
+        self._node.call_soon(partial(self._wait, client, command, argv))
         return True
 
     def denial(self, user: User, argv: Argv) -> Denial | None:
@@ -158,19 +159,26 @@ class SearchScheduler:
         self._node.command_stats.retract(command.display_name)
         client.wait_with([sent])
 
-    def _wait(self, client: Session, command: Command, name: bytes) -> None:
+    def _wait(self, client: Session, command: Command, argv: Argv) -> None:
         now_ms = self._node.runtime.monotonic_ms()
-        self._waiting.setdefault((command, name), ([], now_ms))[0].append(client)
+        call = command, index_name(argv), self._previous_suffices(argv)
+        self._waiting.setdefault(call, ([], now_ms))[0].append(client)
         self._stepped()
         self.indexing.start()
 
-    def _is_ready(self, command: Command, name: bytes) -> bool:
+    def _previous_suffices(self, argv: Argv) -> bool:
+        indexer = self.indexing.update()
+        return indexer is not None and indexer.previous_for(argv) is not None
+
+    def _is_ready(self, command: Command, name: bytes, previous_suffices: bool) -> bool:
         indexer = self.indexing.update()
         if name not in self._node.replica.keyspace.indexes.by_name:
             return True
         if indexer is None:
             return self.indexing.index_class is not None
         local = indexer.by_name[name]
+        if previous_suffices:
+            local = indexer.previous.get(name, local)
         if command.name == b"FT.CURSOR":
             return True
         if local.is_building:
@@ -186,7 +194,7 @@ class SearchScheduler:
         node, now_ms = self._node, self._node.runtime.monotonic_ms()
         for call, (clients, since_ms) in list(self._waiting.items()):
             is_ready, indexer = self._is_ready(*call), self.indexing.indexer
-            local = indexer.by_name.get(call[1]) if indexer else None
+            local = indexer.by_name.get(call[1]) if indexer and not call[2] else None
             wait_ms = BUILD_WAIT_MS_MAX if local and local.is_in_long_build() else WAIT_MS_MAX
             if not is_ready and indexer is None:  # the libraries are being imported
                 self._waiting[call] = [each for each in clients if not each.closing], now_ms

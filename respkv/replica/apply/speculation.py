@@ -109,6 +109,7 @@ class Speculation:
     def _run_items(self) -> None:
         keyspace = self._keyspace
         keyspace.context.publish = self._publish
+        keyspace.context.logs_replies = self.batch.origin is not None
         try:
             extra_items = 0
             for position, item in enumerate(self.batch.items):
@@ -124,7 +125,7 @@ class Speculation:
             keyspace.end_entry()
         finally:
             keyspace.context.effects = keyspace.context.publish = None
-            keyspace.context.applying = False
+            keyspace.context.applying = keyspace.context.logs_replies = False
 
     def _completes_pipeline(self, position: int) -> bool:
         """Return whether a full entry takes an item: a failover could come before the next entry."""

@@ -1,12 +1,14 @@
-"""Cursors: the finished results of aggregations, which one node hands out in parts."""
+"""Cursors: the results of aggregations, which one node hands out in parts."""
 
-from dataclasses import dataclass
+from collections import deque
+from dataclasses import dataclass, field
 from typing import Final
 
 from respkv.clock import Clock, Rng
 from respkv.errors import CommandError
-from respkv.search.aggregation.rows import HELD_BYTES_MAX
+from respkv.search.aggregation.rows import HELD_BYTES_MAX, Held
 from respkv.search.arguments import invalid
+from respkv.steps import Steps
 from respkv.wire.reply import Reply
 
 CURSORS_MAX: Final = 128  # of one index
@@ -16,13 +18,38 @@ NOT_FOUND: Final = (
 
 
 @dataclass
+class Output:
+    """The rows that a pipeline has finished, and no client has read."""
+
+    rows: deque[Reply] = field(default_factory=deque)
+    sizes: deque[int] = field(default_factory=deque)
+    held: Held = field(default_factory=Held)
+
+    def add(self, row: Reply, size: int) -> None:
+        self.held.add(size)
+        self.rows.append(row)
+        self.sizes.append(size)
+
+    def take(self, count: int) -> list[Reply]:
+        taken = range(min(count, len(self.rows)))
+        self.held.size -= sum([self.sizes.popleft() for _ in taken])
+        return [self.rows.popleft() for _ in taken]
+
+
+@dataclass
 class Cursor:
-    rows: list[Reply]  # in reverse order
+    output: Output
+    pipeline: Steps[None] | None  # adds the remaining rows to `output`
+    pipeline_bytes: int
     total: int
-    size: int
     count: int
     idle_ms: int
+    number: int = 0
     expires_ms: int = 0
+    has_failed: bool = False
+
+    def size(self) -> int:
+        return self.output.held.size + (self.pipeline_bytes if self.pipeline else 0)
 
 
 class Cursors:
@@ -42,21 +69,28 @@ class Cursors:
                 at: each for at, each in self._by_id.items() if each.expires_ms >= now_ms
             }
 
-    def keep(self, cursor: Cursor, number: int = 0) -> int:
-        """Return the cursor's ID, or 0 if it has no rows left."""
-        if not cursor.rows:
+    def keep(self, cursor: Cursor) -> int:
+        """Add or renew a cursor. Return its ID, or 0 if it has no rows left."""
+        if not cursor.output.rows:
+            self.remove(cursor)
             return 0
-        size = sum([each.size for each in self._by_id.values()], cursor.size)
-        if not number and (len(self) >= CURSORS_MAX or size > HELD_BYTES_MAX):
-            raise invalid("this index has too many open cursors; end some with FT.CURSOR DEL")
-        number = number or 1 + self._rng.below(2**53 - 1)  # JavaScript has no larger integers
-        cursor.expires_ms = self._clock.monotonic_ms() + cursor.idle_ms
-        self._by_id[number] = cursor
-        return number
+        if not cursor.number:
+            size = sum([each.size() for each in self._by_id.values()], cursor.size())
+            if len(self) >= CURSORS_MAX or size > HELD_BYTES_MAX:
+                raise invalid("this index has too many open cursors; end some with FT.CURSOR DEL")
+            cursor.number = 1 + self._rng.below(2**53 - 1)  # JavaScript has no larger integers
+            self._by_id[cursor.number] = cursor
+        self.renew(cursor)
+        return cursor.number
 
-    def take(self, number: int) -> Cursor:
-        """Remove a cursor, and return it."""
+    def renew(self, cursor: Cursor) -> None:
+        cursor.expires_ms = self._clock.monotonic_ms() + cursor.idle_ms
+
+    def find(self, number: int) -> Cursor:
         self.expire()
         if number not in self._by_id:
             raise CommandError(NOT_FOUND)
-        return self._by_id.pop(number)
+        return self._by_id[number]
+
+    def remove(self, cursor: Cursor) -> None:
+        self._by_id.pop(cursor.number, None)

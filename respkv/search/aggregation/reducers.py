@@ -118,6 +118,7 @@ class _First(Reducer):
         self._by, self._is_descending = by, is_descending
         self._value: Value = None
         self._rank: Any = None
+        self._size = 2 * size_of_value(None)  # which the group has counted
 
     def add(self, row: Row) -> None:
         by = None if self._by is None else row.get(self._by)
@@ -127,6 +128,9 @@ class _First(Reducer):
         )
         if is_better or not self._count:
             self._value, self._rank = row.get(self._field), rank
+            size = size_of_value(self._value) + size_of_value(by)
+            self._held.add(size - self._size)
+            self._size = size
         self._count += 1
 
     def result(self) -> Value:

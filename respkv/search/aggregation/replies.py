@@ -4,22 +4,23 @@ from functools import partial
 from typing import Final
 
 from respkv.errors import CommandError
-from respkv.search.aggregation.cursors import Cursor, Cursors
+from respkv.search.aggregation.cursors import NOT_FOUND, Cursor, Cursors, Output
 from respkv.search.aggregation.request import Aggregation
-from respkv.search.aggregation.rows import CHUNK_ROWS, Held, Row, Rows
+from respkv.search.aggregation.rows import CHUNK_ROWS, Row, Rows, size_of_row
 from respkv.search.aggregation.stages import Evaluate, Group, Limit
 from respkv.search.aggregation.values import printed
 from respkv.search.arguments import invalid
-from respkv.steps import Steps
+from respkv.steps import Steps, finish
 from respkv.wire.reply import MapReply, PerProtocol, Reply, SteppedReply
 
 ROWS_MAX: Final = 100_000  # of one reply
+AHEAD_BYTES_MAX: Final = 4 << 20  # of the rows that a cursor computes before they are asked for
 _INLINE_STEPS: Final = 16
 
 
 def aggregated(request: Aggregation, rows: Rows, cursors: Cursors) -> Reply:
     """Return the reply; it is computed in steps unless a few of them suffice."""
-    steps = _run(request, rows, cursors)
+    steps = _or_error(_run(request, rows, cursors))
     try:
         for _ in range(0 if rows.is_long else _INLINE_STEPS):
             next(steps)
@@ -28,29 +29,45 @@ def aggregated(request: Aggregation, rows: Rows, cursors: Cursors) -> Reply:
     return SteppedReply(steps, [])
 
 
+def _or_error(steps: Steps[Reply]) -> Steps[Reply]:
+    try:
+        return (yield from steps)
+    except CommandError as error:
+        return CommandError(error.text)
+
+
 def _run(request: Aggregation, rows: Rows, cursors: Cursors) -> Steps[Reply]:
-    chunks, held = rows.chunks, Held()
+    count: int | None = rows.count
+    for stage in request.stages:
+        count = None if count is None else stage.expect(count)
+    output = Output()
+    pipeline = _pipeline(request, rows, output)
+    cursor = Cursor(output, None, rows.size, 0, request.cursor_rows, request.idle_ms)
+    # The first reply has the total, so the pipeline can only be suspended if that is known.
+    may_suspend = request.cursor_rows and count is not None and rows.can_wait
+    for step in pipeline:
+        if len(output.rows) > ROWS_MAX and not request.cursor_rows:
+            raise invalid(f"a reply may have at most {ROWS_MAX} rows; add LIMIT or WITHCURSOR")
+        yield step
+        if may_suspend and output.held.size > max(AHEAD_BYTES_MAX, rows.size):
+            cursor.pipeline = pipeline
+            break
+    cursor.total = _total(request, len(output.rows) if count is None else count)
+    if not request.cursor_rows:
+        return PerProtocol(partial(_shape, cursor.total, list(output.rows)))
+    return (yield from _reading(cursors, cursor, cursor.count))
+
+
+def _pipeline(request: Aggregation, rows: Rows, output: Output) -> Steps[None]:
+    chunks = rows.chunks
     for stage in request.stages:
         chunks = stage.run(chunks)
     # As in Redis, a field that a document lacks is left out, but a group may be that of null.
     kept = {name for each in request.stages if isinstance(each, Group) for name in each.fields}
-    results: list[Reply] = []
-    try:
-        for chunk in chunks:
-            held.add_rows(chunk)
-            for row in chunk:
-                results.append((yield from _printing(row, kept)))
-            if len(results) > ROWS_MAX and not request.cursor_rows:
-                raise invalid(f"a reply may have at most {ROWS_MAX} rows; add LIMIT or WITHCURSOR")
-            yield 0
-        total = _total(request, len(results))
-        if not request.cursor_rows:
-            return PerProtocol(partial(_shape, total, results))
-        results.reverse()
-        cursor = Cursor(results, total, held.size, request.cursor_rows, request.idle_ms)
-        return next_part(cursors, cursor, 0)
-    except CommandError as error:
-        return CommandError(error.text)
+    for chunk in chunks:
+        for row in chunk:
+            output.add((yield from _printing(row, kept)), size_of_row(row))
+        yield 0 if rows.view is None else rows.view.next_step()
 
 
 def _printing(row: Row, kept: set[bytes]) -> Steps[Reply]:
@@ -77,12 +94,31 @@ def _total(request: Aggregation, rows: int) -> int:
     return rows
 
 
-def next_part(cursors: Cursors, cursor: Cursor, number: int) -> Reply:
+def next_part(cursors: Cursors, cursor: Cursor) -> Reply:
     """Return a cursor's next rows, and its ID unless they are the last."""
-    count = min(cursor.count, ROWS_MAX)
-    part = cursor.rows[: -count - 1 : -1]
-    del cursor.rows[-count:]
-    return PerProtocol(partial(_shape_part, cursor.total, part, cursors.keep(cursor, number)))
+    steps = _or_error(_reading(cursors, cursor, cursor.count))
+    return finish(steps) if cursor.pipeline is None else SteppedReply(steps, [])
+
+
+def _reading(cursors: Cursors, cursor: Cursor, count: int) -> Steps[Reply]:
+    """Several of these may run for one cursor. One more row than `count` shows that it goes on."""
+    count = min(count, ROWS_MAX)
+    while cursor.pipeline is not None and len(cursor.output.rows) <= count:
+        cursors.renew(cursor)
+        try:
+            step = next(cursor.pipeline)
+        except StopIteration:
+            cursor.pipeline = None
+        except Exception:
+            cursor.has_failed = True  # no other reader may take this for the end of the rows
+            cursors.remove(cursor)
+            raise
+        else:
+            yield step
+    if cursor.has_failed:
+        raise CommandError(NOT_FOUND)
+    part = cursor.output.take(count)
+    return PerProtocol(partial(_shape_part, cursor.total, part, cursors.keep(cursor)))
 
 
 def _shape_part(total: int, rows: list[Reply], number: int, protocol: int) -> Reply:

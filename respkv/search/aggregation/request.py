@@ -37,7 +37,6 @@ class Aggregation(Query):
 
     def __init__(self, items: list[bytes], schema: Schema, stopwords: frozenset[bytes]) -> None:
         self.stages: list[Stage] = []
-        self._schema = schema
         self._loaded: dict[bytes, bytes] = {}  # fields or paths, by their name in a row
         self._needed: dict[bytes, None] = {}  # what stages read of a document's row
         self._made: set[bytes] = set()  # by the stages so far
@@ -53,10 +52,16 @@ class Aggregation(Query):
         yield from self._loaded.items()
         for name in self._needed:
             if name not in given and name not in self._loaded:
-                if name == KEY or name in self._schema.fields:
+                if name == KEY or name in self.schema.fields:
                     yield name, name
                 elif not self.loads_all:
                     raise _unknown(name)
+
+    def needed_fields(self) -> set[bytes]:
+        """A hash field can be loaded instead, but only the index flattens the values of JSON."""
+        read = {*self._loaded.values(), *(self._needed.keys() - self._loaded.keys())}
+        fields = self.schema.fields.keys() & read if self.schema.is_json else set()
+        return super().needed_fields() | fields
 
     def reads(self, name: bytes) -> bool:
         """Return whether a stage reads this field of a document's row."""
@@ -138,7 +143,10 @@ class Aggregation(Query):
         elif option in ("LIMIT", "MAX"):
             offset, count = [parse_count(word, option) for word in words]
             if count or option == "LIMIT":
-                self.stages.append(Limit(offset, count))
+                limit = Limit(offset, count)
+                if self.stages and isinstance(self.stages[-1], Sort):
+                    self.stages[-1].limit = limit
+                self.stages.append(limit)
         elif option == "SORTBY":
             self.stages.append(Sort(order := _parse_order(Arguments(words))))
             self._read([name for name, _ in order])

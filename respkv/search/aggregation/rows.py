@@ -6,12 +6,13 @@ from typing import Final
 
 from respkv.search.aggregation.values import Value, size_of_value
 from respkv.search.arguments import invalid
+from respkv.search.documents import View
 
 CHUNK_ROWS: Final = 256
 HELD_BYTES_MAX: Final = 512 << 20
 
 Row = dict[bytes, Value]
-Chunks = Iterator[list[Row]]  # a chunk may be empty
+Chunks = Iterator[list[Row]]  # a chunk may be empty; a stage yields at least one for each it gets
 
 
 @dataclass
@@ -19,7 +20,11 @@ class Rows:
     """The input of a pipeline. `is_long`: other clients must be served while it runs."""
 
     chunks: Chunks
+    count: int
+    size: int  # of what was copied from the index, in bytes
     is_long: bool
+    can_wait: bool  # it holds no documents or files, so an idle cursor may keep it
+    view: View | None
 
 
 class Held:
@@ -36,4 +41,8 @@ class Held:
             )
 
     def add_rows(self, rows: list[Row]) -> None:
-        self.add(sum([sum(map(size_of_value, row.values()), 200) for row in rows]))
+        self.add(sum(map(size_of_row, rows)))
+
+
+def size_of_row(row: Row) -> int:
+    return sum(map(size_of_value, row.values()), 200)

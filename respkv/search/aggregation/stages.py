@@ -1,5 +1,6 @@
 """The stages of a pipeline. Each turns chunks of rows into chunks of rows."""
 
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from heapq import merge
 from itertools import islice, product
@@ -19,6 +20,10 @@ class Stage:
     def run(self, chunks: Chunks) -> Chunks:
         raise NotImplementedError
 
+    def expect(self, count: int) -> int | None:
+        """Learn the number of rows that it will get; return how many it yields, if that follows."""
+        return None
+
 
 @dataclass
 class Evaluate(Stage):
@@ -27,6 +32,9 @@ class Evaluate(Stage):
     expression: Expression
     size: int
     name: bytes | None
+
+    def expect(self, count: int) -> int | None:
+        return None if self.name is None else count
 
     def run(self, chunks: Chunks) -> Chunks:
         step = max(_STEP_PARTS // self.size, 1)
@@ -43,17 +51,26 @@ class Evaluate(Stage):
 
 @dataclass
 class Limit(Stage):
-    """Afterwards, `total` is the number of rows that it got."""
+    """Afterwards, `total` is the number of rows before the limit."""
 
     offset: int
     count: int
     total: int = 0
+    _knows_total: bool = False  # so it need not read the rows after its last
+
+    def expect(self, count: int) -> int:
+        self.total, self._knows_total = count, True
+        return max(min(count - self.offset, self.count), 0)
 
     def run(self, chunks: Chunks) -> Chunks:
+        seen = 0
         for rows in chunks:
-            start = self.offset - self.total
-            self.total += len(rows)
+            start = self.offset - seen
+            seen += len(rows)
+            self.total = max(self.total, seen)
             yield rows[max(start, 0) : max(start + self.count, 0)]
+            if self._knows_total and seen >= self.offset + self.count:
+                return
 
 
 @dataclass
@@ -99,19 +116,34 @@ class Sort(Stage):
     """A stable merge sort. Null comes last in either direction."""
 
     order: list[tuple[bytes, bool]]  # fields, and whether they descend
+    limit: Limit | None = None  # the next stage; rows that cannot pass it are dropped early
 
     def run(self, chunks: Chunks) -> Chunks:
         runs: list[list[Row]] = [[]]
-        held = Held()
+        held, total, count = Held(), 0, 0
+        wanted = None if self.limit is None else self.limit.offset + self.limit.count
         for rows in chunks:
             held.add_rows(rows)
+            total, count = total + len(rows), count + len(rows)
             runs[-1] += rows
             if len(runs[-1]) * len(self.order) >= _RUN_ROWS:
                 runs[-1].sort(key=self._key)
                 runs.append([])
             yield []
+            if wanted is not None and count > 2 * wanted:
+                merged, runs, held, count = self._merged(runs, wanted), [[], []], Held(), wanted
+                for best in merged:
+                    held.add_rows(best)
+                    runs[0] += best
+                    yield []
+        if self.limit is not None:
+            self.limit.expect(total)
+        yield from self._merged(runs, count)
+
+    def _merged(self, runs: list[list[Row]], count: int) -> Chunks:
+        """Yield the first rows of the runs, of which only the last is not sorted yet."""
         runs[-1].sort(key=self._key)
-        merged = merge(*runs, key=self._key)
+        merged = islice(merge(*map(_consumed, runs), key=self._key), count)
         while rows := list(islice(merged, CHUNK_ROWS // 2)):
             yield rows
 
@@ -126,6 +158,13 @@ class Sort(Stage):
                 kind, rank = -kind, -rank if kind < 2 else _Reversed(rank)
             key += kind, rank
         return key
+
+
+def _consumed(rows: list[Row]) -> Iterator[Row]:
+    """Remove and yield each row, so that they are not all freed in one step."""
+    rows.reverse()
+    while rows:
+        yield rows.pop()
 
 
 @dataclass(slots=True)

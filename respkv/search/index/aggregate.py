@@ -13,7 +13,7 @@ from respkv.search.aggregation.request import KEY, SCORE, Aggregation
 from respkv.search.aggregation.rows import CHUNK_ROWS, Chunks, Row, Rows
 from respkv.search.aggregation.values import Stored
 from respkv.search.arguments import invalid, number_or_nan, quoted
-from respkv.search.documents import Load, Source, size_of
+from respkv.search.documents import Load, Source, View, size_of, view_for
 from respkv.search.index.documents import Documents, content_of, loaded
 from respkv.search.index.fields.base import FirstValues
 from respkv.search.index.results import check_size, format_value, is_long
@@ -21,6 +21,7 @@ from respkv.search.index.search import Matches
 from respkv.search.index.structures.columns import Array
 
 _CHUNK_BYTES: Final = 256 << 10
+_PROBED_BYTES: Final = 1 << 20
 _ADVICE: Final = "select fewer documents, or use only TAG and NUMERIC fields, which need no loading"
 
 
@@ -47,16 +48,25 @@ class Aggregate(Matches):
             self._add(copy, label, name)
             copy.empty_row[label] = None
         if copy.identifiers or request.loads_all:
-            copy.sources = self._sources(keys.strings.take(ids.tolist()), _ADVICE)
+            fields = tuple({identifier: None for identifier, _ in copy.identifiers.values()})
+            copy.view = view_for(
+                self._load, len(ids), request.schema, None if request.loads_all else fields
+            )
+            if copy.view is None:
+                copy.sources = self._sources(keys.strings.take(ids.tolist()), _ADVICE)
         if self._documents.schema.is_json:
             paths = [identifier for identifier, _ in copy.identifiers.values()]
             copy.paths = dict(zip(paths, compile_paths(paths), strict=True))
-        return Rows(copy.chunks(), is_long(len(ids), copy.sources))
+        size = 8 * keys.ids.end * (4 + 2 * len(copy.columns))
+        in_steps = copy.view is not None or is_long(len(ids), copy.sources)
+        return Rows(copy.chunks(), len(ids), size, in_steps, not copy.sources, copy.view)
 
     def _add(self, copy: "_Copy", label: bytes, name: bytes) -> None:
-        schema, index = self._documents.schema, self._documents.fields.get(name)
-        self._context.charge(20 * len(copy.ids))
-        request = self._request
+        request, schema = self._request, self._request.schema
+        field, index = schema.fields.get(name), self._documents.fields.get(name)
+        work = 20 * len(copy.ids)
+        if not schema.is_json and 2 * work > self._context.work_left:
+            index = None  # the documents have the same values, and are read in steps
         if wants_all := schema.is_json and request.dialect >= 3 and not request.reads(label):
             copy.as_arrays.add(label)
         if name == KEY:
@@ -64,14 +74,15 @@ class Aggregate(Matches):
             copy.columns[label] = lambda places: keys_of(ids[places].tolist())
         elif name in self._plan.distances or (name == SCORE and name in copy.columns):
             copy.columns[label] = copy.columns[name]
-        elif index is None:
+        elif field is None:
             if schema.is_json and not name.startswith(b"$"):
                 raise invalid(f"Property {quoted(name)} not loaded nor in schema; LOAD a JSON path")
             copy.identifiers[label] = name, False
-        elif not wants_all and (values := index.first_values(copy.ids)):
+        elif index and not wants_all and (values := index.first_values(copy.ids)):
+            self._context.charge(work)
             copy.columns[label] = values
         else:
-            copy.identifiers[label] = index.field.identifier, index.field.kind == "NUMERIC"
+            copy.identifiers[label] = field.identifier, field.kind == "NUMERIC"
 
 
 def _numbers(values: Array) -> FirstValues:
@@ -79,7 +90,7 @@ def _numbers(values: Array) -> FirstValues:
 
 
 class _Copy:
-    """It refers to nothing that the index or the keyspace will change."""
+    """No later change of the index or the keyspace affects its rows."""
 
     def __init__(
         self, ids: Array, keys_of: Callable[[list[int]], list[bytes]], request: Aggregation
@@ -91,27 +102,49 @@ class _Copy:
         self.identifiers: dict[bytes, tuple[bytes, bool]] = {}  # with: it is a NUMERIC field
         self.paths: dict[bytes, Path] = {}
         self.sources: list[Source | Callable[[], Source]] = []
+        self.view: View | None = None  # in place of `sources`
         self.as_arrays: set[bytes] = set()  # the labels that get all values of their path, as JSON
         self._loads_all = request.loads_all
+        self._is_by_key = request.nearest is None
 
     def chunks(self) -> Chunks:
-        size = 0
         for places in self._ordered():
             rows = [self.empty_row.copy() for _ in range(len(places))]
             for label, column in self.columns.items():
                 for row, value in zip(rows, column(places), strict=True):
                     row[label] = value
-            pause_at = size + _CHUNK_BYTES
-            read = 0
-            for row, place in zip(rows, places.tolist(), strict=True) if self.sources else ():
-                source = loaded(self.sources[place])
-                self.sources[place] = b""
-                size += self._fill(row, source)
-                check_size(size)
-                if (read := read + size_of(source) + 2_000) > _CHUNK_BYTES or size > pause_at:
-                    read, pause_at = 0, size + _CHUNK_BYTES
-                    yield []
-            yield rows
+            if self.view is not None:
+                yield from self._from_view(self.view, rows, self.keys_of(self.ids[places].tolist()))
+            elif self.sources:
+                yield from self._filled(rows, map(self._take_source, places.tolist()))
+            else:
+                yield rows
+
+    def _take_source(self, place: int) -> Source:
+        source, self.sources[place] = self.sources[place], b""
+        return loaded(source)
+
+    def _from_view(self, view: View, rows: list[Row], keys: list[bytes]) -> Chunks:
+        while keys:
+            if self._is_by_key:
+                view.lowest_key = keys[0]
+            count = view.probe(keys, _PROBED_BYTES)
+            yield []
+            part, rows[:count] = rows[:count], []
+            yield from self._filled(part, map(view.take, keys[:count]))
+            del keys[:count]
+
+    def _filled(self, rows: list[Row], sources: Iterator[Source]) -> Chunks:
+        """Consume `rows`, so that only one chunk of loaded fields is in memory."""
+        chunk, work = [], 0
+        rows.reverse()
+        for source in sources:
+            chunk.append(rows.pop())
+            check_size(size := self._fill(chunk[-1], source))
+            if (work := work + size + size_of(source) + 2_000) > _CHUNK_BYTES:
+                yield chunk
+                chunk, work = [], 0
+        yield chunk
 
     def _ordered(self) -> Iterator[Array]:
         order = self.ranks.argsort()

@@ -4,6 +4,7 @@ from typing import Final
 
 from pyroaring import BitMap
 
+from respkv.errors import CommandError
 from respkv.scripts.preemption import checkpoint
 from respkv.search.aggregation.request import Aggregation
 from respkv.search.aggregation.rows import Rows
@@ -25,7 +26,7 @@ _EMPTY_FIELD_BYTES: Final = 12_000
 class Index:
     def __init__(self, name: bytes, schema: Schema) -> None:
         self.name = name
-        self.schema = schema
+        self.schema = schema  # of queries; FT.ALTER may add fields that the documents lack
         self._stopwords = stopwords_of(schema)
         self._memory = Memory()
         self._documents = Documents(schema, self._memory)
@@ -52,6 +53,15 @@ class Index:
     def remove(self, key: bytes) -> None:
         """Remove a document, if it is present."""
         self._documents.remove(key)
+
+    def can_answer(self, argv: list[bytes]) -> bool:
+        """Return whether it has all fields that a call of FT.SEARCH or FT.AGGREGATE needs."""
+        parse = Request if argv[0].upper() == b"FT.SEARCH" else Aggregation
+        try:
+            needed = parse(argv[2:], self.schema, self._stopwords).needed_fields()
+        except CommandError:  # which is the answer
+            return True
+        return needed <= self._documents.fields.keys()
 
     def search(self, arguments: list[bytes], load: Load) -> Reply:
         """Answer FT.SEARCH. The reply keeps what `load` returns, which must not change later."""
@@ -91,7 +101,9 @@ class Index:
         return [each for each in self._documents.fields.values() if isinstance(each, TextIndex)]
 
     def info(self, fraction_indexed: float, cursors: int) -> Reply:
-        return describe(self.name, self._documents, self.memory_bytes(), fraction_indexed, cursors)
+        return describe(
+            self.name, self.schema, self._documents, self.memory_bytes(), fraction_indexed, cursors
+        )
 
     def memory_bytes(self) -> int:
         """Estimate the memory in use, without space that removed documents left for reuse."""

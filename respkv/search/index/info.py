@@ -19,9 +19,14 @@ _FOREIGN: Final = (
 
 
 def describe(
-    name: bytes, documents: Documents, size: int, fraction_indexed: float, cursors: int
+    name: bytes,
+    schema: Schema,
+    documents: Documents,
+    size: int,
+    fraction_indexed: float,
+    cursors: int,
 ) -> Reply:
-    failures, stopwords = documents.failures, documents.schema.stopwords
+    failures, stopwords = documents.failures, schema.stopwords
     key, reason = failures.example() if failures else (b"N/A", b"N/A")
     state = {
         "num_docs": len(documents.ids),
@@ -46,7 +51,7 @@ def describe(
             "last indexing error key": key,
         },
     }
-    return PerProtocol(partial(_shape, name, documents.schema, state))
+    return PerProtocol(partial(_shape, name, schema, state))
 
 
 def _double(number: float) -> DoubleText:

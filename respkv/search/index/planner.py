@@ -131,7 +131,7 @@ class Plan:
     def _distances_from(self, node: tree.Similar) -> Distances:
         distances = Distances(self._context, self._fields[node.field], node.vector)
         if node.alias:
-            if node.alias in self._fields or node.alias in self.distances:
+            if node.alias in self._request.schema.fields or node.alias in self.distances:
                 raise invalid(f"Property {quoted(node.alias)} already exists; rename the distance")
             self.distances[node.alias] = distances
         return distances

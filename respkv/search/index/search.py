@@ -1,14 +1,14 @@
 """Runs one FT.SEARCH: finds the matches, orders them, and loads one page."""
 
 from collections.abc import Callable
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, Final
 
 import numpy as np
 from pyroaring import BitMap
 
 from respkv.search.arguments import invalid, quoted
-from respkv.search.documents import Load, Source, size_of
+from respkv.search.documents import Load, Source, size_of, view_for
 from respkv.search.index.documents import Documents, content_of, loaded
 from respkv.search.index.matching import Among, Context
 from respkv.search.index.ordering import Criterion, by_values, descending, select_page
@@ -98,11 +98,14 @@ class Search(Matches):
         for name in self._plan.distances if request.has_content else ():
             self._context.charge(500 * len(page) * len(request.returned or [name]), _PAGE_ADVICE)
             distances[name] = self._distance(name)(np.array(page, np.uint32)).tolist()
-        results = Results(self._documents.schema, request, total, keys, distances)
+        results = Results(request.schema, request, total, keys, distances)
         if request.has_scores:
             results.scores = self._final_scores(np.array(page, np.uint32)).tolist()
         if request.has_content and results.needs_sources():
-            results.sources = self._sources(keys, _PAGE_ADVICE)
+            if view := view_for(self._load, len(keys), request.schema, None):
+                results.sources = [partial(view.take, key) for key in keys]
+            else:
+                results.sources = self._sources(keys, _PAGE_ADVICE)
         return results.reply()
 
     def _page(self, start: int, stop: int) -> list[int]:

@@ -4,6 +4,7 @@ from typing import Final
 
 from respkv.search.arguments import Arguments, invalid, parse_count, quoted, unsupported
 from respkv.search.query import tree
+from respkv.search.query.needed_fields import fields_of
 from respkv.search.query.parser import Parser, parse_slop
 from respkv.search.query.values import find_field, make_circle, make_range, parse_number
 from respkv.search.schema import FIELDS_MAX, Schema, parse_language
@@ -39,6 +40,7 @@ class Query:
     def __init__(self, items: list[bytes], schema: Schema, stopwords: frozenset[bytes]) -> None:
         if len(items) > ARGUMENTS_MAX:
             raise invalid(f"{self.command} may have at most {ARGUMENTS_MAX} arguments")
+        self.schema = schema  # after FT.ALTER, it may have more fields than the index
         self.language = schema.language
         self.parameters: dict[bytes, bytes] = {}
         self._stopwords = stopwords
@@ -51,6 +53,16 @@ class Query:
         root = parser.parse(self._text_fields)
         self.root = tree.And([root, *self._filters]) if self._filters else root
         self.nearest = parser.nearest
+
+    def needed_fields(self) -> set[bytes]:
+        """Return the fields of the schema that an index must have to answer."""
+        names = {*fields_of(self.root), *fields_of(self.nearest)}
+        return {
+            name
+            for name, field in self.schema.fields.items()
+            if name in names
+            or (None in names and field.kind == "TEXT" and "NOINDEX" not in field.flags)
+        }
 
     def _parse_option(self, option: str, arguments: Arguments, schema: Schema) -> None:
         match option:
@@ -105,6 +117,9 @@ class Request(Query):
     returned: dict[bytes, bytes] | None = None  # fields or paths, by their name in the reply
     sort_by: bytes | None = None
     is_descending = False
+
+    def needed_fields(self) -> set[bytes]:
+        return super().needed_fields() | (self.schema.fields.keys() & {self.sort_by})
 
     def _parse_option(self, option: str, arguments: Arguments, schema: Schema) -> None:
         match option:

@@ -58,7 +58,7 @@ class Search:
             return 0
         assert isinstance(reply, list), f"a search failed: {reply}"
         prefixes = tuple(definition[5 : definition.index(b"SCHEMA")])
-        corpus, contents = Corpus({}, definition[-1]), {}
+        corpus, contents = Corpus({}, definition[definition.index(b"DISTANCE_METRIC") + 1]), {}
         for key, value in zip(self._keys, values, strict=True):
             if value and not isinstance(value, Exception) and key.startswith(prefixes):
                 is_json = self._kind == "JSON"
