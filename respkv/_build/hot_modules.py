@@ -29,6 +29,7 @@ MODULES = {
     ),
     "keyspace/cache/": (*("cache", "keys", "miss_sample", "origins", "page", "pinned", "subtables"), "sharded_dict", "value_records"),
     "keyspace/cluster_wide/": ("functions", "indexes", "settings", "users", "versioned"),
+    "keyspace/flat/": ("columns", "forms", "order"),
     "keyspace/paged/": (
         *("expiring_hashes", "forms", "hash", "list"),
         *("scored", "set", "stream", "tree", "zset"),

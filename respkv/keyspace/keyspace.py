@@ -247,6 +247,8 @@ class Keyspace:
                 self.local.stats.misses += 1
                 self.notify(KEY_MISS, b"keymiss", key)
             return None
+        if cached.spared:
+            self._cache.use_flat(cached, self.context.leader_ms)
         value = cached.value
         if not self.context.applying:
             self.local.stats.hits += 1
@@ -267,9 +269,10 @@ class Keyspace:
 
     def _cached_key(self, key: bytes) -> CachedKey | None:
         cached = self._cached.get(key)
+        if (cached is None or cached.spared) and not self.context.applying:
+            self._budget.trim()  # the cache grows if this read loads or thaws the value
+            cached = None if cached is None else self._cached.get(key)
         if cached is None:
-            if not self.context.applying:
-                self._budget.trim()
             return None
         # `cached.key` is the argument object of the command that cached the key. If that is this
         # command, the value was just read from its record, which is neither a hit nor a second use.

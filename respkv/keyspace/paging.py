@@ -12,6 +12,7 @@ from respkv.keyspace.cache.subtables import Subtables
 from respkv.keyspace.database import Database
 from respkv.keyspace.lazyfree import LazyFreeQueue
 from respkv.keyspace.paged.forms import in_other_form, is_misplaced, may_page
+from respkv.keyspace.types.collection import UNPAGED_BYTES
 from respkv.keyspace.types.feed import Feed
 from respkv.keyspace.types.streams.stream import Stream
 from respkv.keyspace.types.values import Container
@@ -38,6 +39,7 @@ def page_if_reloaded(database: Database, cached: CachedKey, lazy_free: LazyFreeQ
     if (
         isinstance(value, Container)
         and value.references() > RELOADED_ELEMENTS
+        and not (cached.spared and cached.size - cached.spared < 2 * UNPAGED_BYTES)
         and database.cache.was_missed(cached)
         and may_page(value, registry)
         and len(registry.by_number) < SUBTABLES_MAX

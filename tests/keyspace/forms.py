@@ -1,9 +1,12 @@
-"""Forces a keyspace's small values into their packed or unpacked form, between commands."""
+"""Forces a keyspace's values into their packed, flat or unpacked form, between commands."""
 
 from collections.abc import Callable
 
+from respkv.keyspace.flat.columns import Columns
+from respkv.keyspace.flat.forms import columns_of, flattened
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.packing import pack, unpack
+from respkv.keyspace.types.collection import IndexedContainer
 from respkv.keyspace.types.packed import Packed
 from respkv.keyspace.types.values import Container
 
@@ -23,3 +26,17 @@ def change_forms(keyspace: Keyspace, wants_packed: Callable[[], bool]) -> tuple[
                 unpack(database, key, value)
                 unpacked += 1
     return packed, unpacked
+
+
+def flatten_some(keyspace: Keyspace, wants_flat: Callable[[], bool]) -> list[Columns]:
+    """Ask `wants_flat` for each value that may be flat, however small; return the new columns."""
+    found = []
+    for database in keyspace.databases.values():
+        for cached in list(database.cache.by_key.values()):
+            if cached.is_pinned or cached.spared or not isinstance(cached.value, Container):
+                continue
+            value = cached.value.unpacked()
+            if isinstance(value, IndexedContainer) and value.may_be_flat() and wants_flat():
+                database.change_form(cached.key, flattened(value))
+                found.append(columns_of(cached.value))
+    return [columns for columns in found if columns is not None]

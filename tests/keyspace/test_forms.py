@@ -8,6 +8,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from respkv.keyspace.debug_digest import value_digest
+from respkv.keyspace.flat.columns import SCANS_MAX
+from respkv.keyspace.flat.forms import columns_of, flattened
 from respkv.keyspace.paged.forms import in_memory, reloaded
 from respkv.keyspace.paged.pending import ID_BYTES, PagedIds
 from respkv.keyspace.paged.stream import PagedNodes
@@ -15,6 +17,7 @@ from respkv.keyspace.paged.tree import Tree
 from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_4, VALKEY_9
 from respkv.keyspace.strings.digests import StringHasher
 from respkv.keyspace.type_table.table import dump_value, neutral_of, shift_times
+from respkv.keyspace.types.collection import Collection
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.field_deadlines import NEVER, FieldDeadlines
 from respkv.keyspace.types.hash import Hash, MemoryHash
@@ -76,6 +79,24 @@ def packed(value, call: Call):
     return small if has_room and hasattr(small, call.method) else value.unpacked()
 
 
+def flat(value, call: Call):
+    """It thaws only where it must."""
+    if isinstance(value, Collection) and value.may_be_flat():
+        value = flattened(value)
+        value.columns.scans = -(1 << 30)
+        assert value.memory_bytes() == value.unpacked().memory_bytes()
+    return value
+
+
+def thawing(value, call: Call):
+    """It thaws in the middle of a call, and often stays so for the next."""
+    if columns_of(value) is None or len(call.method) % 2:
+        value = flat(value, call)
+    if (columns := columns_of(value)) is not None:
+        columns.scans = SCANS_MAX - 3
+    return value
+
+
 def paged(value, call: Call):
     return value if value.is_paged() else reloaded(value, call.registry)
 
@@ -94,7 +115,7 @@ def paged_nodes(nodes, call: Call):
     return nodes if nodes.count else PagedNodes(call.registry.new())
 
 
-FORMS = [unchanged, packed, paged, paged_later]
+FORMS = [unchanged, packed, flat, thawing, paged, paged_later]
 
 
 # --- calls: the first of a type also fills an empty value --------------------------------------
@@ -181,6 +202,8 @@ COLLECTION = {
     "packed": lambda v, c: state(packed_if_small(v)),
     "unpacked": lambda v, c: state(v.unpacked()),
     "may_need_other_form": lambda v, c: v.may_need_other_form(0) != v.is_paged(),
+    "may_be_flat": lambda v, c: v.may_be_flat(),
+    "is_better_flat": lambda v, c: v.is_better_flat(c.number()),
     "is_paged": lambda v, c: v.is_paged() == bool(v.subtables()),
     "subtables": lambda v, c: all(each.registry is c.registry for each in v.subtables()),
     "head": lambda v, c: not v.is_paged() or v.head() == v.copy().head(),

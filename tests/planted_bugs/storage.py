@@ -65,7 +65,12 @@ BUGS = [
     PlantedBug(
         "storage: the growth of a value is not charged to the budget",
         "keyspace/cache/cache.py",
-        [("        self.budget.used_bytes += growth\n", "")],
+        [("self.budget.used_bytes += growth - ", "self.budget.used_bytes -= ")],
+    ),
+    PlantedBug(
+        "storage: a flat sorted set removes the score of another member",
+        "keyspace/flat/columns.py",
+        [("8 * position, 8 * position + 8, 8 * moved", "8 * count - 8, 8 * count, 0")],
     ),
     PlantedBug(
         "pages: a leaf is freed while it has items",

@@ -5,7 +5,7 @@ from random import Random
 
 from respkv.keyspace.snapshots.state import state_digest
 from tests.commands.reference import Argv, Ours, split
-from tests.keyspace.forms import change_forms
+from tests.keyspace.forms import change_forms, flatten_some
 from tests.storage.stored_keyspace import StoredKeyspace, check_sizes
 
 NOW_MS = 1_798_000_000_000
@@ -67,6 +67,7 @@ class Pair:
             stored.compact_unsaved: 3,
             lambda: stored.keyspace.free_some(1 << steps): 4,
             lambda: change_forms(stored.keyspace, lambda: random.random() < 0.5): 2,
+            lambda: flatten_some(stored.keyspace, lambda: True): 8,
             stored.keyspace.used_bytes: 2,
             stored.end_checkpoint: 1,
             self.sweep: 2,

@@ -158,7 +158,7 @@ def test_a_restart_and_the_next_save_leave_the_elements_on_disk(fill: str, probe
 
 def test_a_medium_collection_gets_pages_only_when_it_is_loaded_twice() -> None:
     pair = Pair()
-    pair.run("SADD a " + " ".join(map(str, range(600))))
+    pair.run("SADD a " + " ".join(f"{number:0120}" for number in range(600)))
     for line in ("TTL a", "SCARD a", "TTL a", "SISMEMBER a 1"):
         pair.run(line)
         assert not pair.stored.keyspace.backing.subtables.by_number

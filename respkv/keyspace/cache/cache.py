@@ -11,6 +11,7 @@ lose a deadline, and be passed to `overwrite` and `remove`.
 """
 
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from respkv.keyspace.cache.miss_sample import MissSample
@@ -25,9 +26,12 @@ from respkv.keyspace.cache.value_records import (
     unloaded,
     weight_of,
 )
+from respkv.keyspace.flat.columns import SCANS_MAX, Columns
+from respkv.keyspace.flat.forms import columns_of, flattened
 from respkv.keyspace.strings.packed import VERBATIM_PACKER
 from respkv.keyspace.strings.shared import LARGE_BYTES, is_shared
-from respkv.keyspace.types.values import Unloaded, Value
+from respkv.keyspace.types.collection import IndexedContainer
+from respkv.keyspace.types.values import SMALL_ELEMENTS, Unloaded, Value
 from respkv.storage.damage import RecordLost
 from respkv.storage.records import Fetched
 from respkv.storage.table import Table, payload_in
@@ -50,7 +54,7 @@ class CachedKey:
 
     __slots__ = (
         "deadline_ms", "dirty_in", "is_pinned", "is_used", "key", "position", "size", "slot",
-        "stored_size", "value",
+        "spared", "stored_size", "value",
     )  # fmt: skip
 
     def __init__(self, key: bytes, value: Value, position: int) -> None:
@@ -62,6 +66,7 @@ class CachedKey:
         self.key = key
         self.position = position
         self.size = 0
+        self.spared: int = 0  # the part of `size` that is not charged; positive for a flat value
         self.stored_size = 0  # by its record's weight
         self.slot = BYPASSING  # in its `KeyList`
 
@@ -193,6 +198,7 @@ class Cache:
         self.stored_bytes: int = 0  # the `stored_size` of all keys; a subtable does not know it
         self._cold_bytes: int = 0  # the same for the keys that are not cached
         self._evictable = KeyList()
+        self._spared_bytes: int = 0  # by those keys
         self._hand = 0
         self._next_pending = 0
         # See `CacheBudget.admits`: a key's is this plus its position. 0: not in the budget's list.
@@ -200,7 +206,9 @@ class Cache:
 
     def typical_bytes(self, count: int) -> int:
         """Estimate the size of `count` keys that can be evicted."""
-        return count * self._evictable.size // max(len(self._evictable.keys), 1)
+        return (
+            count * (self._evictable.size - self._spared_bytes) // max(len(self._evictable.keys), 1)
+        )
 
     def is_complete(self) -> bool:
         """Return whether all keys are cached."""
@@ -297,7 +305,39 @@ class Cache:
     def _grow(self, cached: CachedKey, growth: int) -> None:
         cached.size += growth
         self._evictable.size += growth
-        self.budget.used_bytes += growth
+        self.budget.used_bytes += growth - self._spare(cached, columns_of(cached.value))
+
+    def _spare(self, cached: CachedKey, columns: Columns | None) -> int:
+        """Update `cached.spared`, and return its growth."""
+        growth = -cached.spared
+        if columns is not None:
+            flat = len(cached.key) + columns.size() if columns.objects is None else cached.size
+            growth += max(cached.size - flat, 1)
+            columns.on_thaw = partial(self._note_thaw, cached.key)
+        cached.spared += growth
+        self._spared_bytes += growth
+        return growth
+
+    def _note_thaw(self, key: bytes) -> None:
+        if (cached := self.by_key.get(key)) is not None and cached.spared:
+            self._grow(cached, 0)
+
+    def use_flat(self, cached: CachedKey, now_ms: int) -> None:
+        """Note a lookup. From the second on, a flat value thaws if there is room, or it is small."""
+        value, columns, budget = cached.value, columns_of(cached.value), self.budget
+        if columns is None or not isinstance(value, IndexedContainer):
+            return
+        has_room = budget.used_bytes + cached.spared < budget.limit_bytes // 16 * 15
+        if columns.second >= 0 and (has_room or not self._is_medium(value)):
+            columns.charge(SCANS_MAX)
+        if columns.objects is not None:
+            cached.value = value.unpacked()  # the flat value keeps forwarding to it
+            self._grow(cached, 0)
+        elif columns.second != now_ms >> 10:
+            columns.second, columns.scans = now_ms >> 10, 0
+
+    def _is_medium(self, value: IndexedContainer) -> bool:
+        return len(value) > min(SMALL_ELEMENTS, self.budget.paged_elements >> 2)
 
     def remove(self, cached: CachedKey) -> None:
         """Remove a key; the last key takes its position."""
@@ -359,11 +399,12 @@ class Cache:
     def _list(self, cached: CachedKey, value_size: int) -> None:
         cached.size = len(cached.key) + value_size
         self._evictable.add(cached)
-        self.budget.used_bytes += cached.size + CACHED_KEY_BYTES
+        spared = self._spare(cached, columns_of(cached.value))
+        self.budget.used_bytes += cached.size + CACHED_KEY_BYTES - spared
 
     def _unlist(self, cached: CachedKey) -> None:
         self._evictable.remove(cached)
-        self.budget.used_bytes -= cached.size + CACHED_KEY_BYTES
+        self.budget.used_bytes -= cached.size + CACHED_KEY_BYTES + self._spare(cached, None)
 
     def _listed(self, at: int) -> CachedKey:
         """Return one of the cached keys, for each number below their count."""
@@ -381,8 +422,19 @@ class Cache:
             if cached.is_used:
                 cached.is_used = False
             elif cached.dirty_in == CLEAN or not self._stays_dirty(cached):
-                self._evict(cached)
+                self._shrink(cached)
         return True
+
+    def _shrink(self, cached: CachedKey) -> None:
+        """Make an idle value flat, or else evict it."""
+        value = cached.value
+        if isinstance(value, IndexedContainer) and self._is_medium(value) and value.may_be_flat():
+            columns = columns_of(value)
+            if columns is None or columns.objects is not None:
+                cached.value = flattened(value)
+                self.resize(cached)
+                return
+        self._evict(cached)
 
     def _stays_dirty(self, cached: CachedKey) -> bool:
         is_large = cached.size > LARGE_BYTES
@@ -420,7 +472,7 @@ class Cache:
             cost_max -= WRITE_COST // 16
             if cached.dirty_in != CLEAN and cached.dirty_in != self.epoch:
                 self._write(cached)
-                cost_max -= WRITE_COST + cached.size
+                cost_max -= WRITE_COST + cached.size - cached.spared
 
     def rewrite(self, position: int) -> bool:
         """Replace a damaged record, by the next checkpoint; return False if it is not cached."""
@@ -444,9 +496,8 @@ class Cache:
         if self._first_number:
             self._first_number = 0
             self.budget.caches.remove(self)
-        self.budget.used_bytes -= self._evictable.size + CACHED_KEY_BYTES * len(
-            self._evictable.keys
-        )
+        charged = self._evictable.size - self._spared_bytes
+        self.budget.used_bytes -= charged + CACHED_KEY_BYTES * len(self._evictable.keys)
         self.budget = CacheBudget(UNLIMITED)
 
     def pop_cached(self) -> CachedKey:

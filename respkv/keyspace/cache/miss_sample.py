@@ -15,7 +15,7 @@ from zlib import crc32
 
 from mypy_extensions import i64
 
-from respkv.keyspace.cache.value_records import decode, weight_of
+from respkv.keyspace.cache.value_records import decode, loads_flat, weight_of
 from respkv.storage.records import Fetched
 from respkv.storage.table import payload_in
 
@@ -62,7 +62,9 @@ class MissSample:
             with suppress(OSError):
                 self._time_miss(record)
         if not i64(number) * _MULTIPLIER & self._mask:
-            self._sampled_bytes += len(key) + weight_of(record.data[0], payload_in(record.data))
+            kind, payload = record.data[0], payload_in(record.data)
+            size = len(payload) if loads_flat(kind, payload) else weight_of(kind, payload)
+            self._sampled_bytes += len(key) + size
             # A number alone is no identity: tables share numbers, and a removal passes one on.
             self._record(number << 32 | crc32(key))
 

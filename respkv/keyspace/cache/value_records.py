@@ -17,15 +17,18 @@ from struct import Struct
 from typing import Final
 
 from respkv.keyspace.cache.page import Page, load_page
+from respkv.keyspace.flat.columns import HASH, SET, ZSET
+from respkv.keyspace.flat.forms import load_flat
 from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.long_string import LongString
 from respkv.keyspace.strings.packed import Packer
 from respkv.keyspace.strings.shared import unpack_long
 from respkv.keyspace.type_table.table import LOADERS, PACKED_FORMS, TYPE_NAMES
+from respkv.keyspace.types.collection import FLAT_ELEMENT_BYTES
 from respkv.keyspace.types.packed import PACKED_BYTES, Packed, packed_if_small
 from respkv.keyspace.types.streams.node import Node, load_node
 from respkv.keyspace.types.streams.stream import Stream
-from respkv.keyspace.types.values import ATTACHED_BYTES, Container, Unloaded, Value
+from respkv.keyspace.types.values import ATTACHED_BYTES, SMALL_ELEMENTS, Container, Unloaded, Value
 from respkv.steps import Steps, finish
 
 STRING: Final = 0
@@ -104,7 +107,18 @@ def decode(kind: int, payload: bytes) -> Value:
         return load_page(payload)
     if kind == NODE:
         return load_node(DumpReader(payload))
+    if loads_flat(kind, payload):
+        value, head = load_flat(kind, payload, _CONTAINER.size), _CONTAINER.unpack_from(payload)
+        value.set_high_water_marks(head[1], head[2])
+        return value
     return finish(decoding(kind, DumpReader(payload), load_object))
+
+
+def loads_flat(kind: int, payload: bytes) -> bool:
+    """Return whether `decode` gives a flat value."""
+    count = int.from_bytes(payload[_CONTAINER.size : _CONTAINER.size + 4], "little")
+    is_medium = count > SMALL_ELEMENTS and len(payload) <= FLAT_ELEMENT_BYTES * count
+    return is_medium and kind in (HASH, SET, ZSET)
 
 
 def load_object(code: int, dump: DumpReader) -> Steps[Container]:

@@ -13,6 +13,7 @@ from respkv.keyspace.paged.set import PagedSet, open_set
 from respkv.keyspace.paged.stream import loading_stream, open_stream
 from respkv.keyspace.paged.zset import loading_zset, open_zset
 from respkv.keyspace.strings.dump_reader import DumpReader
+from respkv.keyspace.types.collection import Collection
 from respkv.keyspace.types.hash import EXPIRING_CODE, Hash
 from respkv.keyspace.types.list import List, loading_list
 from respkv.keyspace.types.set import Set, loading_set
@@ -53,9 +54,11 @@ def is_misplaced(value: Container, registry: Subtables) -> bool:
 
 
 def _has_shrunk(value: Container, registry: Subtables) -> bool:
-    size = value.memory_bytes()
+    size, limit = value.memory_bytes(), registry.budget.paged_elements
+    if value.heat and isinstance(value, Collection) and value.is_better_flat(limit):
+        return True  # only once it is used, or a restart would load all that 0.5.0 has paged
     return (
-        value.references() <= shrunk_elements(registry.budget.paged_elements)
+        value.references() <= shrunk_elements(limit)
         and size < ATTACHED_BYTES // 4
         and not needs_attachment(value, size)
     )

@@ -2,13 +2,16 @@
 
 from abc import abstractmethod
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, Final
 
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.types.pieces import Piece
 from respkv.keyspace.types.values import ATTACHED_BYTES, Container, shrunk_elements
 
 Rows = tuple[list[bytes], Any]  # fields or members, and their values or scores if they have any
+
+FLAT_ELEMENT_BYTES: Final = 256  # at most, on average; longer elements gain little from being flat
+UNPAGED_BYTES: Final = 32 << 10  # of a flat value; one of twice the size may be paged
 
 
 class Collection(Container):
@@ -31,9 +34,18 @@ class Collection(Container):
     def is_paged(self) -> bool:
         return self._is_paged
 
+    def may_be_flat(self) -> bool:
+        """Return whether its type and its elements suit the flat form (`keyspace/flat`)."""
+        return False
+
+    def is_better_flat(self, elements_max: int) -> bool:
+        """Return whether it is too small for pages. An element has at most 12 bytes of numbers."""
+        is_short = self.payload_bytes + 12 * len(self) < UNPAGED_BYTES
+        return is_short and len(self) <= elements_max >> 2 and self.may_be_flat()
+
     def may_need_other_form(self, elements_max: int) -> bool:
         if self._is_paged:
-            return len(self) <= shrunk_elements(elements_max)
+            return len(self) <= shrunk_elements(elements_max) or self.is_better_flat(elements_max)
         return len(self) > elements_max or self.payload_bytes > ATTACHED_BYTES
 
 
@@ -61,6 +73,9 @@ class IndexedContainer(Collection):
     def keeping(self, members: list[bytes], is_present: bool) -> list[bytes]:
         """Return those of `members` that it has, or else those that it lacks."""
         return [member for member in members if self.contains(member) == is_present]
+
+    def may_be_flat(self) -> bool:
+        return self.payload_bytes <= FLAT_ELEMENT_BYTES * len(self)
 
     def high_water_marks(self) -> tuple[int, int]:
         return self.peak_entries, self.peak_item_bytes

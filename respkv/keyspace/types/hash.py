@@ -98,6 +98,9 @@ class Hash(IndexedContainer):
             return b"hashtable"  # as in Valkey
         return hash_encoding(self.peak_entries, self.peak_item_bytes, limits)
 
+    def may_be_flat(self) -> bool:
+        return self.deadlines is None and super().may_be_flat()
+
     def dump_code(self) -> int:
         return (
             EXPIRING_CODE if self.deadlines is not None and self.deadlines.count else self.type_code

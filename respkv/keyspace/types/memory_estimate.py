@@ -27,12 +27,16 @@ def strings_overhead(items: list[bytes], are_distinct: bool) -> int:
     The interpreter shares strings of at most one byte, such as flags. The first items are a sample.
     """
     count, shared = len(items), 0
-    sampled = min(count, SAMPLED_STRINGS)
-    for at in range(sampled):
+    for at in range(min(count, SAMPLED_STRINGS)):
         if len(items[at]) <= 1:
             shared += 1
+    return sampled_overhead(count, shared, are_distinct)
+
+
+def sampled_overhead(count: int, shared: int, are_distinct: bool) -> int:
+    """Like `strings_overhead`, given the number of shared strings in the sample."""
     if shared and not are_distinct:
-        shared = shared * count // sampled
+        shared = shared * count // min(count, SAMPLED_STRINGS)
     return SLOT_BYTES * count + STRING_BYTES * (count - shared)
 
 

@@ -52,7 +52,7 @@ class Container:
         return None
 
     def unpacked(self) -> "Container":
-        """Return this value, or an independent copy with all methods of its type if it is packed."""
+        """Return this value, or its equivalent with objects if it is packed or flat."""
         return self
 
     def encoding(self, limits: Limits) -> bytes:

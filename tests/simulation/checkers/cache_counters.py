@@ -2,6 +2,7 @@
 
 from respkv.keyspace.cache.cache import CACHED_KEY_BYTES, CLEAN, UNLIMITED, Cache, KeyList
 from respkv.keyspace.cache.keys import KeyCache
+from respkv.keyspace.flat.forms import columns_of
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.values import Container
 from respkv.simulation.violation import Violation
@@ -17,6 +18,7 @@ def check_cache_counters(keyspace: Keyspace) -> None:
     if budget.limit_bytes != UNLIMITED:
         lists = [cache._evictable for cache in budget.caches]
         used = sum([each.size + CACHED_KEY_BYTES * len(each.keys) for each in lists])
+        used -= sum([cache._spared_bytes for cache in budget.caches])
         _expect("bytes in the budget", budget.used_bytes, used)
 
 
@@ -35,7 +37,11 @@ def _check_key_cache(cache: KeyCache) -> None:
     _check_cache(cache, [cache._evictable, pinned.paged, pinned.whole])
     stored = sum([cached.stored_size for cached in keys])
     _expect("stored bytes", cache.stored_bytes, cache._cold_bytes + stored)
+    _expect("spared bytes", cache._spared_bytes, sum([cached.spared for cached in keys]))
     for cached in keys:
+        columns = None if cached.is_pinned else columns_of(cached.value)
+        if columns is None or columns.objects is not None:
+            _expect("spared bytes for objects", cached.spared, int(columns is not None))
         is_paged = isinstance(cached.value, Container) and cached.value.is_paged()
         unpaged = pinned.whole if cached.is_pinned else cache._evictable
         if not (pinned.paged if is_paged else unpaged).holds(cached):

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING, cast
 from respkv.clock import SeededRng, seed_of
 from respkv.commands.table import Command
 from respkv.entry import Entry
+from respkv.keyspace.flat.columns import Columns
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import state_digest
 from respkv.node.routing.reply_order import PartitionClient
@@ -28,7 +29,7 @@ from respkv.replica.core.execution import Executor
 from respkv.replica.replica import Replica
 from respkv.simulation.violation import Violation
 from respkv.wire.run import Run
-from tests.keyspace.forms import change_forms
+from tests.keyspace.forms import change_forms, flatten_some
 from tests.simulation.checkers.cache_counters import check_cache_counters
 from tests.simulation.model.connection import ObservedConnection
 
@@ -66,6 +67,7 @@ class WatchedReplica(Replica):
         self._invariants = invariants
         self._truncations = self.raft.truncations
         self._unchecked = 0
+        self._flat: list[Columns] = []  # of the values that were flattened last
         self._recounted_index = 0  # of the last checkpoint
         # A generator of its own, so that the forms of values do not shift the world's draws.
         self._forms_rng = SeededRng(seed_of(node.world.seed, node.id, self.partition))
@@ -79,12 +81,18 @@ class WatchedReplica(Replica):
             check_cache_counters(self.keyspace)
 
     def _change_forms(self) -> None:
-        """Pack and unpack small values at random, differently on each replica."""
+        """Pack, unpack and flatten values at random, differently on each replica."""
         rng = self._forms_rng
         if rng.below(FORMS_CHANGE_EVERY) == 0:
             packed, unpacked = change_forms(self.keyspace, lambda: rng.below(2) == 0)
             self._host.world.count("values packed", packed)
             self._host.world.count("values unpacked", unpacked)
+            for columns in self._flat:
+                if columns.scans:
+                    event = "scanned" if columns.objects is None else "thawed"
+                    self._host.world.count(f"flat values {event}")
+            self._flat = flatten_some(self.keyspace, lambda: rng.below(3) == 0)
+            self._host.world.count("values flattened", len(self._flat))
 
     def _apply(self, entry: Entry, runs: list[Run] | None) -> bool:
         split = self.keyspace.split
