@@ -183,8 +183,10 @@ def test_a_collection_gets_pages_only_when_it_is_loaded_again(data: ColdData) ->
     for _ in range(2):
         for copy in range(COPIES):
             assert data.call(split(f"ZSCORE z:{copy} none")) == b"$-1\r\n"
+            assert data.call(split(f"XRANGE x:{copy} 0 0")) == b"*0\r\n"
         paged.append(len(database.cache.pinned.paged.keys))
     assert paged[0] == 0 < paged[1]
+    assert not any(each.key.startswith(b"z") for each in database.cache.pinned.paged.keys)  # flat
     assert database.pinned_bytes() == 0
 
 

@@ -3,6 +3,7 @@
 from typing import Final
 
 from respkv.errors import WrongType
+from respkv.keyspace.flat.forms import may_thaw
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.collection import IndexedContainer
 from respkv.keyspace.types.packed import Packed
@@ -30,6 +31,8 @@ class Operand:
         """Return the unpacked value. A handler holds one result at a time, before any change."""
         value = self._keyspace.database.peek(self._key) if self.is_on_disk() else self.value
         value = value.unpacked() if isinstance(value, Packed) else value
+        if self.is_on_disk() and isinstance(value, Container) and may_thaw(value):
+            value = value.copy()  # or all operands could thaw in the cache
         return value if isinstance(value, IndexedContainer) else MemorySet()
 
     def members(self) -> list[bytes]:
@@ -74,7 +77,9 @@ def operands_at(keyspace: Keyspace, keys: list[bytes], types: tuple[str, ...]) -
             operand = found[key] = Operand(keyspace, key, 0 if value is None else len(value))
             if isinstance(value, Container):
                 is_ready = (
-                    not isinstance(value, Packed) and keyspace.database.get_cached(key) is value
+                    not isinstance(value, Packed)
+                    and not may_thaw(value)
+                    and keyspace.database.get_cached(key) is value
                 )
                 if is_ready or room > 0:
                     room -= 0 if is_ready else value.unpacked_bytes()

@@ -27,7 +27,7 @@ from respkv.keyspace.cache.value_records import (
     weight_of,
 )
 from respkv.keyspace.flat.columns import SCANS_MAX, Columns
-from respkv.keyspace.flat.forms import columns_of, flattened
+from respkv.keyspace.flat.forms import columns_of, flattened, may_thaw
 from respkv.keyspace.strings.packed import VERBATIM_PACKER
 from respkv.keyspace.strings.shared import LARGE_BYTES, is_shared
 from respkv.keyspace.types.collection import IndexedContainer
@@ -337,7 +337,8 @@ class Cache:
             columns.second, columns.scans = now_ms >> 10, 0
 
     def _is_medium(self, value: IndexedContainer) -> bool:
-        return len(value) > min(SMALL_ELEMENTS, self.budget.paged_elements >> 2)
+        small = min(SMALL_ELEMENTS, self.budget.paged_elements >> 2)  # lower only in tests
+        return len(value) > small and value.may_be_flat()
 
     def remove(self, cached: CachedKey) -> None:
         """Remove a key; the last key takes its position."""
@@ -428,13 +429,11 @@ class Cache:
     def _shrink(self, cached: CachedKey) -> None:
         """Make an idle value flat, or else evict it."""
         value = cached.value
-        if isinstance(value, IndexedContainer) and self._is_medium(value) and value.may_be_flat():
-            columns = columns_of(value)
-            if columns is None or columns.objects is not None:
-                cached.value = flattened(value)
-                self.resize(cached)
-                return
-        self._evict(cached)
+        if isinstance(value, IndexedContainer) and self._is_medium(value) and not may_thaw(value):
+            cached.value = flattened(value)
+            self.resize(cached)
+        else:
+            self._evict(cached)
 
     def _stays_dirty(self, cached: CachedKey) -> bool:
         is_large = cached.size > LARGE_BYTES

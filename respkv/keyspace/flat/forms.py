@@ -202,6 +202,11 @@ def columns_of(value: object) -> Columns | None:
     return value.columns if isinstance(value, (FlatHash, FlatSet, FlatZSet)) else None
 
 
+def may_thaw(value: object) -> bool:
+    """Return whether a value is flat and has no objects yet, so that even a read can enlarge it."""
+    return (columns := columns_of(value)) is not None and columns.objects is None
+
+
 def _dump(value: IndexedContainer, columns: Columns, packer: Packer) -> bytes:
     if columns.objects is not None:
         return value.unpacked().dump(packer)
