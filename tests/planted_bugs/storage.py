@@ -71,6 +71,7 @@ BUGS = [
         "storage: a flat sorted set removes the score of another member",
         "keyspace/flat/columns.py",
         [("8 * position, 8 * position + 8, 8 * moved", "8 * count - 8, 8 * count, 0")],
+        share="waiting",
     ),
     PlantedBug(
         "pages: a leaf is freed while it has items",
