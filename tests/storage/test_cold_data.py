@@ -15,7 +15,7 @@ from tests.storage.stored_keyspace import StoredKeyspace
 
 NOW_MS = 1_798_000_000_000
 CACHE_BYTES = 100_000
-ELEMENTS = 600  # enough for pages, if it is loaded twice
+ELEMENTS = 600  # enough for pages, if it is loaded twice and not flat
 RECORD_BYTES = 40_000  # at most
 HEAD_BYTES = 1_500  # a head is read by the probe, and perhaps again
 VALUE_BYTES = 1_500_000  # of memory, to load a value and to work on it

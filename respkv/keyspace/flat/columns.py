@@ -165,7 +165,9 @@ class Columns:
         names = self.names.between(start, end)
         if self.code == ZSET:
             return names, array("d", self.scores[8 * start : 8 * end])
-        return names, self.values.between(start, end) if self.code == HASH else ()
+        if self.code == HASH:
+            return names, self.values.between(start, end)
+        return names, ()
 
     def remove(self, name: bytes, owner: IndexedContainer) -> bool:
         """Remove an element as `IndexedSet` does; return whether it was there."""
