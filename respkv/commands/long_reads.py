@@ -12,6 +12,8 @@ from respkv.wire.reply import LARGE_BYTES, Reply, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS
 
 FEW: Final = 8  # elements, which are read at once whatever their size
+CACHED_ITEMS_MAX: Final = 65_536  # collecting this many from the cache takes a few milliseconds
+CACHED_BYTES_MAX: Final = 16 << 20
 
 Read = Callable[[Any, int, int], Rows]  # takes the collection, the start and the end
 Build = Callable[[list[bytes], Any], Reply]  # takes the two parts of the rows
@@ -26,6 +28,11 @@ def by_position(value: Any, start: int, end: int) -> Rows:
 def by_rank(zset: Any, start: int, end: int) -> Rows:
     """Read the members and scores of a sorted set in their order."""
     return zset.order.members(start, end), zset.order.scores(start, end)
+
+
+def members_by_rank(zset: Any, start: int, end: int) -> Rows:
+    """Like `by_rank`, without the scores."""
+    return zset.order.members(start, end), []
 
 
 def is_long_read(value: Container, count: int) -> bool:
@@ -58,9 +65,22 @@ def reply_of_all(values: list[Container], build: Callable[[list[Rows]], Reply]) 
 
 def reading(value: Container, start: int, end: int, held: Held, read: Read) -> Steps[Rows]:
     """Return steps whose result is the present rows. Their lists are added to `held`."""
-    if is_long_read(value, end - start):
+    if is_long_read(value, end - start) and not _is_quick(value, end - start, read):
         return _collecting(value.view(), start, end, held, read)
     return at_once(read(value, start, end))
+
+
+def _is_quick(value: Container, count: int, read: Read) -> bool:
+    """Return whether all rows are cached, and few enough for one step. They then need no view."""
+    if read is by_position:  # copies no string, and a view would copy each dirty row
+        names = value.subtables()[0]
+        return bool(names.is_complete() and count <= max(CACHED_ITEMS_MAX, names.dirty_count))
+    return (
+        (read is by_rank or read is members_by_rank)
+        and count <= CACHED_ITEMS_MAX
+        and count * (value.memory_bytes() // len(value)) <= CACHED_BYTES_MAX
+        and bool(value.subtables()[1].is_complete())
+    )
 
 
 def at_once(rows: Rows) -> Steps[Rows]:

@@ -468,8 +468,8 @@ class Database:
         return len(self.cache.by_key)
 
     def pinned_bytes(self) -> int:
-        """Return the memory of the values that are never evicted; paged ones take nearly none."""
-        return self.cache.pinned.whole.size
+        """Return the memory of the values that are never evicted, and of the heads of paged ones."""
+        return self.cache.pinned.whole.size + sum(self.cache.pinned.heads.values())
 
     def index_bytes(self) -> int:
         """Return the memory of the index, the deadlines and the LRU/LFU data."""

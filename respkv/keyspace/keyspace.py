@@ -44,6 +44,7 @@ from respkv.keyspace.types.memory_estimate import (
     KEYSPACE_BYTES,
 )
 from respkv.keyspace.types.packed import Packed
+from respkv.keyspace.types.streams.stream import Stream
 from respkv.keyspace.types.values import Container, Unloaded, Value, copy_value
 from respkv.keyspace.watch.recent_changes import CHANGES_KEPT, UNCHANGED, UNKNOWN, RecentChanges
 from respkv.keyspace.watch.table import WATCHED_KEY_BYTES, WatchedKey, WatchTable
@@ -257,6 +258,8 @@ class Keyspace:
                 self._cache.will_change(cached)
             if self.touched is not None:
                 self.touched.add(key)
+            if isinstance(value, Stream):  # deliveries take memory, and are not `modified`
+                self._uncounted[key] = None
             if isinstance(value, Container) and value.may_need_other_form(
                 self._budget.paged_elements
             ):

@@ -21,11 +21,13 @@ INDEXED_PER_STEP: Final = 8_192
 class FileHold:
     """Keeps the present record files of a store, for `Table.kept_files`, while it is referenced."""
 
-    def __init__(self, store: "Store") -> None:
+    def __init__(self, store: "Store", reader_bytes: int = 0) -> None:
         self.files = dict(store.records.files)
         names = [file.name for file in self.files.values()]
         store.file_set.hold(names)
         weakref.finalize(self, store.file_set.release, names)
+        store.volume.count_reader(reader_bytes)
+        weakref.finalize(self, store.volume.count_reader, -reader_bytes)
 
 
 class Store:

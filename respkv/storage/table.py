@@ -133,6 +133,13 @@ class Table:
         row = ROW_WORDS * position
         return self.rows.get(row + HIGH) << WORD_BITS | self.rows.get(row + LOW)
 
+    def shares_record(self, live: "Table", position: int) -> bool:
+        """Return whether a table has the same record at a position. Slots of files are reused."""
+        address = self.address(position)
+        if live.is_dropped or position >= live.count or live.address(position) != address:
+            return False
+        return live.file_at(address) is self.file_at(address)
+
     def read(self, position: int) -> bytes:
         """Return the body of a position's record.
 

@@ -46,6 +46,7 @@ class Volume:
         self.fetched: dict[bytes | int, object] = {}
         self.fetched_bytes = 0
         self.loaded_bytes = 0  # see `RecordFile.loaded`
+        self.reader_bytes: int = 0  # the memory of the readers that have a `FileHold`
         self.loss_changes = 0  # counts the changes of `Table.lost`, and the writes that met one
         self.masked: dict[str, LogDamaged] = {}  # by file: the damage that its mirror has hidden
         self.on_read_error: Callable[[], None] | None = None
@@ -72,6 +73,10 @@ class Volume:
             if not self.reads_ahead:
                 self.fs.advise_random(file)
         return file
+
+    def count_reader(self, size: int) -> None:
+        """Add to `reader_bytes`."""
+        self.reader_bytes += size
 
     def note_read_error(self) -> None:
         """Report that a read of a record file has failed, on any thread."""

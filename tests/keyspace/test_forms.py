@@ -184,6 +184,7 @@ COLLECTION = {
     "is_paged": lambda v, c: v.is_paged() == bool(v.subtables()),
     "subtables": lambda v, c: all(each.registry is c.registry for each in v.subtables()),
     "head": lambda v, c: not v.is_paged() or v.head() == v.copy().head(),
+    "head_bytes": lambda v, c: v.head_bytes() >= 0,
     "with_subtables": lambda v, c: state(v.with_subtables(v.subtables()) if v.is_paged() else v),
 }
 INDEXED = COLLECTION | {

@@ -8,6 +8,7 @@ from respkv.clock import SeededRng
 from respkv.commands.introspection.describe import commands
 from respkv.commands.table import CONNECTION, INDEXED, INTERNAL, SCRIPT, keys_of, resolve
 from respkv.errors import CommandError
+from respkv.keyspace.cache.keys import SUBTABLE_BYTES
 from respkv.replica.prefetch import CommandProbe
 from tests.commands.generated_calls import CallGenerator
 from tests.commands.reference import Argv, Ours, split
@@ -185,7 +186,7 @@ def test_a_collection_gets_pages_only_when_it_is_loaded_again(data: ColdData) ->
             assert data.call(split(f"ZSCORE z:{copy} none")) == b"$-1\r\n"
         paged.append(len(database.cache.pinned.paged.keys))
     assert paged[0] == 0 < paged[1]
-    assert database.pinned_bytes() == 0
+    assert database.pinned_bytes() == paged[1] * 2 * SUBTABLE_BYTES
 
 
 @pytest.mark.parametrize(

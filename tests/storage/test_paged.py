@@ -151,7 +151,8 @@ def test_a_restart_and_the_next_save_leave_the_elements_on_disk(fill: str, probe
     pair.run(probe)
     stored.save_all()
     assert stored.store.records.appended_bytes - written < size // 10
-    assert stored.keyspace.database.pinned_bytes() == 0
+    assert stored.keyspace.database.cache.pinned.whole.size == 0
+    assert stored.keyspace.database.pinned_bytes() < size // 10
     assert stored.keyspace.used_bytes() > size
     pair.finish()
 

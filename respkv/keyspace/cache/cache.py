@@ -43,6 +43,8 @@ ADMITTED_ONE_IN: Final = 64  # of the others, so that a larger working set gets 
 COPIED_BYTES_MAX: Final = 2 << 20  # of shared strings, that one `trim` writes
 WRITE_COST: Final = 512  # of one record, in bytes of payload
 PAGE_BYTES: Final = 4_096
+COMPACTED_KEYS_MAX: Final = 32_768  # copying larger dicts would pause the server
+HEAD_PAGES_MIN: Final = 512  # `heads_exceed` assumes a limit of at least this many pages
 
 
 class CachedKey:
@@ -112,6 +114,8 @@ class CacheBudget:
     def __init__(self, limit_bytes: int) -> None:
         self.limit_bytes = limit_bytes
         self.used_bytes = 0
+        self.head_bytes: int = 0  # of paged values; not in `used_bytes`, as `trim` cannot free them
+        self.scanned_bytes: int = 0  # that bulk reads have missed; see `Cache._admits_scan`
         self.hits = 0
         self.misses = 0  # lookups that have read a record
         self.sample: MissSample | None = None  # set by `node/cache_watch.py`
@@ -128,23 +132,28 @@ class CacheBudget:
         self._missed = bytearray()  # by the low bits of a key's number: its next bits
         self._bypasses = 0
 
-    def admits(self, number: int) -> bool:
+    def heads_exceed(self, divisor: int) -> bool:
+        """Return whether the heads of paged values take more than this fraction of the limit."""
+        return self.head_bytes * divisor > max(self.limit_bytes, HEAD_PAGES_MIN * self.page_bytes)
+
+    def admits(self, number: int, is_element: bool) -> bool:
         """Note a miss of the key with this number, and return whether to cache it."""
         if self.used_bytes < self.limit_bytes - (self.limit_bytes >> 6):
             return True
-        if self.was_missed(number):
+        if self.was_missed(number, is_element):
             return True
         self._bypasses += 1
         return self._bypasses % ADMITTED_ONE_IN == 0
 
-    def was_missed(self, number: int) -> bool:
+    def was_missed(self, number: int, is_element: bool = False) -> bool:
         """Note a miss of the key with this number, and return whether it had one recently."""
         if not self._missed:
-            self._missed = bytearray(MISSED_MASK + 1)
+            self._missed = bytearray(2 << MISSED_BITS)  # one half for keys, and one for elements
         tag = (number >> MISSED_BITS) % 255 + 1
-        if self._missed[number & MISSED_MASK] == tag:
+        at = (number & MISSED_MASK) + (MISSED_MASK + 1 if is_element else 0)
+        if self._missed[at] == tag:
             return True
-        self._missed[number & MISSED_MASK] = tag
+        self._missed[at] = tag
         return False
 
     def note_pinned(self, size: int) -> None:
@@ -192,6 +201,9 @@ class Cache:
         self.pending_count: int = 0
         self.stored_bytes: int = 0  # the `stored_size` of all keys; a subtable does not know it
         self._cold_bytes: int = 0  # the same for the keys that are not cached
+        self._has_elements: bool = False  # instead of keys
+        self._scanned_bytes: int = 0  # see `_admits_scan`
+        self._scan_start: int = 0
         self._evictable = KeyList()
         self._hand = 0
         self._next_pending = 0
@@ -221,7 +233,21 @@ class Cache:
         return self._admit_record(key, record.position, record.data)
 
     def _bypasses(self, position: int, size: int) -> bool:
-        return size <= BYPASSING_BYTES_MAX and not self.budget.admits(self._first_number + position)
+        number = self._first_number + position
+        return size <= BYPASSING_BYTES_MAX and not self.budget.admits(number, self._has_elements)
+
+    def _admits_scan(self, missed: int, slack_max: int) -> bool:
+        """Note that a bulk read has missed records, and return whether to cache them; see DESIGN.md."""
+        budget, count = self.budget, max(self.table.count, 1)
+        each = max(self.table.live_bytes // count, self.typical_bytes(1)) + CACHED_KEY_BYTES
+        budget.scanned_bytes += each * missed
+        self._scanned_bytes += each * missed
+        clock = budget.scanned_bytes + CACHED_KEY_BYTES * budget.misses
+        if clock - self._scan_start - self._scanned_bytes > 2 * (budget.limit_bytes - each * count):
+            self._scan_start, self._scanned_bytes = clock, 0
+        room, uncached = budget.limit_bytes - budget.used_bytes, each * (count - len(self.by_key))
+        slack = min(budget.limit_bytes >> 2, slack_max)
+        return uncached <= room or (self._scanned_bytes > 2 * uncached and -room < slack)
 
     def _count_miss(self, key: bytes, record: Fetched) -> None:
         self.budget.misses += 1
@@ -375,6 +401,9 @@ class Cache:
         while budget.used_bytes > budget.limit_bytes:
             if self._hand >= len(evictable):
                 self._hand = 0
+                if self._has_elements and len(evictable) < COMPACTED_KEYS_MAX:
+                    self.by_key.compact()
+                    self.by_position.compact()
                 return False
             cached = evictable[self._hand]
             self._hand += 1  # also past the newest key, which takes the slot of an evicted one

@@ -30,6 +30,7 @@ from respkv.storage.records import SMALL_BYTES_MAX, size_at
 from respkv.storage.table import Table, key_in, payload_in
 
 RECORD_BYTES: Final = 6  # of a record with a short key, besides that and the payload
+SUBTABLE_BYTES: Final = 3_500  # measured: its objects, with those of its value and its key
 
 
 class KeyCache(Cache):
@@ -195,6 +196,8 @@ class KeyCache(Cache):
         value, pinned = cached.value, self.pinned
         if isinstance(value, Container) and value.is_paged():
             listed = pinned.paged
+            pinned.heads[cached.key] = value.head_bytes() + SUBTABLE_BYTES * len(value.subtables())
+            self.budget.head_bytes += pinned.heads[cached.key]
         elif needs_pinning(value, value_size) or (cached.is_pinned and cached.key in pinned.files):
             listed = pinned.whole
         else:
@@ -210,8 +213,13 @@ class KeyCache(Cache):
             pinned = self.pinned
             (pinned.paged if pinned.paged.holds(cached) else pinned.whole).remove(cached)
             self.budget.note_pinned(-cached.size)
+            self.budget.head_bytes -= pinned.heads.pop(cached.key, 0)
         else:
             super()._unlist(cached)
+
+    def drop(self) -> None:
+        self.budget.head_bytes -= sum(self.pinned.heads.values())
+        super().drop()
 
     def _listed(self, at: int) -> CachedKey:
         evictable, paged = self._evictable.keys, self.pinned.paged.keys

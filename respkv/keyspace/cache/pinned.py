@@ -28,6 +28,7 @@ class Pinned:
     def __init__(self) -> None:
         self.paged = KeyList()  # only their heads are in memory, but `size` includes the elements
         self.whole = KeyList()
+        self.heads: dict[bytes, int] = {}  # the memory of each paged value outside cache and index
         self.files: dict[bytes, str] = {}  # the attachments of clean or lost values, by key
         self.saved_positions: set[int] = set()  # which the last checkpoint must preload
         self.is_portable: bool = True  # the last checkpoint has paged values as whole dumps

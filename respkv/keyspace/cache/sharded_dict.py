@@ -45,6 +45,10 @@ class ShardedDict(Generic[K, V]):
         else:
             del self._first[key]
 
+    def compact(self) -> None:
+        """Free the slots of removed items, which a dict keeps until it grows."""
+        self._first, self._shards = self._first.copy(), self._shards if self._sharded else []
+
     def values(self) -> list[V]:
         """Return all values, in an order that differs between processes."""
         return [value for part in [self._first, *self._shards] for value in part.values()]

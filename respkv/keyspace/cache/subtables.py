@@ -16,11 +16,11 @@ from respkv.keyspace.types.indexed_set import ORDERED_MAX
 from respkv.keyspace.types.values import Container, Value, copy_value
 from respkv.storage.damage import RecordDamaged, RecordLost
 from respkv.storage.prefetch import Probe
-from respkv.storage.records import Fetched, Records
+from respkv.storage.records import SMALL_BYTES_MAX, Fetched, Records
 from respkv.storage.store import FileHold, Store
 from respkv.storage.table import Table, key_in, payload_in
 
-RECENT_PAGES_MAX: Final = 64  # that a subtable without a budget keeps
+RECENT_BYTES_MAX: Final = 256 << 10  # of records that a subtable without a budget keeps, beside 8
 DIRTY_FIELDS_MAX: Final = 400_000  # more are written through, as a view copies them in one step
 SLACK_BYTES_MAX: Final = 16 << 20  # the slack is evicted in one step
 SLACK_PAGES: Final = 256  # beside an eighth of the cache; see `Subtable.relieve`
@@ -44,6 +44,8 @@ class Subtable(Cache):
         self.hold: FileHold | None = None  # for a view
         self._recent: dict[bytes, CachedKey] = {}
         self._last: CachedKey | None = None  # has bypassed the cache in `get`; often written next
+        self._source: Subtable | None = None  # of a view, which also uses that one's cache
+        self._has_elements = True
         self.add_stored(0)
 
     def _bypasses(self, position: int, size: int) -> bool:
@@ -89,13 +91,19 @@ class Subtable(Cache):
     def _recent_page(self, name: bytes) -> CachedKey:
         cached = self._recent.get(name)
         if cached is None:
-            if len(self._recent) >= RECENT_PAGES_MAX:
+            if (
+                len(self._recent) - 8
+            ) * self.table.live_bytes > RECENT_BYTES_MAX * self.table.count:
                 self._recent.clear()
             self.budget.misses += 1
             position = self.known_position(name)
-            body = self._bodies(position, position + 1)[0]
-            cached = CachedKey(name, decode(body[0], payload_in(body)), position)
-            self._recent[name] = cached
+            shared = self._cached_at(position)
+            if shared is None:
+                body = self._scan(position, position + 1)[0]
+                page = decode(body[0], payload_in(body))
+            else:
+                page = copy_value(shared.value)
+            cached = self._recent[name] = CachedKey(name, page, position)
         return cached
 
     def read_pages(self, names: list[bytes]) -> list[Value]:
@@ -121,7 +129,7 @@ class Subtable(Cache):
         is_export = (
             self.budget.limit_bytes == UNLIMITED and volume is not None and volume.reads_ahead
         )
-        return not (is_export or self.is_complete())
+        return not (is_export or self.is_complete() or (self._source or self).is_complete())
 
     def warm_page(self, name: bytes, probe: Probe, is_needed: bool) -> CachedKey | None:
         """Probe a page. If it `is_needed`, return it unless that would wait for the device."""
@@ -177,7 +185,9 @@ class Subtable(Cache):
             if record is None:
                 return None
             cached = self._loaded(key, record, True)
-            self._last = cached if cached.slot == BYPASSING else None
+            self._last = (
+                cached if cached.slot == BYPASSING and record.size < SMALL_BYTES_MAX else None
+            )
         else:
             cached.is_used = True
             self.budget.hits += 1
@@ -252,12 +262,12 @@ class Subtable(Cache):
         self.append(keys, values)
 
     def rows(self, start: int, end: int) -> tuple[list[bytes], list[bytes]]:
-        """Return the fields and values at some positions, without caching them."""
+        """Return the fields and values at some positions. It may cache them, but evicts none."""
         keys: list[bytes] = []
         values: list[bytes] = []
         end, stop = min(end, self.table.count), start
         while start < end:
-            cached = self.by_position.get(start)
+            cached = self._cached_at(start)
             if cached is not None:
                 value = cached.value
                 assert isinstance(value, bytes)
@@ -266,13 +276,34 @@ class Subtable(Cache):
                 start += 1
                 continue
             stop = max(stop, start + 1)
-            while stop < end and stop not in self.by_position:
+            while stop < end and self._cached_at(stop) is None:
                 stop += 1
-            for body in self._bodies(start, stop):
+            for body in self._scan(start, stop):
                 keys.append(key_in(body))
                 values.append(payload_in(body))
                 start += 1
         return keys, values
+
+    def _cached_at(self, position: int) -> CachedKey | None:
+        listed, source = self._evictable.keys, self._source
+        is_in_order = position < len(listed) and listed[position].position == position
+        cached = listed[position] if is_in_order else self.by_position.get(position)
+        if cached is not None:
+            cached.is_used = True
+        elif source is not None and (cached := source._cached_at(position)) is not None:
+            is_same = cached.dirty_in == CLEAN and self.table.shares_record(source.table, position)
+            return cached if is_same else None
+        return cached
+
+    def _scan(self, start: int, end: int) -> list[bytes]:
+        bodies, owner = self._bodies(start, end), self._source or self
+        if owner.budget.limit_bytes != UNLIMITED and owner._admits_scan(
+            len(bodies), SLACK_BYTES_MAX
+        ):
+            for at, body in enumerate(bodies, start):
+                if at not in owner.by_position and self.table.shares_record(owner.table, at):
+                    owner._admit_record(key_in(body), at, body).is_used = True
+        return bodies
 
     def _bodies(self, start: int, end: int) -> list[bytes]:
         try:
@@ -287,7 +318,7 @@ class Subtable(Cache):
 
     def probe_rows(self, start: int, end: int, probe: Probe) -> None:
         """Probe the records that `rows` would read: a few, and all if one of those is cold."""
-        if self.is_complete():
+        if (self._source or self).is_complete():
             return
         positions = [at for at in range(start, end) if at not in self.by_position]
         sample = Probe()
@@ -308,10 +339,11 @@ class Subtable(Cache):
             self.registry, 0, self.table.copy(self.table.records), CacheBudget(UNLIMITED)
         )
         assert self.registry.store is not None
-        view.hold = FileHold(self.registry.store)
+        view._source, view.budget.page_bytes = self, self.budget.page_bytes
+        size = self._copy_to(view).budget.used_bytes + view.table.memory_bytes()
+        view.hold = FileHold(self.registry.store, size)
         view.table.kept_files = view.hold.files
-        view.budget.page_bytes = self.budget.page_bytes
-        return self._copy_to(view)
+        return view
 
     def _copy_to(self, other: "Subtable") -> "Subtable":
         other.last_page, other.owner = self.last_page, self.owner

@@ -48,6 +48,8 @@ def is_misplaced(value: Container, registry: Subtables) -> bool:
         return (is_large or needs_attachment(value, value.memory_bytes())) and may_page(
             value, registry
         )
+    if isinstance(value, PagedList) and value.head_bytes() > registry.budget.page_bytes >> 1:
+        return registry.budget.heads_exceed(4) or _has_shrunk(value, registry)
     groups = value.groups.values() if isinstance(value, Stream) else ()
     return _has_shrunk(value, registry) or any([is_misplaced_group(at, registry) for at in groups])
 
@@ -62,9 +64,12 @@ def _has_shrunk(value: Container, registry: Subtables) -> bool:
 
 
 def in_other_form(value: Container, registry: Subtables) -> Container:
-    """Return a paged value for an object, or the reverse; or a stream with groups in other forms."""
+    """Return a paged value for an object, or the reverse; or the same value with another head."""
     if not value.is_paged():
         return reloaded(value, registry)
+    if isinstance(value, PagedList) and not _has_shrunk(value, registry):
+        value.whole_tree()
+        return value
     if isinstance(value, Stream) and not _has_shrunk(value, registry):
         for name, group in list(value.groups.items()):
             if is_misplaced_group(group, registry):

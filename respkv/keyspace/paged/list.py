@@ -44,7 +44,7 @@ class PagedList(List):
 
     def _move_to_tree(self, left: bool, kept: int) -> None:
         end, tree = self._left if left else self._right, self._tree
-        moved, step = len(end) - kept, self.part_items()
+        moved, step = len(end) - kept, self.part_items() if kept else len(end) + 1
         for start in range(0, moved, step):
             items = end[start : min(start + step, moved)]
             tree.insert(0 if left else tree.count, items[::-1] if left else items)
@@ -81,17 +81,18 @@ class PagedList(List):
         self.count -= stop - start
         self.payload_bytes -= size - self._tree.size
 
-    def _whole_tree(self) -> Tree:
+    def whole_tree(self) -> Tree:
+        """Move both ends to the tree, and return it. A failed read leaves the list intact."""
         self._move_to_tree(True, 0)
         self._move_to_tree(False, 0)
         return self._tree
 
     def set(self, index: int, item: bytes) -> None:
-        self._whole_tree().replace(index % self.count, item)
+        self.whole_tree().replace(index % self.count, item)
         self.payload_bytes = self._tree.size
 
     def insert(self, index: int, item: bytes) -> None:
-        self._whole_tree().insert(index, [item])
+        self.whole_tree().insert(index, [item])
         self.count, self.payload_bytes = self._tree.count, self._tree.size
 
     def between(self, start: int, end: int) -> list[bytes]:
@@ -120,7 +121,7 @@ class PagedList(List):
     def remove(self, item: bytes, left: bool, limit: int) -> int:
         positions = self.find(item, left, 0, limit, self.count)
         if positions:
-            self._whole_tree()
+            self.whole_tree()
         for position in reversed(positions) if left else positions:
             self._remove_from_tree(position, position + 1)
         return len(positions)
@@ -150,6 +151,9 @@ class PagedList(List):
     def head(self) -> bytes:
         ends = _ENDS.pack(len(self._left), len(self._right)) + pack_items(self._left + self._right)
         return self._tree.head() + ends
+
+    def head_bytes(self) -> int:
+        return self.payload_bytes - self._tree.size + ITEM_BYTES * (self.count - self._tree.count)
 
     def with_subtables(self, subtables: list[Any]) -> "PagedList":
         return open_list(DumpReader(self.head()), subtables)

@@ -24,6 +24,7 @@ from respkv.keyspace.types.values import shrunk_elements
 from respkv.storage.prefetch import Probe
 
 ID_BYTES: Final = 16
+FEW_PENDING: Final = 256  # twice the `shrunk_elements`
 _NAME_AT: Final = ID_BYTES + DELIVERY.size
 
 
@@ -188,7 +189,8 @@ def open_group(emptied: Group, head: DumpReader, pages: Subtable) -> Group:
 
 def _needs_pages(pending: int, registry: Subtables) -> bool:
     """Return whether so many pending entries are too many for the head of a stream."""
-    return pending > registry.budget.paged_elements >> 2
+    most = registry.budget.paged_elements >> 2
+    return pending > (min(most, FEW_PENDING) if registry.budget.heads_exceed(4) else most)
 
 
 def is_misplaced_group(group: Group, registry: Subtables) -> bool:

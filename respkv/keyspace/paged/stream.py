@@ -8,7 +8,7 @@ from respkv.keyspace.cache.subtables import Subtable, Subtables
 from respkv.keyspace.paged.pending import PagedGroup, group_maker, open_group
 from respkv.keyspace.paged.tree import READ_AHEAD_PAGES, Tree
 from respkv.keyspace.strings.dump_reader import DumpReader
-from respkv.keyspace.types.streams.groups import GroupDump
+from respkv.keyspace.types.streams.groups import PENDING_BYTES, GroupDump
 from respkv.keyspace.types.streams.node import Node, Nodes
 from respkv.keyspace.types.streams.stream import Stream, loading
 from respkv.keyspace.types.values import Container
@@ -178,6 +178,10 @@ class PagedStream(Stream):
         head = _HEAD.pack(self.length, nodes.sealed_bytes, nodes.is_unsorted, len(rest))
         flags = bytes([isinstance(group, PagedGroup) for group in groups])
         return b"".join([head, nodes.directory.head(), rest, flags, *map(PagedGroup.head, paged)])
+
+    def head_bytes(self) -> int:
+        paged = [len(at.pending) for at in self.groups.values() if isinstance(at, PagedGroup)]
+        return self.memory_bytes() - self.nodes.sealed_bytes - PENDING_BYTES * sum(paged)
 
     def with_subtables(self, subtables: list[Any]) -> "PagedStream":
         other = open_stream(DumpReader(self.head()), subtables)

@@ -13,6 +13,7 @@ from respkv.keyspace.strings.packed import NUMBER_BYTES, REPLACED, read_items
 PART_ITEMS: Final = 4_096  # strings at most in one part
 PART_BYTES: Final = 1 << 20  # of a part with several strings, and of numbers that are read at once
 STEP_BYTES: Final = 64 << 10
+_BYTES: Final = bytes(range(256))
 
 
 class DumpReader:
@@ -93,6 +94,17 @@ class DumpReader:
                 del sizes[len(sizes) // 2 :]
             at += len(sizes)
             yield read_items(self._take(size), sizes, self.shared)
+
+    def sizes_below(self, count: int, limit: int) -> bytes:
+        """Read the sizes of the next strings, a byte each, if all are buffered and below `limit`."""
+        start = self._buffer.tell()
+        words = self._buffer.read(4 * count if 4 * count <= min(self._left, PART_BYTES) else 0)
+        self._buffer.seek(start)
+        sizes = words[::4]
+        if words.count(0) - sizes.count(0) < 3 * count or sizes.translate(None, _BYTES[:limit]):
+            return b""
+        self.read(4 * count)
+        return sizes
 
     def _take(self, size: int) -> BytesIO:
         """Return a buffer from which the caller reads exactly `size` bytes."""

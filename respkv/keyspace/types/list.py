@@ -12,7 +12,7 @@ from respkv.keyspace.strings.packed import SHARED_AT_ONCE, VERBATIM_PACKER, Pack
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.collection import Collection
 from respkv.keyspace.types.encoding_limits import Limits
-from respkv.keyspace.types.list_block import BLOCK_ITEMS, Block
+from respkv.keyspace.types.list_block import BLOCK_ITEMS, Block, dump_blocks
 from respkv.keyspace.types.memory_estimate import SLOT_BYTES
 from respkv.keyspace.types.packed import (
     BYTE,
@@ -363,6 +363,8 @@ class MemoryList(List):
         if not self._packed_items:
             return head + packer.pack(self.all())
         longest = max([max(map(len, block.items), default=0) for block in self._blocks])
+        if longest < SHORT_BYTES and packer is VERBATIM_PACKER:
+            return head + dump_blocks(self._blocks, self.count)
         return head + packer.pack_parts(self.parts(), longest)
 
     def free_some(self, items: int) -> int:
@@ -399,7 +401,16 @@ def loading_list(dump: DumpReader, empty: List | None = None) -> Steps[List]:
     """Return the list that `List.dump` described; `empty` has the form that it should get."""
     count = int.from_bytes(dump.read(4), "little")
     list_ = MemoryList() if empty is None else empty
-    for items in dump.parts(count):
+    if isinstance(list_, MemoryList) and count > BLOCK_ITEMS:
+        sizes = dump.sizes_below(count, SHORT_BYTES)
+        for start in range(0, len(sizes), BLOCK_ITEMS):
+            block, own = Block([]), sizes[start : start + BLOCK_ITEMS]
+            block.count, block.packed = len(own), own + dump.read(sum(own))
+            list_._blocks.append(block)
+            list_._count_block(block, 1)
+            if size := dump.step():
+                yield size
+    for items in dump.parts(count - list_.count):
         if count >= SHARED_AT_ONCE:
             share_equal(items, 0)
         list_.push(items, left=False)

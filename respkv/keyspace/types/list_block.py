@@ -62,6 +62,13 @@ class Block:
         return other
 
 
+def dump_blocks(blocks: list[Block], count: int) -> bytes:
+    """Return the `pack_items` of `count` short items, without unpacking their blocks."""
+    sizes = bytearray(4 * count)
+    sizes[::4] = b"".join([at.packed[: at.count] or bytes(map(len, at.items)) for at in blocks])
+    return bytes(sizes) + b"".join([at.packed[at.count :] or b"".join(at.items) for at in blocks])
+
+
 def _unpacked(packed: bytes, count: int) -> list[bytes]:
     source = BytesIO(packed)  # copies nothing, and splits in a third of the time of slicing
     return list(map(source.read, source.read(count)))

@@ -120,6 +120,10 @@ class Container:
         """Serialize what a paged value keeps outside its subtables."""
         raise NotImplementedError
 
+    def head_bytes(self) -> int:
+        """Return the estimated memory of the elements in that head."""
+        return 0
+
     def with_subtables(self, subtables: list[Any]) -> "Container":
         """Return an equal paged value that uses these copies of its subtables."""
         raise NotImplementedError

@@ -301,9 +301,9 @@ class MemoryLimit:
             growth = 0
         elif resident.is_high:
             growth = max(growth, resident.size_bytes - earlier_size)
-        self.cache_bytes_max = min(
-            self._config["cache-memory"], self.cache_room_bytes(), resident.cache_bytes_max
-        )
+        room = self.cache_room_bytes()
+        room -= min(storage.volume.reader_bytes, room // 2)  # views end, so they refuse no write
+        self.cache_bytes_max = min(self._config["cache-memory"], room, resident.cache_bytes_max)
         step = min(SHRUNK_BYTES_MAX + GROWTH_FACTOR * max(growth, 0), STEP_BYTES_MAX)
         storage.trim_cache(self.cache_bytes_max, step)
         has_shrunk = budget.used_bytes < cache

@@ -15,7 +15,8 @@ def storage_fields(node: Node) -> dict[str, object]:
         "cache_bytes": budget.used_bytes,
         "cache_limit_bytes": node.memory_limit.cache_bytes_max,
         "cache_advice_bytes": node.cache_advice_bytes,
-        "cache_pinned_bytes": sum([database.pinned_bytes() for database in databases]),
+        "cache_pinned_bytes": sum([database.pinned_bytes() for database in databases])
+        + volume.reader_bytes,
         "cache_keys": sum([database.cached_keys() for database in databases]),
         "cache_hits": budget.hits,
         "cache_misses": budget.misses,

@@ -18,6 +18,8 @@ def check_cache_counters(keyspace: Keyspace) -> None:
         lists = [cache._evictable for cache in budget.caches]
         used = sum([each.size + CACHED_KEY_BYTES * len(each.keys) for each in lists])
         _expect("bytes in the budget", budget.used_bytes, used)
+        heads = [sum(at.pinned.heads.values()) for at in budget.caches if isinstance(at, KeyCache)]
+        _expect("bytes of heads", budget.head_bytes, sum(heads))
 
 
 def _check_cache(cache: Cache, lists: list[KeyList]) -> None:
