@@ -393,7 +393,10 @@ def encode_items(items: list[Any] | tuple[Any, ...], resp: int, parts: list[byte
             parts.append(item)
             parts.append(CRLF)
         elif type(item) is float:
-            parts.append(_double(format_double(item), resp))
+            text = format_double(item)
+            parts.append(BULK_HEADERS[len(text)] if resp == 2 else b",")
+            parts.append(text)
+            parts.append(CRLF)
         else:
             encode_into(item, resp, parts)
 

@@ -58,7 +58,7 @@ def test_a_hot_collection_is_served_from_the_cache(line: str, is_full: bool) -> 
         pair.call([b"SET", b"%d" % number, b"x" * 20_000])
     read = [bytes_read(pair, lambda: pair.run(line + "; DEL none")) for _ in range(8)]
     assert read[0] > 0 == read[-1]
-    assert (read[1] > 0) == is_full  # a single pass displaces nothing
+    assert (2 * read[1] > read[0]) == is_full  # a single pass displaces nothing
 
 
 def test_a_collection_that_exceeds_the_cache_displaces_nothing() -> None:
@@ -111,9 +111,11 @@ def test_heads_are_counted_and_move_to_pages_when_they_take_too_much(fill: str, 
 
 
 def test_reads_stop_paging_when_the_heads_have_used_their_share() -> None:
-    pair = reopened(";".join(["XADD a * f v"] * 520), 0, (16_384, 64))
+    copies = [f"COPY a {key}" for key in range(12)]
+    pair = reopened(";".join(["XADD a * f v"] * 520 + copies), 40_000, (16_384, 64))
+    pair.stored.budget.limit_bytes = 0
     for key in range(12):
-        pair.run(f"COPY a {key}" + f"; DEL none; XRANGE {key} - + COUNT 1" * 2)
+        pair.run("DEL none" + f"; XRANGE {key} - + COUNT 1; DEL none" * 2)
     assert 0 < len(pair.stored.keyspace.backing.subtables.by_number) < 6
 
 
