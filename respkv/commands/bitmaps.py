@@ -34,6 +34,7 @@ from respkv.keyspace.types.values import StringValue
 # Strings are counted and searched one block at a time, as integers, at 0.4 ms per megabyte. Larger
 # blocks would not fit in the CPU cache.
 _ONES: Final = b"\xff" * BLOCK_BYTES
+_FIRST_SEARCHED_BYTES: Final = 64  # BITPOS reads more each time, so an early bit costs little
 
 
 @command(arity=4, flags=WRITE | DENYOOM, group="bitmap", keys=(1, 1, 1), access="RW access update")
@@ -145,7 +146,7 @@ def _count(value: StringValue, first: int, last: int) -> int:
         count += int.from_bytes(block, "little").bit_count()
         at += BLOCK_BYTES
         if isinstance(value, LongString):
-            at = value.stored_from(at)
+            at = value.stored_from(at, end)
     before = value[start] & (0xFF00 >> (first & 7)) & 0xFF
     after = value[end - 1] & (0x7F >> (last & 7))
     return count - before.bit_count() - after.bit_count()
@@ -155,10 +156,10 @@ def _find(value: StringValue, bit: int, first: int, last: int) -> int:
     """Return the position of the first bit equal to `bit` in [first, last], or -1."""
     ignored = first & 7
     skippable = ZERO_BLOCK if bit else _ONES
-    at, end = first >> 3, (last >> 3) + 1
+    at, end, step = first >> 3, (last >> 3) + 1, _FIRST_SEARCHED_BYTES
     while at < end:
-        block = value[at : at + BLOCK_BYTES]
-        if block != skippable:
+        block = value[at : min(at + step, end)]
+        if not skippable.startswith(block):
             width = len(block) * 8
             wanted = int.from_bytes(block, "big")
             if bit == 0:
@@ -168,9 +169,9 @@ def _find(value: StringValue, bit: int, first: int, last: int) -> int:
                 found = at * 8 + width - wanted.bit_length()
                 return found if found <= last else -1
         ignored = 0
-        at += BLOCK_BYTES
+        at, step = at + step, min(4 * step, BLOCK_BYTES)
         if bit and isinstance(value, LongString):
-            at = value.stored_from(at)
+            at = value.stored_from(at, end)
     return -1
 
 

@@ -5,12 +5,14 @@ from functools import partial
 from typing import Any, Final, cast
 
 from respkv.keyspace.types.collection import Rows
+from respkv.keyspace.types.streams.stream import Stream
 from respkv.keyspace.types.values import Container
 from respkv.steps import Prefetch, Steps, finish
 from respkv.storage.prefetch import Probe
 from respkv.wire.reply import LARGE_BYTES, Reply, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS
 
+DIRTY_PER_READ: Final = 2  # rows that a view may copy for each one that is read from it
 FEW: Final = 8  # elements, which are read at once whatever their size
 
 Read = Callable[[Any, int, int], Rows]  # takes the collection, the start and the end
@@ -32,7 +34,8 @@ def is_long_read(value: Container, count: int) -> bool:
     """Return whether reading this many elements at once would take more than some milliseconds."""
     if count <= FEW or not value.is_paged():
         return False
-    return count >= LONG_ITEMS or count * (value.memory_bytes() // len(value)) > LARGE_BYTES
+    size = value.nodes.memory_bytes() if isinstance(value, Stream) else value.memory_bytes()
+    return count >= LONG_ITEMS or count * (size // len(value)) > LARGE_BYTES
 
 
 def reply_of(
@@ -67,6 +70,17 @@ def at_once(rows: Rows) -> Steps[Rows]:
     """Return rows that are read already, as `reading` does."""
     yield 0
     return rows
+
+
+def view_by_rank(zset: Container) -> Container:
+    """Return a view of a paged sorted set, of which only the `order` may be read."""
+    names, pages = zset.subtables()
+    return zset.with_subtables([names, pages.view()])
+
+
+def is_view_costly(value: Container, count: int) -> bool:
+    """Return whether a view, which copies each dirty row, would cost more than reading some rows."""
+    return bool(value.subtables()[0].dirty_count > DIRTY_PER_READ * count)
 
 
 def _collecting(view: Container, start: int, end: int, held: Held, read: Read) -> Steps[Rows]:

@@ -49,6 +49,7 @@ class WordArray:
         self._journal = array("Q")
         self._kept_pages = PAGES_MAX  # the fewest pages since the last checkpoint
         self._shared: dict[int, bytes | None] = {}  # the pages of the last delta
+        self._copy_on_write: dict[int, None] | None = None  # the blocks that a `copy` may have too
 
     def get(self, index: i64) -> i64:
         """Return a word; 0 if it was never set."""
@@ -83,6 +84,8 @@ class WordArray:
         """Replace a word whose value in checkpoints does not matter."""
         number = index >> BLOCK_BITS
         if number < len(self._blocks):
+            if self._copy_on_write is not None:
+                self._own_block(number)
             block = self._blocks[number]
             if index & BLOCK_MASK < len(block):
                 block[index & BLOCK_MASK] = u32(word)
@@ -99,11 +102,22 @@ class WordArray:
         return len(self._states) * PAGE_BYTES
 
     def copy(self) -> "WordArray":
-        """Return an independent copy, which no checkpoint has."""
+        """Return an independent copy, which no checkpoint has. Blocks are copied on write."""
         other = WordArray()
-        other._blocks = [block[:] for block in self._blocks]
+        other._blocks = self._blocks.copy()
+        if self._blocks:
+            self._copy_on_write = dict.fromkeys(range(len(self._blocks)))
+            other._copy_on_write = self._copy_on_write.copy()
         other._states = bytearray(len(self._states))
         return other
+
+    def _own_block(self, number: int) -> None:
+        shared = self._copy_on_write
+        if shared is not None and number in shared:
+            self._blocks[number] = self._blocks[number][:]
+            del shared[number]
+            if not shared:
+                self._copy_on_write = None
 
     def truncate(self, end: int) -> None:
         """Free the pages from index `end` on, but for one that growth would need again."""
@@ -132,6 +146,7 @@ class WordArray:
         number = page // BLOCK_PAGES
         while len(self._blocks) <= number:
             self._blocks.append(vec[u32]())
+        self._own_block(number)
         block = self._blocks[number]
         pages = BLOCK_PAGES if number and not len(block) else page % BLOCK_PAGES + 1
         if pages > len(block) // PAGE_WORDS:

@@ -259,7 +259,7 @@ NODES = {
     "index_of": lambda v, c: v.index_of(c.number()),
     "live_at": lambda v, c: v.live_at(c.randrange(v.count)),
     "last_id_at": lambda v, c: v.last_id_at(c.randrange(v.count)),
-    "firsts": lambda v, c: v.firsts(),
+    "firsts": lambda v, c: v.firsts(*c.span(v.count)),
     "delete_entry": lambda v, c: delete_entry(v, c.randrange(v.count)),
     "remove": lambda v, c: v.remove(*c.span(v.count)),
     "all": lambda v, c: list(map(Node.dump, v.all())),

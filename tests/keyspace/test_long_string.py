@@ -52,7 +52,7 @@ def test_long_string_behaves_like_a_bytearray(
         assert len(one) == len(expected)
         assert one[start:end] == expected[start:end]
         assert [one[at] for at in range(len(expected))] == list(expected)
-        at = one.stored_from(start)
+        at = one.stored_from(start, len(one))
         assert not any(expected[start:at])
         assert at >= start
 
@@ -63,8 +63,8 @@ def test_write_at_a_far_offset_allocates_one_block() -> None:
     string[-1 + (512 << 20)] = 7
     string[5:6] = b"x"
     assert len(string.blocks) == 2
-    assert string.stored_from(6) == 6
-    assert string.stored_from(BLOCK_BYTES) == (512 << 20) - BLOCK_BYTES
+    assert string.stored_from(6, len(string)) == 6
+    assert string.stored_from(BLOCK_BYTES, len(string)) == (512 << 20) - BLOCK_BYTES
 
 
 def test_string_becomes_long_above_a_megabyte_and_shares_its_original_bytes() -> None:

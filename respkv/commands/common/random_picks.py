@@ -1,19 +1,22 @@
 """Random sampling for HRANDFIELD, SRANDMEMBER, ZRANDMEMBER and SPOP."""
 
-from collections.abc import Sequence
-from typing import Any, Final
+from collections.abc import Iterator, Sequence
+from itertools import islice, repeat
+from typing import Any, Final, cast
 
 from respkv.clock import Rng
 from respkv.commands.arguments import INT64_MAX, parse_range
-from respkv.commands.long_reads import reply_of
+from respkv.commands.long_reads import Held, is_view_costly, reply_of
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.types.collection import IndexedContainer
-from respkv.steps import Steps
+from respkv.steps import Prefetch, Steps, finish
+from respkv.storage.prefetch import Probe
 from respkv.wire.reply import Pairs, Reply, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS
 
 PICKS_MAX: Final = 100_000  # per reply, with repetition; Redis is limited only by memory
 STEP_PICKS: Final = 1_000
+SCANNED_PER_PICK: Final = 2  # rows; reading them in order costs about as much as one at random
 
 
 def parse_picks(words: list[bytes], option: bytes) -> tuple[int, bool]:
@@ -37,17 +40,22 @@ def parse_picks(words: list[bytes], option: bytes) -> tuple[int, bool]:
 
 def pick(rng: Rng, size: int, count: int) -> list[int]:
     """Sample |count| positions below `size` (> 0): distinct ones, at most `size`, if count > 0."""
-    if count < 0:
-        return [rng.below(size) for _ in range(-count)]
     if count >= size:
         return list(range(size))
+    return list(islice(random_positions(rng, size, count > 0), abs(count)))
+
+
+def random_positions(rng: Rng, size: int, are_distinct: bool) -> Iterator[int]:
+    """Return positions below `size`: each of them once, or else without end."""
+    return _shuffled(rng, size) if are_distinct else map(rng.below, repeat(size))
+
+
+def _shuffled(rng: Rng, size: int) -> Iterator[int]:
     moved: dict[int, int] = {}  # a sparse Fisher-Yates shuffle: stores only the moved positions
-    picked: list[int] = []
-    for first in range(count):
+    for first in range(size):
         other = first + rng.below(size - first)
-        picked.append(moved.get(other, other))
+        yield moved.get(other, other)
         moved[other] = moved.get(first, first)
-    return picked
 
 
 def pick_one(rng: Rng, value: IndexedContainer) -> bytes:
@@ -58,6 +66,12 @@ def pick_one(rng: Rng, value: IndexedContainer) -> bytes:
 
 def picks_from(rng: Rng, count: int, value: IndexedContainer, with_values: bool) -> Reply:
     """Like `picks`, for the rows of a collection."""
+    if value.is_paged() and LONG_ITEMS <= abs(count) < len(value) // SCANNED_PER_PICK:
+        held: Held = []
+        if is_view_costly(value, abs(count)):
+            return finish(_picking(rng, count, value, with_values, held))
+        view = cast(IndexedContainer, value.view())
+        return SteppedReply(_picking(rng, count, view, with_values, held), held)
     if count >= len(value) or abs(count) >= LONG_ITEMS:
         return reply_of(
             value,
@@ -68,6 +82,27 @@ def picks_from(rng: Rng, count: int, value: IndexedContainer, with_values: bool)
     rows = [value.rows(position, position + 1) for position in pick(rng, len(value), count)]
     picked = [items[0] for items, _ in rows]
     return Pairs(picked, [values[0] for _, values in rows]) if with_values else picked
+
+
+def _picking(
+    rng: Rng, count: int, value: IndexedContainer, with_values: bool, held: Held
+) -> Steps[Reply]:
+    """Read the rows of a paged value at the same positions as `pick`."""
+    items: list[bytes] = []
+    values: list[Any] = []
+    held += [items, values]
+    positions = islice(random_positions(rng, len(value), count > 0), abs(count))
+    names, step = value.subtables()[0], min(STEP_PICKS, value.part_items())
+    while some := list(islice(positions, step)):
+        probe = Probe()
+        names.probe_positions(some, probe)
+        yield Prefetch(probe) if probe.cold else 0
+        for position in some:
+            row = value.rows(position, position + 1)
+            items += row[0]
+            values += row[1] if with_values else ()
+    held.clear()
+    return Pairs(items, values) if with_values else items
 
 
 def picks(rng: Rng, count: int, items: list[bytes], values: Sequence[Any] | None = None) -> Reply:

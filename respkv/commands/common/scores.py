@@ -7,6 +7,7 @@ from typing import Final
 from respkv.commands.arguments import parse_int64
 from respkv.errors import CommandError, NotAFloat
 from respkv.keyspace.types.zset import ZSet
+from respkv.keyspace.types.zset_index import ScoreOrder
 from respkv.wire.digits import short_number
 
 _HEX: Final = re.compile(
@@ -14,6 +15,7 @@ _HEX: Final = re.compile(
 )
 _ZERO: Final = re.compile(rb"[+-]?(?:0x)?[0.]+(?:[ep].*)?", re.IGNORECASE)
 DIGITS_MAX: Final = 300  # an integer with fewer digits cannot overflow
+LEX_SCANNED: Final = 64  # members at a time
 SPACE: Final = 32  # float() strips no character above this one
 
 
@@ -122,13 +124,15 @@ class LexRange(Range):
 
     The range is well defined only if all scores are equal. If they differ, Redis scans a small
     sorted set linearly: from the first member in the range up to the next one outside it, backwards
-    with `reverse`. We do the same for sorted sets of any size.
+    with `reverse`. We do the same for sorted sets of any size, and bisect among equal scores.
+    Unless `needed` is negative, that scan ends after so many members of the range.
 
     Raises:
         CommandError: a bound starts with another character.
     """
 
-    def __init__(self, low: bytes, high: bytes, reverse: bool = False) -> None:
+    def __init__(self, low: bytes, high: bytes, reverse: bool = False, needed: int = -1) -> None:
+        self._needed = needed
         self.low: bytes = _lex_bound(low)
         self.high: bytes = _lex_bound(high)
         self.reverse = reverse
@@ -136,7 +140,7 @@ class LexRange(Range):
     def ranks(self, zset: ZSet) -> tuple[int, int]:
         last = len(zset) - 1
         if zset.order.scores(0, 1)[0] != zset.order.scores(last, last + 1)[0]:
-            return self._ranks_by_scan(zset.order.members(0, last + 1))
+            return self._ranks_by_scan(zset.order, last + 1)
         return self.ranks_of_equal_scores(zset)
 
     def ranks_of_equal_scores(self, zset: ZSet) -> tuple[int, int]:
@@ -144,32 +148,16 @@ class LexRange(Range):
         last = len(zset) - 1
         return self._rank(zset, self.low, 0, b"("), self._rank(zset, self.high, last, b"[")
 
-    def _ranks_by_scan(self, members: list[bytes]) -> tuple[int, int]:
-        size = len(members)
-        if not (self._is_above(members[-1]) and self._is_below(members[0])):
+    def _ranks_by_scan(self, order: ScoreOrder, size: int) -> tuple[int, int]:
+        low, high = _LexBound(order, self.low, b"("), _LexBound(order, self.high, b"[")
+        if low.scan_up(size - 1, size) == size or not high.scan_up(0, 1):
             return 0, 0  # Redis checks both ends first
-        ranks = range(size)
+        needed = size if self._needed < 0 else self._needed
         if self.reverse:
-            last = next(rank for rank in reversed(ranks) if self._is_below(members[rank]))
-            downwards = range(last, -1, -1)
-            return next(
-                (at + 1 for at in downwards if not self._is_above(members[at])), 0
-            ), last + 1
-        first = next(rank for rank in ranks if self._is_above(members[rank]))
-        upwards = range(first, size)
-        return first, next((at for at in upwards if not self._is_below(members[at])), size)
-
-    def _is_above(self, member: bytes) -> bool:
-        kind, bound = self.low[:1], self.low[1:]
-        return (
-            kind == b"-" or (kind == b"[" and member >= bound) or (kind == b"(" and member > bound)
-        )
-
-    def _is_below(self, member: bytes) -> bool:
-        kind, bound = self.high[:1], self.high[1:]
-        return (
-            kind == b"+" or (kind == b"[" and member <= bound) or (kind == b"(" and member < bound)
-        )
+            stop = high.scan_down(0, size)
+            return low.scan_down(max(stop - needed, 0), stop), stop
+        start = low.scan_up(0, size)
+        return start, high.scan_up(start, min(start + needed, size))
 
     def _rank(self, zset: ZSet, bound: bytes, nearest: int, past: bytes) -> int:
         kind = bound[:1]
@@ -179,6 +167,39 @@ class LexRange(Range):
             return len(zset)
         score = zset.order.scores(nearest, nearest + 1)[0]
         return zset.order.rank_of_member(score, bound[1:], kind == past)
+
+
+class _LexBound:
+    """A bound among members of different scores. If its kind is `past`, an equal one is before it."""
+
+    def __init__(self, order: ScoreOrder, bound: bytes, past: bytes) -> None:
+        self._order = order
+        self._kind: bytes = bound[:1]
+        self._lowest: bytes = bound[1:] + (b"\0" if self._kind == past else b"")  # that is after it
+
+    def scan_up(self, start: int, stop: int) -> int:
+        """Return the first of these ranks that is after the bound, or else `stop`."""
+        while start < stop and self._kind != b"+":
+            for member in self._order.members(start, min(start + LEX_SCANNED, stop)):
+                if member >= self._lowest:
+                    return start
+                start += 1
+            start = self._among_ties_of(start - 1)
+        return stop
+
+    def scan_down(self, start: int, stop: int) -> int:
+        """Return the rank above the last of these that is before the bound, or else `start`."""
+        while start < stop and self._kind != b"-":
+            for member in self._order.members(max(stop - LEX_SCANNED, start), stop, True):
+                if member < self._lowest or self._kind == b"+":
+                    return stop
+                stop -= 1
+            stop = self._among_ties_of(stop)
+        return start
+
+    def _among_ties_of(self, rank: int) -> int:
+        score = self._order.scores(rank, rank + 1)[0]
+        return self._order.rank_of_member(score, self._lowest, False)
 
 
 def _bound(raw: bytes) -> float:

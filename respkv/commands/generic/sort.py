@@ -8,8 +8,9 @@ from typing import Any, Final
 from respkv.commands.arguments import INT64_MAX, INT64_MIN, parse_range
 from respkv.commands.generic.keys import in_cluster
 from respkv.commands.generic.sort_incremental import incremental_sort, sort_without_yielding
-from respkv.commands.generic.sort_keys import Options, as_c_string, elements_of
+from respkv.commands.generic.sort_keys import Options, as_c_string, elements_of, needed_range
 from respkv.commands.key_specs import KeySpec
+from respkv.commands.long_reads import is_long_read
 from respkv.commands.table import (
     DENYOOM,
     EXPANDS,
@@ -117,7 +118,13 @@ def _sort(keyspace: Keyspace, key: bytes, options: Options) -> Reply:
     if isinstance(value, Set) and not options.sorts and must_be_deterministic:
         options.sorts = options.alpha = True  # the result must not depend on the set's order
         options.by = None
-    if isinstance(value, Container) and len(value) >= LONG_ITEMS and options.store is None:
+    start, end = needed_range(value, options)
+    if (
+        isinstance(value, Container)
+        and len(value) >= LONG_ITEMS
+        and options.store is None
+        and (end - start >= LONG_ITEMS or is_long_read(value, end - start))
+    ):
         held: list[list[Any]] = []
         looks_up = bool(options.gets) or (options.sorts and options.by is not None)
         return SteppedReply(incremental_sort(keyspace, key, value, options, held), held, looks_up)

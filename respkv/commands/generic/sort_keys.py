@@ -35,20 +35,33 @@ class Options:
         self.store: bytes | None = None
 
 
+def needed_range(value: object, options: Options) -> tuple[int, int]:
+    """Return the start and the end of what SORT reads; unless it sorts, only what LIMIT selects."""
+    size = len(value) if isinstance(value, (List, Set, ZSet)) else 0
+    if options.sorts:
+        return 0, size
+    first, end = _selected(options, size)
+    is_reversed = options.descending and not isinstance(value, Set)
+    return (size - end, size - first) if is_reversed else (first, end)
+
+
 def elements_of(keyspace: Keyspace, value: object, options: Options) -> list[bytes]:
-    """Return the elements in container order; for an unsorted DESC, lists and zsets are reversed.
+    """Return the elements of `needed_range`; for an unsorted DESC, lists and zsets are reversed.
 
     Raises:
         WrongType: `value` is not a list, set or sorted set.
     """
     if value is None:
         return []
+    start, end = needed_range(value, options)
     if isinstance(value, Set):
-        return value.in_order(keyspace.node.limits if options.store is None else DEFAULT_LIMITS)
+        set_limits = keyspace.node.limits if options.store is None else DEFAULT_LIMITS
+        is_intset = value.encoding(set_limits) == b"intset"
+        return value.in_order(set_limits)[start:end] if is_intset else value.rows(start, end)[0]
     if isinstance(value, List):
-        elements = value.all()
+        elements = value.between(start, end)
     elif isinstance(value, ZSet):
-        elements = value.order.members(0, len(value))
+        elements = value.order.members(start, end)
     else:
         raise WrongType
     if options.descending and not options.sorts:
@@ -68,7 +81,7 @@ def copy_incrementally(
     is_intset = isinstance(value, Set) and value.encoding(keyspace.node.limits) == b"intset"
     if isinstance(value, List) or (isinstance(value, (Set, ZSet)) and not is_intset):
         read = _items if isinstance(value, List) else by_rank if is_ordered else by_position
-        rows = reading(value, 0, len(value), held, read)
+        rows = reading(value, *needed_range(value, options), held, read)
     else:
         rows = at_once((elements_of(keyspace, value, options), ()))
 
@@ -87,7 +100,11 @@ def _items(list_: List, start: int, end: int) -> Rows:
 
 
 def limits(options: Options, size: int) -> tuple[int, int]:
-    """Return the (first, end) range of the sorted elements that LIMIT selects."""
+    """Return the (first, end) range that LIMIT selects, of the sorted result of `elements_of`."""
+    return _selected(options, size) if options.sorts else (0, size)
+
+
+def _selected(options: Options, size: int) -> tuple[int, int]:
     first = min(max(options.offset, 0), size)
     return first, size if options.count < 0 else min(first + options.count, size)
 

@@ -1,6 +1,6 @@
 """The geo search engine behind GEOSEARCH and GEORADIUS: parsing, execution and reply."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator
 from heapq import merge
 from itertools import islice
 from operator import itemgetter
@@ -14,9 +14,12 @@ from respkv.commands.geo.area import Area, Match
 from respkv.commands.geo.basic import distance_reply, parse_point, parse_unit, point_reply
 from respkv.commands.geo.geohash import Point, decode
 from respkv.commands.geo.polygon import Polygon
+from respkv.commands.long_reads import by_rank, is_long_read, view_by_rank
 from respkv.commands.table import Argv
 from respkv.errors import BadSyntax, CommandError, HugeCommand, NotAFloat, quoted
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.collection import Rows
+from respkv.keyspace.types.values import Container
 from respkv.keyspace.types.zset import ZSet, zset_of
 from respkv.steps import Steps, finish
 from respkv.wire.reply import Reply, SteppedReply, interleave
@@ -27,10 +30,12 @@ ASCENDING: Final = 1
 DESCENDING: Final = 2
 LONG_CANDIDATES: Final = 2_000  # fewer take only a few milliseconds
 STEP_CANDIDATES: Final = 200
+FIRST_CANDIDATES: Final = 16  # with ANY; the steps then double
+FIRST_STEPS: Final = 12  # with ANY, these run without yielding
 EDGES_PER_DISTANCE: Final = 10  # testing this many takes about as long as computing a distance
 STEP_SORTED: Final = 5_000
 
-Candidates = tuple[Sequence[float], list[bytes]]  # scores and members
+Candidates = Iterable[Rows]  # members with their scores, as many at a time as one step tests
 
 _distance_of: Final = itemgetter(0)
 
@@ -159,22 +164,62 @@ class Search:
             if self.vertices
             else Area(self.center, self.is_box, self.width, self.height, self.unit_m)
         )
-        ranges = [] if self.zset is None else _candidates(self.zset, area)
+        held: list[list[Any]] = []
+        count, candidates = self._candidates(area, held)
         if self.target is None:
-            held: list[list[Any]] = [members for _, members in ranges]
-            steps = self._replies(area, ranges, held)
-            is_long = sum(map(len, held)) * self._candidate_cost() >= LONG_CANDIDATES
+            steps = self._replies(area, candidates, held)
+            is_long = count * self._candidate_cost() >= LONG_CANDIDATES
             return SteppedReply(steps, held) if is_long else finish(steps)
-        is_huge = sum([len(members) for _, members in ranges]) * self._candidate_cost() > LONG_ITEMS
+        is_huge = count * self._candidate_cost() > LONG_ITEMS
         if is_huge and keyspace.node.refuses_huge and keyspace.context.effects is not None:
             raise HugeCommand
-        found = finish(self._find(area, ranges, []))
+        found = finish(self._find(area, candidates, []))
         if self.store_distances:
             scores = [distance_m / self.unit_m for distance_m, _, _ in found]
         else:
             scores = [score for _, _, score in found]
         self._store(keyspace, self.target, [member for _, member, _ in found], scores)
         return len(found)
+
+    def _candidates(self, area: Area | Polygon, held: list[list[Any]]) -> tuple[int, Candidates]:
+        """Return how many members must be tested at most, and those as they are now."""
+        zset = self.zset
+        if zset is None:
+            return 0, []
+        rank = zset.order.rank_of_score
+        cells = [(rank(low, False), rank(high, False)) for low, high in area.score_ranges()]
+        count = sum([stop - start for start, stop in cells])
+        candidates = self._reading(zset, cells)
+        if count * self._candidate_cost() < LONG_CANDIDATES:
+            return count, candidates
+        if self.any:  # the first few usually suffice, and then the others need no copy
+            found: list[Match] = []
+            finish(self._collect(area, islice(self._reading(zset, cells), FIRST_STEPS), found))
+            if len(found) == self.count:
+                return len(found), [([each[1] for each in found], [each[2] for each in found])]
+        if self.target is not None:
+            return count, candidates
+        if is_long_read(zset, count):
+            return count, self._reading(view_by_rank(zset), cells)
+        copied = [by_rank(zset, start, stop) for start, stop in cells]
+        held += [members for members, _ in copied]
+        return count, (
+            (members[start:end], scores[start:end])
+            for members, scores in copied
+            for start, end in self._parts([(0, len(members))])
+        )
+
+    def _reading(self, zset: Container, cells: list[tuple[int, int]]) -> Iterator[Rows]:
+        """Yield the members of some ranges of ranks, reading each part when it is needed."""
+        return (by_rank(zset, start, end) for start, end in self._parts(cells))
+
+    def _parts(self, cells: list[tuple[int, int]]) -> Iterator[tuple[int, int]]:
+        size = FIRST_CANDIDATES if self.any else STEP_CANDIDATES
+        for start, stop in cells:
+            while start < stop:
+                end = min(start + max(1, size // self._candidate_cost()), stop)
+                yield start, end
+                start, size = end, min(2 * size, STEP_CANDIDATES)
 
     def _candidate_cost(self) -> int:
         """Return the work to test one candidate, relative to that for a circle."""
@@ -234,12 +279,12 @@ class Search:
             raise CommandError(b"ERR the ANY argument requires COUNT argument")
 
     def _find(
-        self, area: Area | Polygon, ranges: list[Candidates], held: list[list[Any]]
+        self, area: Area | Polygon, candidates: Candidates, held: list[list[Any]]
     ) -> Steps[list[Match]]:
         """Return the matches in the requested order, limited to COUNT."""
         found: list[Match] = []
         held.append(found)
-        yield from self._collect(area, ranges, found)
+        yield from self._collect(area, candidates, found)
         if not self.order:
             return found[: self.count] if self.count else found
         reverse = self.order == DESCENDING
@@ -262,24 +307,21 @@ class Search:
         return nearest
 
     def _collect(
-        self, area: Area | Polygon, ranges: list[Candidates], found: list[Match]
+        self, area: Area | Polygon, candidates: Candidates, found: list[Match]
     ) -> Steps[None]:
         """Append the candidates that lie in the area to `found`; with ANY, stop at COUNT."""
         limit = self.count if self.any else 0
-        step = max(1, STEP_CANDIDATES // self._candidate_cost())
-        for scores, members in ranges:
-            for start in range(0, len(members), step):
-                end = start + step
-                found += area.matches(scores[start:end], members[start:end])
-                if 0 < limit <= len(found):
-                    del found[limit:]
-                    return
-                yield 0
+        for members, scores in candidates:
+            found += area.matches(scores, members)
+            if 0 < limit <= len(found):
+                del found[limit:]
+                return
+            yield 0
 
     def _replies(
-        self, area: Area | Polygon, ranges: list[Candidates], held: list[list[Any]]
+        self, area: Area | Polygon, candidates: Candidates, held: list[list[Any]]
     ) -> Steps[Reply]:
-        found = yield from self._find(area, ranges, held)
+        found = yield from self._find(area, candidates, held)
         replies: list[Reply] = []
         for start in range(0, len(found), STEP_CANDIDATES):
             some = found[start : start + STEP_CANDIDATES]
@@ -300,16 +342,6 @@ class Search:
         if self.with_coord:
             parts.append(point_reply(decode(score)))
         return parts
-
-
-def _candidates(zset: ZSet, area: Area | Polygon) -> list[Candidates]:
-    """Return the scores and members of each cell that covers the area."""
-    order = zset.order
-    found: list[Candidates] = []
-    for low, high in area.score_ranges():
-        start, stop = order.rank_of_score(low, False), order.rank_of_score(high, False)
-        found.append((order.scores(start, stop), order.members(start, stop)))
-    return found
 
 
 def _score_text(score: float) -> bytes:

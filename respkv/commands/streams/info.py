@@ -5,8 +5,9 @@ from typing import Final
 from respkv.commands.arguments import parse_int64
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.streams.entries import ALL, format_entries
-from respkv.commands.streams.ids import format_id, radix_nodes
+from respkv.commands.streams.ids import format_id
 from respkv.commands.streams.lookup import existing_stream
+from respkv.commands.streams.radix_count import count_radix_nodes
 from respkv.commands.streams.seen_times import seen_ms
 from respkv.commands.table import READONLY, VARIES, Argv, command, container
 from respkv.errors import BadSubcommand, NoSuchGroupOfKey
@@ -95,12 +96,12 @@ def _activity(keyspace: Keyspace, field: bytes, consumer: Consumer, ms: int) -> 
 def _idempotency(producers: Producers | None, now_ms: int) -> dict[bytes, Reply]:
     if producers is None:
         return {}
-    live = [each.producer for each in producers.records() if producers.is_live(each, now_ms)]
+    live = producers.live_counts(now_ms)
     return {
         b"idmp-duration": producers.duration_s,
         b"idmp-maxsize": producers.maxsize,
-        b"pids-tracked": len(set(live)),
-        b"iids-tracked": len(live),
+        b"pids-tracked": len(live) - live.count(0),
+        b"iids-tracked": sum(live),
         b"iids-added": producers.added,
         b"iids-duplicates": producers.duplicates,
     }
@@ -114,7 +115,7 @@ def _summary(keyspace: Keyspace, stream: Stream) -> dict[bytes, Reply]:
     return {
         b"length": len(stream),
         b"radix-tree-keys": stream.nodes.count,
-        b"radix-tree-nodes": radix_nodes(stream.nodes.firsts()),
+        b"radix-tree-nodes": count_radix_nodes(stream),
         b"last-generated-id": format_id(stream.last_id),
         b"max-deleted-entry-id": format_id(stream.max_deleted_id),
         b"entries-added": stream.entries_added,

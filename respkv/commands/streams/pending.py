@@ -1,7 +1,7 @@
 """The pending entries list (PEL) of a consumer group: XPENDING, XCLAIM and XAUTOCLAIM."""
 
 from functools import partial
-from typing import Final, cast
+from typing import Final
 
 from respkv.commands.arguments import INT64_MAX, int64_or_none, parse_int64
 from respkv.commands.streams.groups import consumer_of, has_newer_groups
@@ -10,6 +10,7 @@ from respkv.commands.streams.lookup import check_pending_kept, lookup_stream
 from respkv.commands.table import FAST, READONLY, VARIES, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, InvalidStreamId, NoSuchGroup, quoted
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.paged.pending import PagedGroup
 from respkv.keyspace.types.streams.groups import Delivery, Group, hashed_id
 from respkv.keyspace.types.streams.stream import Stream
 from respkv.steps import Steps, finish
@@ -35,7 +36,7 @@ def xpending(keyspace: Keyspace, argv: Argv) -> Reply:
         at = 5
     count = parse_int64(argv[at + 2])
     start, end = parse_start(argv[at]), parse_end(argv[at + 1])
-    stream, group = stream_and_group(keyspace, argv)
+    group = stream_and_group(keyspace, argv)[1]
     name = argv[at + 3] if at + 3 < len(argv) else None
     if name is not None and name not in group.consumers:
         return []
@@ -43,9 +44,9 @@ def xpending(keyspace: Keyspace, argv: Argv) -> Reply:
     for _ in range(BATCHES_AT_ONCE):
         if not scan.advance(group):
             return scan.found
-    if not group.subtables():
+    if not isinstance(group, PagedGroup):
         return finish(scan.steps(group))
-    return SteppedReply(scan.steps(cast(Stream, stream.view()).groups[group.name]), [])
+    return SteppedReply(scan.steps(group.view()), [])
 
 
 class _PendingScan:
@@ -56,6 +57,7 @@ class _PendingScan:
     ) -> None:
         self.found: list[Reply] = []
         self._name, self._start, self._end, self._count = name, start, end, count
+        self._batch_ids = min(count, end - start + 1, BATCH_IDS)  # doubles with each batch
         self._now_ms = now_ms
         self._latest_ms = min(now_ms - min_idle_ms, INT64_MAX) if min_idle_ms else INT64_MAX
 
@@ -69,7 +71,8 @@ class _PendingScan:
         if len(self.found) >= self._count or not 0 <= self._start <= self._end:
             return False
         pending = group.pending if self._name is None else group.consumers[self._name].pending
-        ids, self._start = group.idle_among(pending, self._start, BATCH_IDS, self._latest_ms)
+        ids, self._start = group.idle_among(pending, self._start, self._batch_ids, self._latest_ms)
+        self._batch_ids = min(2 * self._batch_ids, BATCH_IDS)
         for entry_id in ids:
             if entry_id > self._end or len(self.found) == self._count:
                 return False
@@ -96,8 +99,7 @@ def xclaim(keyspace: Keyspace, argv: Argv) -> Reply:
     claimant = Claimant(keyspace, argv, group, options.min_idle_ms)
     claimed: list[Reply] = []
     for entry_id in options.ids:
-        items = stream.entry(entry_id)
-        if items is None:
+        if not stream.has_entry(entry_id):
             group.acknowledge(entry_id)
             continue
         delivery = group.delivery(entry_id)
@@ -111,7 +113,7 @@ def xclaim(keyspace: Keyspace, argv: Argv) -> Reply:
             count = options.retry_count
         if not claimant.claim(entry_id, delivery, time_ms, count):
             continue
-        claimed.append(format_id(entry_id) if options.just_id else [format_id(entry_id), items])
+        claimed.append(_claimed(stream, entry_id, options.just_id))
     if claimed or before != (group.last_id, len(group.deliveries)):
         keyspace.record_change(b"xclaim", argv[1])
     return claimed
@@ -137,13 +139,12 @@ def xautoclaim(keyspace: Keyspace, argv: Argv) -> Reply:
         return [format_id(cursor), claimed, deleted]
 
     while True:
-        ids = group.pending.not_below(start, BATCH_IDS)
+        ids = group.pending.not_below(start, min(count + 1, BATCH_IDS))
         for entry_id in ids:
             if attempts == 0 or len(claimed) + len(deleted) == count:
                 return finish(entry_id)
             attempts -= 1
-            items = stream.entry(entry_id)
-            if items is None:
+            if not stream.has_entry(entry_id):
                 group.acknowledge(entry_id)
                 deleted.append(format_id(entry_id))
                 continue
@@ -151,10 +152,14 @@ def xautoclaim(keyspace: Keyspace, argv: Argv) -> Reply:
             deliveries = delivery.count if just_id else delivery.next_count()
             if not claimant.claim(entry_id, delivery, keyspace.now_ms, deliveries):
                 continue
-            claimed.append(format_id(entry_id) if just_id else [format_id(entry_id), items])
+            claimed.append(_claimed(stream, entry_id, just_id))
         if not ids:
             return finish(0)
         start = ids[-1] + 1
+
+
+def _claimed(stream: Stream, entry_id: int, just_id: bool) -> Reply:
+    return format_id(entry_id) if just_id else [format_id(entry_id), stream.entry(entry_id)]
 
 
 class Claimant:

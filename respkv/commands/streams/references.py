@@ -34,6 +34,7 @@ class Policy:
     """Applies a deletion policy to the entries of one stream, during one command."""
 
     def __init__(self, stream: Stream, name: bytes) -> None:
+        self.has_acknowledged = False
         self._stream = stream
         self._name = name
         self._groups = [] if name == KEEPREF else list(stream.groups.values())
@@ -48,7 +49,7 @@ class Policy:
             is_pending = any([key in group.deliveries for group in self._groups])
             return entry_id <= self._last_deletable and not is_pending
         for group in self._groups:
-            group.acknowledge(entry_id)
+            self.has_acknowledged |= group.acknowledge(entry_id)
         return True
 
     def trim_size(self, maxlen: int, minid: int, limit: int) -> int:
@@ -136,7 +137,6 @@ def _delete(
     """Delete entries; with a `group`, only its pending ones, which are acknowledged first."""
     ids = [parse_id(raw) for raw in options.ids]
     policy, length = Policy(stream, options.policy), len(stream)
-    references = stream.references() if keyspace.has_feed else 0
     results: list[int] = []
     for entry_id in ids:
         if group is not None and not group.acknowledge(entry_id):
@@ -148,6 +148,6 @@ def _delete(
     if len(stream) < length:
         keyspace.modified(key)
         keyspace.notify(STREAM, b"xdel", key)
-    elif keyspace.has_feed and stream.references() < references:
+    elif policy.has_acknowledged or (group is not None and set(results) - {NOT_FOUND}):
         keyspace.record_change(b"xack", key)
     return results

@@ -182,7 +182,8 @@ class RangeOptions:
             first, last = last, first
         if self.kind == SCORE:
             return ScoreRange(first, last)
-        return LexRange(first, last, self.reverse)
+        needed = -1 if self.limit < 0 else max(self.offset, 0) + self.limit
+        return LexRange(first, last, self.reverse, needed)
 
 
 def _remove(keyspace: Keyspace, key: bytes, zset: ZSet | None, wanted: Range, event: bytes) -> int:

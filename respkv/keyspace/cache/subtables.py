@@ -242,14 +242,11 @@ class Subtable(Cache):
     def _close_gap(self, cached: CachedKey) -> None:
         self._last = None
         count = self.table.count
-        if count > ORDERED_MAX:
-            self.remove(cached)
-            return
-        keys, values = self.rows(cached.position + 1, count)
-        for key in reversed(keys):
-            self.remove(self._located(key))
+        if count <= ORDERED_MAX:  # only the removed field rises, so compaction misses no other
+            for position in range(cached.position, count - 1):
+                self.swap(position, position + 1)
+            cached.position = count - 1
         self.remove(cached)
-        self.append(keys, values)
 
     def rows(self, start: int, end: int) -> tuple[list[bytes], list[bytes]]:
         """Return the fields and values at some positions, without caching them."""
@@ -289,7 +286,11 @@ class Subtable(Cache):
         """Probe the records that `rows` would read: a few, and all if one of those is cold."""
         if self.is_complete():
             return
-        positions = [at for at in range(start, end) if at not in self.by_position]
+        self.probe_positions(range(start, end), probe)
+
+    def probe_positions(self, wanted: Iterable[int], probe: Probe) -> None:
+        """Like `probe_rows`, for any positions."""
+        positions = [at for at in wanted if at not in self.by_position]
         sample = Probe()
         for position in positions[:: len(positions) // SAMPLED_ROWS + 1]:
             sample.add_position(self.table, position, True)

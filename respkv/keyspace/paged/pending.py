@@ -161,6 +161,10 @@ class PagedGroup(Group):
         """Return the state of the trees outside their pages."""
         return b"".join([tree.head() for tree in self.trees()])
 
+    def view(self) -> Group:
+        """Like `Container.view`, without the rest of the stream."""
+        return open_group(self, DumpReader(self.head()), self._tree.pages.view())
+
     def trees(self) -> list[Tree]:
         """Return the group's tree, and those of its consumers."""
         lists = [

@@ -99,12 +99,11 @@ class PagedNodes(Nodes):
         if self.last is not None:
             yield self.last
 
-    def firsts(self) -> list[int]:
-        firsts: list[int] = []
-        for start in range(0, self.directory.count, REMOVED_AT_ONCE):
-            items = self.directory.between(start, start + REMOVED_AT_ONCE, 1)
-            firsts += [int.from_bytes(item[:ID_BYTES], "big") for item in items]
-        return firsts if self.last is None else [*firsts, self.last.first]
+    def firsts(self, start: int, stop: int) -> list[int]:
+        firsts = [
+            int.from_bytes(at[:ID_BYTES], "big") for at in self.directory.between(start, stop)
+        ]
+        return [*firsts, self.at(stop - 1).first] if start < stop == self.count else firsts
 
     def append(self, node: Node) -> None:
         sealed = self.last
@@ -132,7 +131,7 @@ class PagedNodes(Nodes):
         node.delete(position)
         self.directory.replace(index, item[:-1] + bytes([node.live]))
 
-    def remove(self, start: int, stop: int) -> None:
+    def _remove(self, start: int, stop: int) -> None:
         if stop == self.count:  # the node before them becomes the last
             self.last = self.at(start - 1) if start else None
             self._remove_sealed(max(start - 1, 0), stop - 1)

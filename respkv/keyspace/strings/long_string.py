@@ -73,8 +73,11 @@ class LongString:
         for number in range(start // size, (end - 1) // size + 1):
             first = max(start - number * size, 0)
             last = min(end - number * size, size)
-            block = self.block(number)
-            part = block[first:last] if first or last < len(block) else block
+            part = self.blocks.get(number)
+            if part is None:
+                part = self.base[number * size + first : number * size + last]
+            elif first or last < len(part):
+                part = part[first:last]
             parts.append(part)
             if len(part) < last - first:
                 parts.append(bytes(last - first - len(part)))
@@ -91,13 +94,13 @@ class LongString:
             from_at, to_at = max(at, first), min(end, first + size)
             block[from_at - first : to_at - first] = patch[from_at - at : to_at - at]
 
-    def stored_from(self, at: int) -> int:
-        """Return the first offset from `at` on that may not be a zero byte, judging by blocks."""
+    def stored_from(self, at: int, end: int) -> int:
+        """Return the first offset from `at` to `end` that may not be a zero byte, judging by blocks."""
         size = self._block_bytes
-        number, end = at // size, -(-self._size // size)
-        while number < end and number not in self.blocks and number * size >= len(self.base):
+        number = at // size
+        while len(self.base) <= number * size < end and number not in self.blocks:
             number += 1
-        return max(at, min(number * size, self._size))
+        return max(at, min(number * size, end))
 
     def block(self, number: int) -> Block:
         """Return a block; if it is short, zeros follow."""

@@ -222,12 +222,11 @@ class Group:
             taken = self._by_age.pop_last(items)
         if taken:
             return len(taken)
-        for name, consumer in self.consumers.items():
-            dropped = consumer.pending.pop_last(items)
-            if not dropped:
-                del self.consumers[name]
-                return 1
-            return len(dropped)
+        if self.consumers:
+            name, consumer = self.consumers.popitem()  # an iterator would pass all deleted slots
+            if taken := consumer.pending.pop_last(items):
+                self.consumers[name] = consumer
+            return len(taken) or 1
         return 0
 
     def reloaded(self, new: "NewGroup") -> "Group":

@@ -9,7 +9,7 @@ replicas must agree.
 from abc import abstractmethod
 from array import array
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from struct import Struct
 from typing import Any, Final
 
@@ -238,6 +238,8 @@ class Nodes:
         self.count: int = 0
         self.last: Node | None = None
         self.sealed_bytes: int = 0  # the memory of all nodes but the last
+        # Node-local, for what a reader has derived from `firsts`. It is dropped if ids may descend.
+        self.before_removal: Callable[[Nodes, int, int], None] | None = None
 
     @abstractmethod
     def at(self, index: int, ahead: int = 0) -> Node:
@@ -255,13 +257,19 @@ class Nodes:
     def delete_entry(self, index: int, position: int) -> None:
         """Mark a live entry as deleted. An earlier result of `at` need not show that."""
 
-    @abstractmethod
     def remove(self, start: int, stop: int) -> None:
         """Remove the nodes start <= index < stop."""
+        if self.before_removal is not None:
+            self.before_removal(self, start, stop)
+        self._remove(start, stop)
 
     @abstractmethod
-    def firsts(self) -> list[int]:
-        """Return the first id of each node."""
+    def _remove(self, start: int, stop: int) -> None:
+        """Like `remove`, without `before_removal`."""
+
+    @abstractmethod
+    def firsts(self, start: int, stop: int) -> list[int]:
+        """Return the first id of each of the existing nodes start <= index < stop."""
 
     def live_at(self, index: int) -> int:
         """Return a node's `live`. This, `last_id_at` and `firsts` read no page with entries."""
@@ -299,8 +307,8 @@ class MemoryNodes(Nodes):
     def index_of(self, entry_id: int) -> int:
         return bisect_right(self._firsts, entry_id) - 1
 
-    def firsts(self) -> list[int]:
-        return self._firsts
+    def firsts(self, start: int, stop: int) -> list[int]:
+        return self._firsts[start:stop]
 
     def append(self, node: Node) -> None:
         if self.last is not None:
@@ -312,7 +320,7 @@ class MemoryNodes(Nodes):
     def delete_entry(self, index: int, position: int) -> None:
         self._nodes[index].delete(position)
 
-    def remove(self, start: int, stop: int) -> None:
+    def _remove(self, start: int, stop: int) -> None:
         self.sealed_bytes = self.memory_bytes() - sum(
             [node.memory_bytes() for node in self._nodes[start:stop]]
         )

@@ -5,6 +5,7 @@ them, so all replicas hold the same records without a sweep.
 """
 
 from collections import OrderedDict
+from operator import indexOf
 from struct import Struct
 from typing import Final, NamedTuple
 
@@ -50,6 +51,7 @@ class Producers:
         self.duplicates = 0
         self.count = 0  # of records, including expired ones
         self.memory_bytes = 0
+        self._is_ordered = True  # each producer's times ascend; imported ones need not
         # Producers by their latest record, and each one's records; oldest first.
         self._records: OrderedDict[bytes, OrderedDict[bytes, Record]] = OrderedDict()
 
@@ -66,6 +68,17 @@ class Producers:
     def is_live(self, record: Record, now_ms: int) -> bool:
         """Return whether a record has not expired."""
         return now_ms - record.since_ms < 1000 * self.duration_s
+
+    def live_counts(self, now_ms: int) -> list[int]:
+        """Return how many unexpired records each producer has."""
+        return [self._live_count(own, now_ms) for own in self._records.values()]
+
+    def _live_count(self, own: OrderedDict[bytes, Record], now_ms: int) -> int:
+        are_live = (self.is_live(record, now_ms) for record in own.values())
+        if not self._is_ordered:
+            return sum(are_live)
+        has_any = self.is_live(next(reversed(own.values())), now_ms)
+        return len(own) - indexOf(are_live, True) if has_any else 0
 
     def find(self, producer: bytes, message: bytes, now_ms: int) -> Record | None:
         """Return the record of a message, unless it is absent or has expired."""
@@ -93,6 +106,8 @@ class Producers:
         if own is None:
             own = self._records[record.producer] = OrderedDict()
             self.memory_bytes += PRODUCER_BYTES
+        elif record.since_ms < next(reversed(own.values())).since_ms:
+            self._is_ordered = False
         self._records.move_to_end(record.producer)
         if own.pop(record.message, None) is None:
             self.count += 1

@@ -120,6 +120,7 @@ class Stream(Container):
     def set_last_id(self, last_id: int) -> None:
         """Overwrite the largest id ever given (XSETID)."""
         if last_id < self.last_id:  # deleted entries can be added again; see `idle_entries`
+            self.nodes.before_removal = None
             for group in self.groups.values():
                 group.drop_index()
         self.last_id = last_id
@@ -335,7 +336,7 @@ class Stream(Container):
     def may_need_other_form(self, elements_max: int) -> bool:
         """Counting the pending entries takes a loop over the groups, so that is left to the caller."""
         self._unchecked += 1
-        if self._unchecked <= elements_max >> 6:
+        if self._unchecked <= (elements_max >> 6) + len(self.groups):
             return self.nodes.sealed_bytes > ATTACHED_BYTES and not self.is_paged()
         self._unchecked = 0
         return True
@@ -396,12 +397,11 @@ class Stream(Container):
         if count:
             self.nodes.remove(max(count - items // NODE_ENTRIES_MAX - 1, 0), count)
             return items
-        for name, group in self.groups.items():
-            freed = group.free_some(items)
-            if freed == 0:
-                del self.groups[name]
-                return 1
-            return freed
+        if self.groups:
+            name, group = self.groups.popitem()  # an iterator would pass all deleted slots
+            if freed := group.free_some(items):
+                self.groups[name] = group
+            return freed or 1
         return 0 if self.producers is None else self.producers.free_some(items)
 
 
