@@ -43,3 +43,20 @@ def test_deltas_follow_changes_and_truncations(seed):
         if rng.random() < 0.3:
             loaded.mark_saved()
             words, model = loaded, frozen
+
+
+def test_copies_do_not_see_each_others_changes() -> None:
+    random, arrays = Random(0), [(WordArray(), {})]
+    indexes = range(0, 200_000, 7_000)
+    for word in range(1, 400):
+        (words, model), index = random.choice(arrays), random.choice(indexes)
+        if not word % 20:
+            arrays.append((words.copy(), model.copy()))
+        elif not word % 23:
+            words.keep_pages(index // PAGE_WORDS)
+            model.update({at: 0 for at in indexes if at >= index})
+        else:
+            words.set(index, word)
+            model[index] = word
+    for words, model in arrays:
+        assert [words.get(at) for at in indexes] == [model.get(at, 0) for at in indexes]

@@ -2,7 +2,8 @@
 
 In a fill, each call is repeated for every element {i}; if it has a `+`, only the words after that
 are. In the calls, {n} is the size, {h} half of it, and {t} is {h} + 9. Numbers in members have five
-digits. A call after `~` is not measured. One after `*` runs as if its answer were long.
+digits. A call after `~` is not measured: it prepares the next, or does work that is amortized, such
+as growing an array. One after `*` runs as if its answer were long.
 """
 
 # Redis documents these as linear in the whole value, whatever their arguments.
@@ -33,7 +34,7 @@ TABLE = {
     "hash": ("HSET k + m{i:05} 1", """HLEN k; HGET k m00007; HGET k none; HMGET k m00001 m{n:05};
         HEXISTS k m{h:05}; HSTRLEN k m{h:05}; HRANDFIELD k; HRANDFIELD k 9 WITHVALUES;
         *HRANDFIELD k -9 WITHVALUES; HSCAN k 0; HSCAN k {h} MATCH none NOVALUES; *HSCAN k {h};
-        HSET k a 1; HMSET k b 1 m00001 2; HSETNX k c 1; HINCRBY k a 1; HINCRBYFLOAT k a 0.5;
+        ~HSET k y 1; HSET k a 1; HMSET k b 1 m00001 2; HSETNX k c 1; HINCRBY k a 1; HINCRBYFLOAT k a 0.5;
         HDEL k m00002; HGETDEL k FIELDS 1 m00003; HTTL k FIELDS 1 a; HPERSIST k FIELDS 1 a;
         ~SADD s k; SORT s BY *->a GET *->b;""" + GENERIC),
     "field deadlines": ("HSETEX k PX 9{i:05} FIELDS 1 m{i:05} 1", """HLEN k; HGET k m{h:05};
@@ -45,22 +46,23 @@ TABLE = {
         HRANDFIELD k 30; HRANDFIELD k -120 WITHVALUES; HSCAN k 50; HSET k m00009 1;""" + GENERIC),
     "set": ("SADD k + {i}", UNSORTED + """SCARD k; SISMEMBER k {h}; SMISMEMBER k 1 none; SSCAN k 0;
         *SSCAN k {h} MATCH none; SRANDMEMBER k; SRANDMEMBER k 9; SRANDMEMBER k -9; *SRANDMEMBER k 9;
-        SADD k a b; SREM k 1; SMOVE k o 2; SMOVE o k 2; SPOP k; SPOP k 40;""" + GENERIC),
+        ~SADD k y; SADD k a b; SREM k 1; SMOVE k o 2; SMOVE o k 2; SPOP k; SPOP k 40;""" + GENERIC),
     "sorted set": ("ZADD k + {i} m{i:05}", UNSORTED + """ZCARD k; ZSCORE k m{h:05}; ZMSCORE k m00001 x;
         ZRANK k m{h:05}; ZREVRANK k m{h:05} WITHSCORE; ZCOUNT k 9 +inf; ZRANGE k {h} {t} WITHSCORES;
         *ZRANGE k {h} {t} REV; ZREVRANGE k 0 9; ZRANGE k +inf (9 BYSCORE REV LIMIT {h} 9;
         ZRANGEBYSCORE k -inf +inf LIMIT 0 9; ZREVRANGEBYSCORE k {t} {h}; ZRANGEBYLEX k - [z LIMIT 0 9;
         ZREVRANGEBYLEX k + [a LIMIT 0 9; ZLEXCOUNT k - +; ZRANDMEMBER k; ZRANDMEMBER k -9;
-        *ZRANDMEMBER k 9 WITHSCORES; ZSCAN k 0; *ZSCAN k {h} NOSCORES; ZADD k {h} a;
+        *ZRANDMEMBER k 9 WITHSCORES; ZSCAN k 0; *ZSCAN k {h} NOSCORES; ~ZADD k 1 y; ZADD k {h} a;
         ZADD k GT CH {n} a 1 b; ZADD k XX INCR 1 a; ZINCRBY k {h} b; ZREM k a b; ZPOPMIN k; ZPOPMAX k 40;
         ZMPOP 1 k MIN COUNT 3; BZPOPMIN k 1; BZPOPMAX k 1; BZMPOP 1 1 k MAX; ZREMRANGEBYRANK k 9 49;
         ZREMRANGEBYSCORE k {h} {t}; ZREMRANGEBYSCORE k -inf 0;""" + GENERIC),
     "equal scores": ("ZADD k + 0 m{i:05}", """ZRANK k m{h:05}; ZCOUNT k 0 0; ZLEXCOUNT k [m{h:05} +;
-        ZRANGEBYSCORE k 0 0 LIMIT {h} 9; ZRANGEBYLEX k (m{h:05} + LIMIT 0 9; ZADD k 0 m{h:05}x;
+        ZRANGEBYSCORE k 0 0 LIMIT {h} 9; ZRANGEBYLEX k (m{h:05} + LIMIT 0 9; ~ZADD k 0 y; ZADD k 0 x;
         ZREVRANGEBYLEX k [m{h:05} - LIMIT 9 9; ZREMRANGEBYLEX k [m00100 (m00109; ZADD k 1 z;
         ZRANGEBYLEX k [m{h:05} [m{t:05}; ZRANGE k [m{h:05} - BYLEX REV LIMIT 0 9;
         ZLEXCOUNT k [m00009 [m{n:05}; ZREMRANGEBYLEX k [m{h:05} [m{t:05}"""),
-    "geo": ("GEOADD k + 10.{i:05} 50 m{i:05}", """GEOADD k CH 20 20 a 20 20.001 b; GEOPOS k m{h:05};
+    "geo": ("GEOADD k + 10.{i:05} 50 m{i:05}", """~GEOADD k 0 0 y;
+        GEOADD k CH 20 20 a 20 20.001 b; GEOPOS k m{h:05};
         GEODIST k a m{h:05}; GEOHASH k a; GEOSEARCH k FROMMEMBER a BYRADIUS 1 km ASC;
         GEOSEARCH k FROMLONLAT 10 50 BYBOX 90 90 km COUNT 9 ANY DESC; GEORADIUS_RO k 20 20 1 km;
         GEOSEARCH k BYPOLYGON 3 9 49 12 49 10 52 COUNT 9 ANY; GEORADIUS k 10 50 90 km COUNT 9 ANY;

@@ -17,7 +17,7 @@ from tests.harness.long_threshold import lowered_threshold
 from tests.storage.pair import NOW_MS
 from tests.storage.stored_keyspace import StoredKeyspace
 
-SMALL, LARGE = 520, 6_000
+SMALL, LARGE = 520, 8_320  # the last nodes of two streams are equally full
 GROWTH_MAX = 2  # the trees get deeper
 SLACK = {"lines": 400, "bytes read": 6_000, "bytes allocated": 16_000}  # about one more page
 GROUPS = ("list", "hash", "set", "sorted-set", "geo", "stream", "bitmap", "generic")
@@ -110,6 +110,11 @@ def test_work_does_not_grow_with_the_collection(shape: str, form: str) -> None:
             if large[unit] > GROWTH_MAX * small[unit] + slack
         ]
     assert not growing, "\n".join(growing)
+
+
+def test_hdel_on_a_few_long_fields_reads_no_other_field() -> None:
+    subject = Subject("cold pages", "HSET k + {i} " + "v" * 50_000, 100)
+    assert subject.work_of("HDEL k 1")["bytes read"] < 100_000
 
 
 def test_the_table_has_every_command_on_collections() -> None:
