@@ -18,7 +18,7 @@ from tests.storage.pair import NOW_MS
 from tests.storage.stored_keyspace import StoredKeyspace
 
 SMALL, LARGE = 520, 8_320  # the last nodes of two streams are equally full
-GROWTH_MAX = 2  # the trees get deeper
+GROWTH_MAX = 3  # for 16 times the size: the trees get deeper, and have more pages to read ahead
 SLACK = {"lines": 400, "bytes read": 6_000, "bytes allocated": 16_000}  # about one more page
 GROUPS = ("list", "hash", "set", "sorted-set", "geo", "stream", "bitmap", "generic")
 

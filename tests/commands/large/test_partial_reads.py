@@ -77,9 +77,11 @@ def test_a_lex_range_of_unequal_scores_is_the_first_run_of_members_within_it(sco
     ],
 )
 def test_a_partial_read_in_steps_ignores_later_writes(line: str) -> None:
-    pair, argv = Pair(0, 0, PAGE_LIMITS), split(line)
-    pair.run("GEOADD k " + " ".join(f"10.{at:03} 50 {at}" for at in range(300)) + "; EXISTS k")
+    pair, argv = paged_pair(), split(line)
+    pair.run("GEOADD k " + " ".join(f"10.{at:03} 50 {at}" for at in range(300)) + "; ZREM k none")
+    pair.stored.budget.limit_bytes = 0
     keyspace, expected = pair.stored.keyspace, pair.call(argv)
+    assert keyspace.database.get(b"k").is_paged()
     keyspace.context.read_picks = 0
     with lowered_threshold(True):
         reply = resolve(argv).handler(keyspace, argv)
