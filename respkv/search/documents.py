@@ -8,6 +8,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.database_view import DatabaseView
 from respkv.keyspace.snapshots.later_reads import LaterReads
 from respkv.keyspace.types.document import Document
+from respkv.keyspace.types.hash import Hash
 from respkv.keyspace.types.values import Value, type_name
 from respkv.search.schema import Schema
 
@@ -50,6 +51,7 @@ class Sources:
 
     def __init__(self, keyspace: Keyspace) -> None:
         self.keyspace = keyspace
+        self.fields: tuple[bytes, ...] | None = None  # see `select_fields`
         self._later: LaterReads | None = None
         self._room = CACHED_BYTES_MAX
 
@@ -60,9 +62,19 @@ class Sources:
             self._later = self._later or LaterReads(keyspace)
             if read := self._later.reader(key):
                 return partial(_source_of, read, keyspace.now_ms)
-        source = whole_source(keyspace.lookup(key), keyspace.now_ms)
+        value, fields = keyspace.lookup(key), self.fields
+        if fields is not None and isinstance(value, Hash) and len(value) > len(fields):
+            source = partial_source(fields, value, keyspace.now_ms)
+        else:
+            source = whole_source(value, keyspace.now_ms)
         self._room -= _LOOKUP_BYTES + size_of(source)
         return source
+
+
+def select_fields(load: Load, fields: tuple[bytes, ...] | None) -> None:
+    """Let later calls of `load` leave out the other fields of a hash. None selects all."""
+    if isinstance(load, Sources):
+        load.fields = fields
 
 
 def view_for(

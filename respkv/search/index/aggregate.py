@@ -13,7 +13,7 @@ from respkv.search.aggregation.request import KEY, SCORE, Aggregation
 from respkv.search.aggregation.rows import CHUNK_ROWS, Chunks, Row, Rows
 from respkv.search.aggregation.values import Stored
 from respkv.search.arguments import invalid, number_or_nan, quoted
-from respkv.search.documents import Load, Source, View, size_of, view_for
+from respkv.search.documents import Load, Source, View, select_fields, size_of, view_for
 from respkv.search.index.documents import Documents, content_of, loaded
 from respkv.search.index.fields.base import FirstValues
 from respkv.search.index.results import check_size, format_value, is_long
@@ -53,6 +53,7 @@ class Aggregate(Matches):
                 self._load, len(ids), request.schema, None if request.loads_all else fields
             )
             if copy.view is None:
+                select_fields(self._load, None if request.loads_all else fields)
                 copy.sources = self._sources(keys.strings.take(ids.tolist()), _ADVICE)
         if self._documents.schema.is_json:
             paths = [identifier for identifier, _ in copy.identifiers.values()]

@@ -81,6 +81,10 @@ class Results:
         returned = self._request.returned
         return returned is None or any(name not in self.distances for name in returned.values())
 
+    def needed_fields(self) -> tuple[bytes, ...] | None:
+        """Return the fields of a hash that the reply has; None for all."""
+        return None if self._request.returned is None else tuple(self._selected.values())
+
     def reply(self) -> Reply:
         if is_long(len(self._keys) * (1 + len(self._selected) // 8), self.sources):
             return SteppedReply(self._in_steps(), [self.sources])

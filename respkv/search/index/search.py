@@ -8,7 +8,7 @@ import numpy as np
 from pyroaring import BitMap
 
 from respkv.search.arguments import invalid, quoted
-from respkv.search.documents import Load, Source, size_of, view_for
+from respkv.search.documents import Load, Source, select_fields, size_of, view_for
 from respkv.search.index.documents import Documents, content_of, loaded
 from respkv.search.index.matching import Among, Context
 from respkv.search.index.ordering import Criterion, by_values, descending, select_page
@@ -102,9 +102,10 @@ class Search(Matches):
         if request.has_scores:
             results.scores = self._final_scores(np.array(page, np.uint32)).tolist()
         if request.has_content and results.needs_sources():
-            if view := view_for(self._load, len(keys), request.schema, None):
+            if view := view_for(self._load, len(keys), request.schema, results.needed_fields()):
                 results.sources = [partial(view.take, key) for key in keys]
             else:
+                select_fields(self._load, results.needed_fields())
                 results.sources = self._sources(keys, _PAGE_ADVICE)
         return results.reply()
 
@@ -124,6 +125,7 @@ class Search(Matches):
         if index is None:
             raise invalid(f"Property {quoted(name)} not loaded nor in schema; SORTBY needs a field")
         ids, missing = self._split(index.missing)
+        select_fields(self._load, self._documents.schema.hash_fields)
         criteria = index.criteria(self._context, self._load_content)
         page = self._select(ids, self._directed(criteria), start, stop)
         return page + self._select(missing, [], max(start - len(ids), 0), stop - len(ids))
