@@ -12,7 +12,6 @@ from respkv.storage.prefetch import Probe
 from respkv.wire.reply import LARGE_BYTES, Reply, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS
 
-DIRTY_PER_READ: Final = 2  # rows that a view may copy for each one that is read from it
 FEW: Final = 8  # elements, which are read at once whatever their size
 
 Read = Callable[[Any, int, int], Rows]  # takes the collection, the start and the end
@@ -76,11 +75,6 @@ def view_by_rank(zset: Container) -> Container:
     """Return a view of a paged sorted set, of which only the `order` may be read."""
     names, pages = zset.subtables()
     return zset.with_subtables([names, pages.view()])
-
-
-def is_view_costly(value: Container, count: int) -> bool:
-    """Return whether a view, which copies each dirty row, would cost more than reading some rows."""
-    return bool(value.subtables()[0].dirty_count > DIRTY_PER_READ * count)
 
 
 def _collecting(view: Container, start: int, end: int, held: Held, read: Read) -> Steps[Rows]:

@@ -1,9 +1,11 @@
 """Large documents, transactions and indexes are searched like small ones."""
 
 import json
+from functools import partial
 
 import pytest
 
+from tests.commands.large.test_complexity import counted
 from tests.harness.client import Client, InlineClient
 from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedReplicatedCluster
@@ -25,6 +27,16 @@ def test_a_text_of_many_distinct_words_is_found(tmp_path):
         assert client.call("FT.CREATE idx SCHEMA owner TAG body TEXT".split()) == b"OK"
         for query in ("@owner:{mira}", "req39999", '"req39998 req39999"'):
             assert client.call("FT.SEARCH", "idx", query, "NOCONTENT") == [1, b"log"]
+
+
+@pytest.mark.slow
+def test_one_field_of_a_large_hash_is_returned_without_reading_the_others():
+    with SimulatedReplicatedCluster() as group, InlineClient(group.leader()) as client:
+        client.call("HSET", "k", "a", "x", *range(20_000))
+        client("FT.CREATE idx SCHEMA a TEXT")
+        for line in ("FT.SEARCH idx * SORTBY a RETURN 1 8", "FT.AGGREGATE idx * LOAD 1 @8"):
+            assert client.until_run(line)[-1] == [b"8", b"9"]
+            assert counted(partial(client, line))["bytes allocated"] < 200_000
 
 
 def test_a_search_waits_for_a_few_large_documents_that_have_left_the_cache(tmp_path):

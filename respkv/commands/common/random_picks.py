@@ -6,7 +6,7 @@ from typing import Any, Final, cast
 
 from respkv.clock import Rng
 from respkv.commands.arguments import INT64_MAX, parse_range
-from respkv.commands.long_reads import Held, is_view_costly, reply_of
+from respkv.commands.long_reads import Held, reply_of
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.types.collection import IndexedContainer
 from respkv.steps import Prefetch, Steps, finish
@@ -68,7 +68,8 @@ def picks_from(rng: Rng, count: int, value: IndexedContainer, with_values: bool)
     """Like `picks`, for the rows of a collection."""
     if value.is_paged() and LONG_ITEMS <= abs(count) < len(value) // SCANNED_PER_PICK:
         held: Held = []
-        if is_view_costly(value, abs(count)):
+        names = value.subtables()[0]
+        if names.is_complete() and names.dirty_count > 2 * abs(count):  # a view would copy those
             return finish(_picking(rng, count, value, with_values, held))
         view = cast(IndexedContainer, value.view())
         return SteppedReply(_picking(rng, count, view, with_values, held), held)
