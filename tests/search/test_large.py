@@ -32,7 +32,7 @@ def test_a_text_of_many_distinct_words_is_found(tmp_path):
 @pytest.mark.slow
 def test_one_field_of_a_large_hash_is_returned_without_reading_the_others():
     with SimulatedReplicatedCluster() as group, InlineClient(group.leader()) as client:
-        client.call("HSET", "k", "a", "x", *range(20_000))
+        client.call("HSET", "k", "a", "x", *map(str, range(20_000)))
         client("FT.CREATE idx SCHEMA a TEXT")
         for line in ("FT.SEARCH idx * SORTBY a RETURN 1 8", "FT.AGGREGATE idx * LOAD 1 @8"):
             assert client.until_run(line)[-1] == [b"8", b"9"]

@@ -146,7 +146,7 @@ def test_steps_use_the_database_of_the_call_even_if_another_is_selected(line: by
 
 def test_write_before_the_first_step_does_not_mix_two_states() -> None:
     database = Database()
-    argv = b"SORT l BY nosort LIMIT 0 1 GET w*".split()
+    argv = b"SORT l BY nosort GET w*".split()
     before = run_to_completion(database, argv)
     first = database.read(b"LINDEX l 0".split())
     reply = database.read(argv)
