@@ -61,7 +61,8 @@ def reply_of_all(values: list[Container], build: Callable[[list[Rows]], Reply]) 
 def reading(value: Container, start: int, end: int, held: Held, read: Read) -> Steps[Rows]:
     """Return steps whose result is the present rows. Their lists are added to `held`."""
     if is_long_read(value, end - start):
-        return _collecting(value.view(), start, end, held, read)
+        view = view_by_rank(value) if read is by_rank else value.view()
+        return _collecting(view, start, end, held, read)
     return at_once(read(value, start, end))
 
 

@@ -94,7 +94,7 @@ TABLE = {
         ~XADD k 4000000000000-1 f v; XIDMPRECORD k p a 4000000000000-1; ~XINFO STREAM k;
         XINFO STREAM k; XCFGSET k IDMP-DURATION 9"""),
     "long string": ("", """~SETRANGE k {n}0000 x; STRLEN k; GETBIT k {h}; SETBIT k 9 1; APPEND k x;
-        SETRANGE k {h}0000 x; GETRANGE k -9 -1; SUBSTR k 0 9; BITCOUNT k 0 9; BITCOUNT k -9 -1 BIT;
+        SETRANGE k {h} x; GETRANGE k -9 -1; SUBSTR k 0 9; BITCOUNT k 0 9; BITCOUNT k -9 -1 BIT;
         BITPOS k 1; BITPOS k 0; BITPOS k 1 70000 70009; BITFIELD k INCRBY u8 #9 1;
         BITFIELD_RO k GET u8 #{h}; SET k v IFEQ v; DELIFEQ k v;""" + GENERIC),
 }  # fmt: skip
