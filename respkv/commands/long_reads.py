@@ -5,6 +5,7 @@ from functools import partial
 from typing import Any, Final, cast
 
 from respkv.keyspace.types.collection import Rows
+from respkv.keyspace.types.streams.stream import Stream
 from respkv.keyspace.types.values import Container
 from respkv.steps import Prefetch, Steps, finish
 from respkv.storage.prefetch import Probe
@@ -39,7 +40,8 @@ def is_long_read(value: Container, count: int) -> bool:
     """Return whether reading this many elements at once would take more than some milliseconds."""
     if count <= FEW or not value.is_paged():
         return False
-    return count >= LONG_ITEMS or count * (value.memory_bytes() // len(value)) > LARGE_BYTES
+    size = value.nodes.memory_bytes() if isinstance(value, Stream) else value.memory_bytes()
+    return count >= LONG_ITEMS or count * (size // len(value)) > LARGE_BYTES
 
 
 def reply_of(
@@ -66,7 +68,8 @@ def reply_of_all(values: list[Container], build: Callable[[list[Rows]], Reply]) 
 def reading(value: Container, start: int, end: int, held: Held, read: Read) -> Steps[Rows]:
     """Return steps whose result is the present rows. Their lists are added to `held`."""
     if is_long_read(value, end - start) and not _is_quick(value, end - start, read):
-        return _collecting(value.view(), start, end, held, read)
+        view = view_by_rank(value) if read in (by_rank, members_by_rank) else value.view()
+        return _collecting(view, start, end, held, read)
     return at_once(read(value, start, end))
 
 
@@ -87,6 +90,12 @@ def at_once(rows: Rows) -> Steps[Rows]:
     """Return rows that are read already, as `reading` does."""
     yield 0
     return rows
+
+
+def view_by_rank(zset: Container) -> Container:
+    """Return a view of a paged sorted set, of which only the `order` may be read."""
+    names, pages = zset.subtables()
+    return zset.with_subtables([names, pages.view()])
 
 
 def _collecting(view: Container, start: int, end: int, held: Held, read: Read) -> Steps[Rows]:
