@@ -16,7 +16,8 @@ MODULES = {
     "commands/geo/": ("area", "geohash"),
     "commands/hashes/": ("basic",),
     "commands/hyperloglog/": ("murmur", "sparse"),
-    "commands/streams/": ("append", "ids", "lookup"),
+    "commands/memory/": ("needs", "selections", "sizes"),
+    "commands/streams/": ("append", "delivered", "ids", "lookup"),
     "commands/zsets/": ("basic", "pops", "ranges"),
     "consensus/": (
         *("election_timer", "entry_log", "followers", "messages", "pair_heartbeat"),
@@ -68,9 +69,10 @@ MODULES = {
     "node/runtime/": ("asyncio_runtime", "fsync", "fsync_process", "no_peers", "node_runtime"),
     "node/stats/": ("counters",),
     "replica/": (
-        *("admission", "batch", "client", "cluster_time", "delays", "log_writer"),
+        *("batch", "client", "cluster_time", "delays", "log_writer"),
         *("maxmemory", "node_storage", "pipeline", "prefetch", "principal", "replica", "runtime"),
     ),
+    "replica/admission/": ("cost", "disk", "memory", "refusals"),
     "replica/apply/": (
         *("effects_log", "forwarded_results", "poison_entries", "replay", "speculation"),
         *("transaction", "watch"),

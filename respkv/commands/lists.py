@@ -13,7 +13,7 @@ from respkv.commands.common.blocking import (
 )
 from respkv.commands.common.mpop import MultiPopOptions
 from respkv.commands.key_specs import KeySpec
-from respkv.commands.long_reads import is_long_read
+from respkv.commands.long_reads import is_long_read, pops_in_parts
 from respkv.commands.table import (
     BLOCKING,
     DENYOOM,
@@ -142,10 +142,15 @@ def _pop_count(keyspace: Keyspace, argv: Argv, left: bool) -> Reply:
     if count < LONG_ITEMS and not is_long_read(list_, count):
         popped = list_.pop_some(count, left)
     else:
-        start = 0 if left else list_.count - count
-        popped = ArrayInParts(count, _Parts(list_, start, start + count, left).take)
-        list_.drop(count, left)
+        popped = _pop_in_parts(list_, count, left)
     _after_pop(keyspace, argv[1], list_, left)
+    return popped
+
+
+def _pop_in_parts(list_: List, count: int, left: bool) -> ArrayInParts:
+    start = 0 if left else list_.count - count
+    popped = ArrayInParts(count, _Parts(list_, start, start + count, left).take)
+    list_.drop(count, left)
     return popped
 
 
@@ -327,7 +332,12 @@ def pop_many(keyspace: Keyspace, wanted: MultiPopOptions, key: bytes) -> Reply:
     list_ = lookup_list(keyspace, key)
     if list_ is None:
         return NOT_SERVED
-    popped = list_.pop_some(wanted.count, wanted.from_first)
+    count = min(wanted.count, list_.count)
+    popped: Reply
+    if pops_in_parts(keyspace, list_, count):
+        popped = _pop_in_parts(list_, count, wanted.from_first)
+    else:
+        popped = list_.pop_some(count, wanted.from_first)
     _after_pop(keyspace, key, list_, wanted.from_first)
     return [key, popped]
 

@@ -4,8 +4,10 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, cast
 
-from respkv.keyspace.types.collection import Rows
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.collection import Collection, Rows
 from respkv.keyspace.types.values import Container
+from respkv.semantics import PARTS_SEMANTICS
 from respkv.steps import Prefetch, Steps, finish
 from respkv.storage.prefetch import Probe
 from respkv.wire.reply import LARGE_BYTES, Reply, SteppedReply
@@ -33,6 +35,20 @@ def is_long_read(value: Container, count: int) -> bool:
     if count <= FEW or not value.is_paged():
         return False
     return count >= LONG_ITEMS or count * (value.memory_bytes() // len(value)) > LARGE_BYTES
+
+
+def may_reply_in_parts(keyspace: Keyspace) -> bool:
+    """Return whether a write may leave its long reply to be read from a view.
+
+    RESPKV.ONCE stores no such reply, so what counts as long must not depend on the value's form.
+    """
+    return keyspace.context.semantics >= PARTS_SEMANTICS and not keyspace.context.in_script
+
+
+def pops_in_parts(keyspace: Keyspace, value: Collection, count: int) -> bool:
+    """Return whether the reply to a pop of `count` existing elements is read from a view."""
+    is_large = count > FEW and count * (value.payload_bytes // len(value)) > LARGE_BYTES
+    return (is_large or count >= LONG_ITEMS) and may_reply_in_parts(keyspace)
 
 
 def reply_of(

@@ -67,6 +67,8 @@ class Batch:
         self.began_ms = 0  # likewise, by `Runtime.awake_ms`
         self.began_work_ms = 0  # likewise, by `Runtime.clients_work_ms`
         self.earlier_waits: dict[Client, int] | None = None  # of writes that joined it delayed
+        self.has_reply_in_parts = False  # which would be encoded whole in a batch with scripts
+        self.memory_bytes = 0  # of its replies and results, under a memory limit
         self.cost = 0  # estimated bytes of its commands' results; see `CostEstimator`
         self.idle_items = 0  # so many of the first items are known to serve no blocked call
         self.payload_db = 0  # the database selected at the end of the payload; -1: unknown

@@ -7,7 +7,7 @@ from respkv import file_names
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cache.cache import UNLIMITED, CacheBudget
 from respkv.log.files import FileSystem
-from respkv.replica.admission import PENDING_BYTES_MAX
+from respkv.replica.admission.refusals import PENDING_BYTES_MAX
 from respkv.storage.prefetch import Prefetcher
 from respkv.storage.volume import FileSet, Volume, owner_of
 

@@ -27,7 +27,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from respkv.log.apply_marks import DIVERGED, PartitionMarks
 from respkv.log.damage import LogDamaged
-from respkv.replica.admission import refusal_of
+from respkv.replica.admission.refusals import refusal_of
 from respkv.replica.apply.replay import EntryReplay, parse_entry
 from respkv.replica.apply.transaction import Transaction, execute
 from respkv.replica.batch import (

@@ -13,6 +13,7 @@ from respkv.commands.common.import_guard import write_refusal
 from respkv.commands.common.lost_values import refusal_for_loss, spread_loss
 from respkv.commands.cost import estimate_elements
 from respkv.commands.generic.sort import is_logged
+from respkv.commands.memory.needs import check_fits
 from respkv.commands.routing import slot_of_command
 from respkv.commands.table import (
     BLOCKING,
@@ -149,6 +150,8 @@ class Caller:
             self._check_semantics(command, argv)
         if self._slot is not None:
             self._check_slot(command, argv)
+        if self._keyspace.node.memory_room is not None:
+            check_fits(self._keyspace, command, argv)
         if self._on_read is not None and command.flags & READONLY:
             self._on_read(keys_of(command, argv))
         self._keyspace.node.command_stats.call(command.display_name)
@@ -191,6 +194,8 @@ class Caller:
             raise CommandError(READ_ONLY)
         if self._growth_refusal and flags & DENYOOM and not self._wrote:
             raise CommandError(self._growth_refusal)
+        if keyspace.node.memory_room is not None:
+            check_fits(keyspace, command, argv)
         refuses_huge = keyspace.node.refuses_huge
         if (
             refuses_huge

@@ -90,6 +90,11 @@ class StreamedReply:
             count = len(reply.keys)
             self._prepare_pairs(reply.keys, reply.values)
             self._header = b"*%d\r\n" % (2 * count) if self._resp == 2 else b"%%%d\r\n" % count
+        elif isinstance(reply, PairMap) and _has_parts(reply):
+            self._header = (b"*%d\r\n" if self._resp == 2 else b"%%%d\r\n") % len(reply.items)
+            for pair in reply.items[::-1]:
+                key = (b"*2\r\n" if self._resp == 2 else b"") + encode(pair[0], self._resp)
+                self._replies += [encode_or_begin(pair[1], self._resp), key]
         elif isinstance(reply, PairMap) and _items_in(reply):
             self._prepare_lists(reply)
         else:
@@ -173,7 +178,11 @@ class StreamedReply:
     @property
     def held_bytes(self) -> int:
         """The part of `bytes_left` that is in memory."""
-        return self.bytes_left - self._unfetched * self._sent_bytes // (self._sent_items or 1)
+        unfetched = self._unfetched * self._sent_bytes // (self._sent_items or 1)
+        for each in self._replies:
+            if isinstance(each, StreamedReply):
+                unfetched += each.bytes_left - each.held_bytes
+        return self.bytes_left - unfetched
 
     def next_part(self) -> bytes | None:
         """Return the next bytes after less than 1 ms of work, perhaps none; None at the end.
@@ -303,6 +312,10 @@ def _is_long_inside(reply: list[Any]) -> bool:
     return len(inner) >= LONG_ITEMS if type(inner) is list else isinstance(inner, ArrayInParts)
 
 
+def _has_parts(reply: PairMap) -> bool:
+    return any(isinstance(pair[1], ArrayInParts) for pair in reply.items)
+
+
 def _items_in(reply: Reply) -> int:
     if isinstance(reply, list):
         return LONG_ITEMS if _is_long_inside(reply) else len(reply)
@@ -311,5 +324,7 @@ def _items_in(reply: Reply) -> int:
     if isinstance(reply, (SetReply, Pairs)):
         return len(reply.items)
     if isinstance(reply, PairMap):
+        if _has_parts(reply):
+            return LONG_ITEMS
         return sum([len(items) for _, items in reply.items if isinstance(items, list)])
     return LONG_ITEMS if isinstance(reply, (SteppedReply, Replies)) else 0

@@ -113,13 +113,12 @@ BUGS = [
         "commands/streams/reads.py",
         [
             (
-                "    return PairMap([(key, _read_new(keyspace, key, stream, group, options))])\n",
+                "    _read_new(keyspace, key, stream, options, delivered)\n    return PairMap(",
                 """\
     last_id = group.last_id
-    entries = _read_new(keyspace, key, stream, group, options)
+    _read_new(keyspace, key, stream, options, delivered)
     group.last_id = last_id
-    return PairMap([(key, entries)])
-""",
+    return PairMap(""",
             )
         ],
         share="waiting",

@@ -8,7 +8,7 @@ import pytest
 from respkv.clock import SeededRng
 from respkv.commands.table import resolve
 from respkv.consensus.messages import HEARTBEAT, Message
-from respkv.replica.admission import (
+from respkv.replica.admission.refusals import (
     BATCH_BYTES_MAX,
     PENDING_BYTES_MAX,
     TOO_LARGE,

@@ -1,5 +1,6 @@
 """RESPKV.ONCE client ticket command...: runs a command unless it has run; see replica/DESIGN.md."""
 
+from functools import partial
 from hashlib import sha1
 from typing import Final
 from zlib import crc32
@@ -15,6 +16,7 @@ from respkv.commands.table import (
     WRITE,
     Argv,
     Command,
+    Handler,
     command,
     lookup,
     resolve_logged,
@@ -36,6 +38,7 @@ REPLY_BYTES_MAX: Final = 2 << 20  # by `size_of`, which counts both RESP version
 _TOO_LARGE_LINE: Final = b"-ONCEREPLY the command has run, but its reply was too large to keep\r\n"
 _TOO_LARGE: Final = (_TOO_LARGE_LINE, _TOO_LARGE_LINE)
 _crc32: Final = crc32  # compiled code would look it up each time
+_recallers: Final[dict[bytes, Handler]] = {}  # by error line
 _last_wrapped: Final[list[Command]] = []
 
 
@@ -92,6 +95,21 @@ def _wrapped_command(name: bytes) -> Command:
         _last_wrapped.clear()
         _last_wrapped.append(found)
     return _last_wrapped[0]
+
+
+def recaller(refusal: bytes) -> Handler:
+    """Return a read that answers a repeat, and refuses a new call with this error line.
+
+    It is the same handler each time, because statistics are kept by handler.
+    """
+    return _recallers.setdefault(refusal, partial(_recall, refusal))
+
+
+def _recall(refusal: bytes, keyspace: Keyspace, argv: Argv) -> Reply:
+    result = keyspace.requests.find(argv[1], argv[2], checksum_of(argv[ONCE_WORDS:]))
+    if result is None:
+        raise CommandError(refusal)
+    return revived(result.reply)
 
 
 def _is_out_of_memory(keyspace: Keyspace, error: CommandError) -> bool:

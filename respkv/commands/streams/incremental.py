@@ -1,9 +1,11 @@
 """Incremental replies for large stream ranges, consistent as of a single point in time."""
 
-from typing import Any, cast
+from typing import Any, Final, cast
+from weakref import WeakValueDictionary
 
 from respkv.commands.long_reads import is_long_read
 from respkv.commands.streams.ids import format_id
+from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.streams.node import NODE_ENTRIES_MAX
 from respkv.keyspace.types.streams.stream import Stream
 from respkv.steps import Steps
@@ -11,6 +13,27 @@ from respkv.wire.reply import PairMap, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS
 
 EntryReply = list[bytes | list[bytes]]
+
+
+class SharedView:
+    """Shared by the replies of one command, and of the blocked calls that it serves."""
+
+    def __init__(self, stream: Stream) -> None:
+        self.original = stream  # keeps its `id` unique
+        self.stream = cast(Stream, stream.view())
+
+
+_views: Final[WeakValueDictionary[tuple[int, ...], SharedView]] = WeakValueDictionary()
+
+
+def shared_view(keyspace: Keyspace, stream: Stream) -> SharedView:
+    """Return a view of the entries as the running logged command leaves them."""
+    context = keyspace.context
+    moment = id(stream), stream.last_id, context.term, context.index, context.position
+    view = _views.get(moment)
+    if view is None:
+        view = _views[moment] = SharedView(stream)
+    return view
 
 
 class RangeSnapshot:

@@ -4,6 +4,7 @@ from functools import partial
 from typing import Final, cast
 
 from respkv.commands.arguments import INT64_MAX, int64_or_none, parse_int64
+from respkv.commands.streams.delivered import Delivered
 from respkv.commands.streams.groups import consumer_of, has_newer_groups
 from respkv.commands.streams.ids import format_id, parse_end, parse_id, parse_start
 from respkv.commands.streams.lookup import check_pending_kept, lookup_stream
@@ -94,7 +95,7 @@ def xclaim(keyspace: Keyspace, argv: Argv) -> Reply:
     before = group.last_id, len(group.deliveries)
     group.last_id = max(group.last_id, options.last_id)
     claimant = Claimant(keyspace, argv, group, options.min_idle_ms)
-    claimed: list[Reply] = []
+    claimed = Delivered(keyspace, stream)
     for entry_id in options.ids:
         items = stream.entry(entry_id)
         if items is None:
@@ -111,10 +112,13 @@ def xclaim(keyspace: Keyspace, argv: Argv) -> Reply:
             count = options.retry_count
         if not claimant.claim(entry_id, delivery, time_ms, count):
             continue
-        claimed.append(format_id(entry_id) if options.just_id else [format_id(entry_id), items])
-    if claimed or before != (group.last_id, len(group.deliveries)):
+        if options.just_id:
+            claimed.add_id(entry_id)
+        else:
+            claimed.add(entry_id, items)
+    if claimed.count or before != (group.last_id, len(group.deliveries)):
         keyspace.record_change(b"xclaim", argv[1])
-    return claimed
+    return claimed.reply()
 
 
 @command(
@@ -127,19 +131,19 @@ def xautoclaim(keyspace: Keyspace, argv: Argv) -> Reply:
     stream, group = stream_and_group(keyspace, argv)
     check_pending_kept(stream, group.pending, start)
     claimant = Claimant(keyspace, argv, group, min_idle_ms)
-    claimed: list[Reply] = []
+    claimed = Delivered(keyspace, stream)
     deleted: list[bytes] = []
     attempts = count * ATTEMPTS_PER_CLAIM
 
     def finish(cursor: int) -> Reply:
-        if claimed or deleted:
+        if claimed.count or deleted:
             keyspace.record_change(b"xclaim", argv[1])
-        return [format_id(cursor), claimed, deleted]
+        return [format_id(cursor), claimed.reply(), deleted]
 
     while True:
         ids = group.pending.not_below(start, BATCH_IDS)
         for entry_id in ids:
-            if attempts == 0 or len(claimed) + len(deleted) == count:
+            if attempts == 0 or claimed.count + len(deleted) == count:
                 return finish(entry_id)
             attempts -= 1
             items = stream.entry(entry_id)
@@ -151,7 +155,10 @@ def xautoclaim(keyspace: Keyspace, argv: Argv) -> Reply:
             deliveries = delivery.count if just_id else delivery.next_count()
             if not claimant.claim(entry_id, delivery, keyspace.now_ms, deliveries):
                 continue
-            claimed.append(format_id(entry_id) if just_id else [format_id(entry_id), items])
+            if just_id:
+                claimed.add_id(entry_id)
+            else:
+                claimed.add(entry_id, items)
         if not ids:
             return finish(0)
         start = ids[-1] + 1

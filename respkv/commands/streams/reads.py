@@ -6,11 +6,11 @@ from respkv.commands.arguments import INT64_MAX, int64_or_none, parse_int64
 from respkv.commands.common.blocking import NOT_SERVED, block, parse_timeout_ms, serves
 from respkv.commands.common.semantics import accepts_newer_option
 from respkv.commands.key_specs import KeySpec
+from respkv.commands.streams.delivered import READ_BYTES, Delivered
 from respkv.commands.streams.entries import ALL, format_entries
 from respkv.commands.streams.groups import consumer_of, has_newer_groups
 from respkv.commands.streams.ids import format_id, parse_id
 from respkv.commands.streams.incremental import (
-    EntryReply,
     RangeSnapshot,
     incremental_read,
     is_long_range,
@@ -19,11 +19,13 @@ from respkv.commands.streams.lookup import check_no_gap, check_pending_kept, loo
 from respkv.commands.table import BLOCKING, READONLY, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, NoSuchGroup
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.streams.groups import Consumer, Group, hashed_id
+from respkv.keyspace.paged.pending import page_group
+from respkv.keyspace.types.streams.groups import PIECE_ENTRIES, Consumer, Group, hashed_id
 from respkv.keyspace.types.streams.stream import MAX_ID, Stream
-from respkv.wire.reply import NULL_ARRAY, PairMap, Reply
+from respkv.wire.reply import LARGE_BYTES, NULL_ARRAY, PairMap, Reply
 
 BLOCKED_COUNT: Final = b"1000"  # default COUNT for a call that has blocked
+SERVED_WHOLE_MAX: Final = 4  # calls; under a memory limit, further ones get their replies in parts
 NEW: Final = MAX_ID  # the ID ">": entries not yet delivered to any consumer of the group
 
 
@@ -195,7 +197,6 @@ def _new_entries_reply(new: list[tuple[bytes, Stream, int]], count: int) -> Repl
 def xreadgroup(keyspace: Keyspace, argv: Argv) -> Reply:
     options = ReadOptions(argv, grouped=True, keyspace=keyspace)
     streams: list[Stream] = []
-    groups: list[Group] = []
     after: list[int] = []
     for key, raw_id in zip(options.keys, options.ids, strict=True):
         stream = lookup_stream(keyspace, key)
@@ -210,25 +211,28 @@ def xreadgroup(keyspace: Keyspace, argv: Argv) -> Reply:
                 b"messages. The %b ID would just return an empty result set." % (raw_id, raw_id)
             )
         streams.append(stream)
-        groups.append(group)
         after.append(NEW if raw_id == b">" else parse_id(raw_id))
         if stream.horizon:
             _check_group_has_no_gap(keyspace, key, stream, options, after[-1])
     found: list[tuple[bytes, Reply]] = []
     for number, key in enumerate(options.keys):
-        stream, group = streams[number], groups[number]
+        stream = streams[number]
+        group = stream.groups[options.group]
+        delivered = Delivered(keyspace, stream, options.min_idle_ms >= 0 and after[number] == NEW)
         if after[number] != NEW:
             consumer = consumer_of(keyspace, key, group, options.consumer)
-            history = _history(keyspace, stream, group, consumer, after[number], options.count)
-            found.append((key, history))
-            if history:
+            _history(keyspace, stream, group, consumer, after[number], options.count, delivered)
+            found.append((key, delivered.reply()))
+            if delivered.count:
                 keyspace.record_change(b"xreadgroup", key)
         elif options.min_idle_ms >= 0:
             consumer_of(keyspace, key, group, options.consumer)
-            if entries := _claim_and_read(keyspace, key, stream, group, options):
-                found.append((key, entries))
+            _claim_and_read(keyspace, key, stream, options, delivered)
+            if delivered.count:
+                found.append((key, delivered.reply()))
         elif stream.last_entry_id() > group.last_id:
-            found.append((key, _read_new(keyspace, key, stream, group, options)))
+            _read_new(keyspace, key, stream, options, delivered)
+            found.append((key, delivered.reply()))
         elif has_newer_groups(keyspace):
             consumer_of(keyspace, key, group, options.consumer)
     if found:
@@ -248,7 +252,19 @@ def _serve_read(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
     if stream is None or (stream.last_entry_id() if raw_id == b"+" else stream.last_id) <= last:
         return NOT_SERVED
     check_no_gap(keyspace, key, stream, last)
-    return PairMap([(key, format_entries(stream.range(last + 1, MAX_ID, options.count)))])
+    delivered, at = _for_blocked(keyspace, stream, options), -1
+    while at < stream.nodes.count and (left := options.count - delivered.count):
+        entries, at = stream.range_part(last + 1, MAX_ID, left, at, READ_BYTES)
+        delivered.add_new(last + 1, entries)
+    return PairMap([(key, delivered.reply())])
+
+
+def _for_blocked(keyspace: Keyspace, stream: Stream, options: ReadOptions) -> Delivered:
+    """One command may serve any number of calls. Their replies are not stored, so nodes may differ."""
+    is_limited = keyspace.node.memory_room is not None
+    is_one_of_many = is_limited and len(keyspace.blocked.answered) >= SERVED_WHOLE_MAX
+    bytes_max = READ_BYTES if is_one_of_many else LARGE_BYTES
+    return Delivered(keyspace, stream, options.min_idle_ms >= 0, bytes_max)
 
 
 @serves("XREADGROUP", type_name="stream")
@@ -265,12 +281,15 @@ def _serve_group_read(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
     if stream.horizon:
         _check_group_has_no_gap(keyspace, key, stream, options, NEW)
     if options.min_idle_ms >= 0:
-        claimed = _claim_and_read(keyspace, key, stream, group, options)
-        return PairMap([(key, claimed)]) if claimed else NOT_SERVED
+        delivered = _for_blocked(keyspace, stream, options)
+        _claim_and_read(keyspace, key, stream, options, delivered)
+        return PairMap([(key, delivered.reply())]) if delivered.count else NOT_SERVED
     # XNACK and RESPKV.WAKE make a key ready without adding an entry.
     if (stream.last_entry_id() if has_newer_groups(keyspace) else stream.last_id) <= group.last_id:
         return NOT_SERVED
-    return PairMap([(key, _read_new(keyspace, key, stream, group, options))])
+    delivered = _for_blocked(keyspace, stream, options)
+    _read_new(keyspace, key, stream, options, delivered)
+    return PairMap([(key, delivered.reply())])
 
 
 def _check_group_has_no_gap(
@@ -286,11 +305,11 @@ def _check_group_has_no_gap(
 
 
 def _claim_and_read(
-    keyspace: Keyspace, key: bytes, stream: Stream, group: Group, options: ReadOptions
-) -> list[Reply]:
+    keyspace: Keyspace, key: bytes, stream: Stream, options: ReadOptions, delivered: Delivered
+) -> None:
     """Deliver idle pending entries, then new ones; each with its idle time and past deliveries."""
     now_ms, count = keyspace.now_ms, options.count or ALL
-    found: list[Reply] = []
+    group = stream.groups[options.group]
     if idle := stream.idle_entries(group, now_ms - options.min_idle_ms, count):
         consumer = consumer_of(keyspace, key, group, options.consumer)
         consumer.active_ms = now_ms
@@ -298,48 +317,53 @@ def _claim_and_read(
         for entry_id in idle:
             delivery = group.deliveries[hashed_id(entry_id)]
             idle_ms = min(now_ms - delivery.time_ms, INT64_MAX)
-            found.append([format_id(entry_id), stream.entry(entry_id), idle_ms, delivery.count])
+            delivered.add(entry_id, stream.entry(entry_id), idle_ms, delivery.count)
             group.reassign(entry_id, delivery, consumer, now_ms, delivery.next_count(), True)
     if len(idle) < count and stream.last_entry_id() > group.last_id:
-        new = _read_new(keyspace, key, stream, group, options, len(idle))
-        found += [[*entry, 0, 0] for entry in new]
-    return found
+        _read_new(keyspace, key, stream, options, delivered)
 
 
 def _read_new(
-    keyspace: Keyspace,
-    key: bytes,
-    stream: Stream,
-    group: Group,
-    options: ReadOptions,
-    claimed: int = 0,
-) -> list[EntryReply]:
-    """Deliver the group's undelivered entries to the consumer, `claimed` fewer than COUNT."""
+    keyspace: Keyspace, key: bytes, stream: Stream, options: ReadOptions, delivered: Delivered
+) -> None:
+    """Deliver the group's undelivered entries, up to COUNT. This may replace the group's object."""
+    group = stream.groups[options.group]
     consumer = consumer_of(keyspace, key, group, options.consumer)
-    entries = stream.range(group.last_id + 1, MAX_ID, (options.count or ALL) - claimed)
-    entry_ids = [entry_id for entry_id, _ in entries]
-    stream.advance(group, entry_ids, strict=has_newer_groups(keyspace))
-    if not options.noack:
-        group.deliver(entry_ids, consumer, keyspace.now_ms)
-        consumer.active_ms = keyspace.now_ms
+    start, count, at = group.last_id + 1, options.count or ALL, -1
+    while True:
+        entries, at = stream.range_part(start, MAX_ID, count - delivered.count, at, READ_BYTES)
+        entry_ids = [entry_id for entry_id, _ in entries]
+        stream.advance(group, entry_ids, strict=has_newer_groups(keyspace))
+        if not options.noack:
+            group.deliver(entry_ids, consumer, keyspace.now_ms)
+            consumer.active_ms = keyspace.now_ms
+        delivered.add_new(start, entries)
+        if delivered.count == count or at == stream.nodes.count:
+            break
+        group = page_group(stream, group.name)
+        consumer = group.consumers[consumer.name]
     keyspace.record_change(b"xreadgroup", key)
-    return format_entries(entries)
 
 
 def _history(
-    keyspace: Keyspace, stream: Stream, group: Group, consumer: Consumer, after: int, count: int
-) -> Reply:
+    keyspace: Keyspace,
+    stream: Stream,
+    group: Group,
+    consumer: Consumer,
+    after: int,
+    count: int,
+    delivered: Delivered,
+) -> None:
     """Redeliver the consumer's pending entries; deleted entries have a null body."""
-    found: list[Reply] = []
-    in_sequence = has_newer_groups(keyspace)
-    for entry_id in consumer.pending.not_below(after + 1, count or ALL):
-        items = stream.entry(entry_id)
-        if items is None:
-            found.append([format_id(entry_id), NULL_ARRAY])
-        else:
-            delivery = group.deliveries[hashed_id(entry_id)]
-            group.reassign(
-                entry_id, delivery, consumer, keyspace.now_ms, delivery.next_count(), in_sequence
-            )
-            found.append([format_id(entry_id), items])
-    return found
+    in_sequence, left = has_newer_groups(keyspace), count or ALL
+    while left and (ids := consumer.pending.not_below(after + 1, min(left, PIECE_ENTRIES))):
+        for entry_id in ids:
+            items = stream.entry(entry_id)
+            if items is not None:
+                delivery = group.deliveries[hashed_id(entry_id)]
+                deliveries = delivery.next_count()
+                group.reassign(
+                    entry_id, delivery, consumer, keyspace.now_ms, deliveries, in_sequence
+                )
+            delivered.add(entry_id, items)
+        after, left = ids[-1], left - len(ids)

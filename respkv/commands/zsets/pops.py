@@ -1,5 +1,7 @@
 """Sorted set pops: ZPOPMIN, ZPOPMAX, ZMPOP and their blocking variants."""
 
+from typing import cast
+
 from respkv.commands.arguments import parse_natural
 from respkv.commands.common.blocking import (
     NOT_SERVED,
@@ -10,6 +12,7 @@ from respkv.commands.common.blocking import (
 )
 from respkv.commands.common.mpop import MultiPopOptions
 from respkv.commands.key_specs import KeySpec
+from respkv.commands.long_reads import pops_in_parts
 from respkv.commands.table import BLOCKING, FAST, NOSCRIPT, WRITE, Argv, command
 from respkv.commands.zsets.basic import lookup_zset, remove_ranks
 from respkv.errors import BadSyntax
@@ -18,7 +21,16 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.zset import ZSet
 from respkv.keyspace.types.zset_index import REMOVED_SINGLY
 from respkv.semantics import BULK_REMOVAL_SEMANTICS
-from respkv.wire.reply import NULL_ARRAY, Pairs, Reply
+from respkv.wire.reply import (
+    LARGE_BYTES,
+    NULL_ARRAY,
+    ArrayInParts,
+    Pairs,
+    PerProtocol,
+    Reply,
+    interleave,
+    stepped_if_large,
+)
 
 
 @command(
@@ -88,10 +100,59 @@ def _pop_or_block(keyspace: Keyspace, argv: Argv) -> Reply:
     )
 
 
+class _Parts:
+    """Some members of a sorted set as they are now, which are taken from one end."""
+
+    def __init__(self, zset: ZSet, count: int, lowest: bool) -> None:
+        self._view = cast(ZSet, zset.view())
+        self._count = count
+        self._taken = 0
+        self._lowest = lowest
+
+    def array(self, resp: int) -> Reply:
+        """Return the members and scores as `Pairs` would be sent."""
+        if resp == 2:
+            return ArrayInParts(2 * self._count, self._take_flat)
+        return ArrayInParts(self._count, self._take_pairs)
+
+    def _take_flat(self) -> list[Reply]:
+        view, reverse = self._view, not self._lowest
+        count = min(view.part_items(), self._count - self._taken)
+        start = self._taken if self._lowest else len(view) - self._taken - count
+        self._taken += count
+        members = view.order.members(start, start + count, reverse)
+        return interleave(members, view.order.scores(start, start + count, reverse))
+
+    def _take_pairs(self) -> list[Reply]:
+        flat = self._take_flat()
+        return [flat[at : at + 2] for at in range(0, len(flat), 2)]
+
+
+def _pop_in_parts(
+    keyspace: Keyspace, key: bytes, zset: ZSet, count: int, lowest: bool
+) -> _Parts | None:
+    """Pop as `_pop_some` does if the reply is long; otherwise do nothing."""
+    taken = min(count, len(zset))
+    if not pops_in_parts(keyspace, zset, taken):
+        return None
+    parts = _Parts(zset, taken, lowest)
+    if count <= REMOVED_SINGLY:
+        for _ in range(taken):
+            zset.pop_some(1, lowest)
+        keyspace.shrunk(key, zset, SORTED_SET, _event(lowest))
+    else:
+        start = 0 if lowest else len(zset) - taken
+        remove_ranks(keyspace, key, zset, start, start + taken, _event(lowest))
+    return parts
+
+
 def _pop_many(keyspace: Keyspace, wanted: MultiPopOptions, key: bytes) -> Reply:
     zset = lookup_zset(keyspace, key)
     if zset is None:
         return NOT_SERVED
+    parts = _pop_in_parts(keyspace, key, zset, wanted.count, wanted.from_first)
+    if parts is not None:
+        return [key, parts.array(3)]
     popped = _pop_some(keyspace, key, zset, wanted.count, wanted.from_first)
     return [key, [[*each] for each in zip(popped.items, popped.values, strict=True)]]
 
@@ -123,6 +184,9 @@ def _pop(keyspace: Keyspace, argv: Argv, lowest: bool) -> Reply:
     if zset is None or count == 0:
         return []
     if len(argv) == 3:
+        parts = _pop_in_parts(keyspace, argv[1], zset, count, lowest)
+        if parts is not None:
+            return stepped_if_large(PerProtocol(parts.array), LARGE_BYTES)
         return _pop_some(keyspace, argv[1], zset, count, lowest)
     score, member = zset.pop_some(1, lowest)[0]
     keyspace.shrunk(argv[1], zset, SORTED_SET, _event(lowest))

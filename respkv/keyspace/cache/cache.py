@@ -115,6 +115,7 @@ class CacheBudget:
         self.hits = 0
         self.misses = 0  # lookups that have read a record
         self.sample: MissSample | None = None  # set by `node/cache_watch.py`
+        self.is_tight = False  # the node has a memory limit
         self.is_partial = False  # some key has been outside its cache, so commands are probed
         # When a collection gets pages, and their size. Tests lower both.
         self.paged_elements: int = ATTACHED_ELEMENTS

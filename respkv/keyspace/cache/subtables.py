@@ -300,10 +300,12 @@ class Subtable(Cache):
 
     def copy(self, registry: "Subtables") -> "Subtable":
         """Return an independent copy. The store of `registry` must have this one's files."""
+        self._write_before_copy()
         return self._copy_to(registry.add(self.table.copy(registry.records())))
 
     def view(self) -> "Subtable":
         """Return a copy that is only read, and keeps the present files while it is referenced."""
+        self._write_before_copy()
         view = Subtable(
             self.registry, 0, self.table.copy(self.table.records), CacheBudget(UNLIMITED)
         )
@@ -312,6 +314,13 @@ class Subtable(Cache):
         view.table.kept_files = view.hold.files
         view.budget.page_bytes = self.budget.page_bytes
         return self._copy_to(view)
+
+    def _write_before_copy(self) -> None:
+        """A copy duplicates the dirty records, for which a memory limit leaves no room."""
+        if self.budget.is_tight and self.dirty_count > RECENT_PAGES_MAX:
+            for cached in self._evictable.keys:
+                if cached.dirty_in != CLEAN and not self.table.records.is_stalled:
+                    self._write(cached)
 
     def _copy_to(self, other: "Subtable") -> "Subtable":
         other.last_page, other.owner = self.last_page, self.owner

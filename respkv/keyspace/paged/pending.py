@@ -20,6 +20,7 @@ from respkv.keyspace.types.streams.groups import (
     hashed_id,
 )
 from respkv.keyspace.types.streams.sorted_ids import SortedIds
+from respkv.keyspace.types.streams.stream import Stream
 from respkv.keyspace.types.values import shrunk_elements
 from respkv.storage.prefetch import Probe
 
@@ -196,6 +197,15 @@ def is_misplaced_group(group: Group, registry: Subtables) -> bool:
     if isinstance(group, PagedGroup):
         return len(group.pending) <= shrunk_elements(registry.budget.paged_elements)
     return _needs_pages(len(group.pending), registry)
+
+
+def page_group(stream: Stream, name: bytes) -> Group:
+    """Return a group, after giving it pages if it has outgrown the head of its stream."""
+    group, tables = stream.groups[name], stream.nodes.subtables()
+    if tables and not group.subtables() and _needs_pages(len(group.pending), tables[0].registry):
+        group = stream.groups[name] = group.reloaded(group_maker(tables[0].registry))
+        group.subtables()[0].owner = tables[0].owner
+    return group
 
 
 def group_maker(registry: Subtables) -> NewGroup:

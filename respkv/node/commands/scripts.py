@@ -17,7 +17,7 @@ from respkv.commands.table import (
 from respkv.errors import CommandError
 from respkv.keyspace.cluster_wide.functions import Function
 from respkv.node.frontend.connection import Connection
-from respkv.replica.admission import busy_error_line
+from respkv.replica.admission.refusals import busy_error_line
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv

@@ -1,11 +1,10 @@
 """Admits RESPKV.ONCE. The dispatcher checks the wrapped command as if it had been sent alone."""
 
-from functools import partial
 from typing import Final
 
 from respkv.acl.user import DEFAULT
 from respkv.commands.common.blocking import is_blocking
-from respkv.commands.generic.once import NOTE_COMMAND, checksum_of, once, revived
+from respkv.commands.generic.once import NOTE_COMMAND, once, recaller
 from respkv.commands.generic.sort import is_logged
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import (
@@ -24,20 +23,17 @@ from respkv.commands.table import (
     WRITE,
     Argv,
     Command,
-    Handler,
     keys_of,
     lookup,
     resolve,
 )
 from respkv.errors import CommandError, NeedsUpgrade, WrongArity
-from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.requests import ONCE_WORDS
 from respkv.node.clients.session import Session
 from respkv.node.frontend.once_pipeline import submit_pipeline
 from respkv.node.node import Node
 from respkv.node.routing.router import ClusterRouter
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
-from respkv.wire.reply import Reply
 from respkv.wire.run import encode_command
 
 ONCE: Final[Command] = TABLE[b"RESPKV.ONCE"]
@@ -48,7 +44,6 @@ CLIENT_ID_BYTES_MAX: Final = 128
 BAD_CLIENT_ID: Final = b"ERR the client id must have 1 to 128 bytes, and no spaces"
 IN_MULTI: Final = b"ERR RESPKV.ONCE cannot be queued; wrap the transaction's EXEC instead"
 NOT_COVERED: Final = b"ERR RESPKV.ONCE cannot run '%b', which %b; send the command by itself"
-_recallers: Final[dict[bytes, Handler]] = {}  # by error line
 _write_wrappers: Final[dict[Command, Command]] = {}  # caches of `_wrapper_of`
 _read_wrappers: Final[dict[Command, Command]] = {}
 
@@ -185,7 +180,7 @@ def submit(node: Node, session: Session, command: Command, argv: Argv) -> None:
     wrapper = _wrapper_of(resolve_wrapped(call), writes)
     if node.memory.refusal and writes and command.flags & DENYOOM:
         node.router.submit_read(
-            session, wrapper.with_handler(_recaller(node.memory.refusal)), [argv]
+            session, wrapper.with_handler(recaller(node.memory.refusal)), [argv]
         )
         return
     wrapper = session.as_user(node.tracking.with_tracking(session, wrapper))
@@ -211,16 +206,3 @@ def _wrapper_of(command: Command, writes: bool) -> Command:
     wrapper.inner, wrapper.inner_at = command, ONCE_WORDS
     wrappers[command] = wrapper
     return wrapper
-
-
-def _recaller(refusal: bytes) -> Handler:
-    """Return the same handler each time, because statistics are kept by handler."""
-    return _recallers.setdefault(refusal, partial(_recall, refusal))
-
-
-def _recall(refusal: bytes, keyspace: Keyspace, argv: Argv) -> Reply:
-    """While memory is full, answer a repeat and refuse a new write."""
-    result = keyspace.requests.find(argv[1], argv[2], checksum_of(argv[ONCE_WORDS:]))
-    if result is None:
-        raise CommandError(refusal)
-    return revived(result.reply)

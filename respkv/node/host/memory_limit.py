@@ -17,7 +17,7 @@ from respkv.config import Config
 from respkv.config.options import OPTIONS
 from respkv.keyspace.cache.cache import UNLIMITED
 from respkv.node.runtime.node_runtime import NodeRuntime
-from respkv.replica.admission import PENDING_BYTES_MAX
+from respkv.replica.admission.refusals import PENDING_BYTES_MAX
 from respkv.replica.maxmemory import MemoryGuard
 from respkv.replica.node_storage import SHRUNK_BYTES_MAX
 from respkv.replica.replica import Replica
@@ -39,6 +39,7 @@ UPDATES_SHARE: Final = 16  # the last part of the index's memory is kept for exi
 PINNED_STEP_BYTES: Final = 2 * MIB  # clients can pin 50 MB within a tick, so this causes a check
 GROWTH_FACTOR: Final = 4  # a step evicts this multiple of the growth, to outpace the writers
 STEP_BYTES_MAX: Final = 32 * MIB
+COMMAND_SHARE_MIN: Final = 32  # of the limit, that a command may always take
 GAP_SHARE: Final = 64  # of the limit
 WRITE_COPIES: Final = 8  # the process grows by 32 MiB while it receives and logs a value of 5 MB
 WRITE_SHARE_MAX: Final = 3  # of the limit, that is kept free for such a write
@@ -148,6 +149,17 @@ class ResidentMemory:
             self._release()
             self.is_full = self.size_bytes > self._refuse_above
 
+    def free_bytes(self, wanted_bytes: int, now_ms: int) -> int | None:
+        """Return by how much the process may grow; None if its size is unknown or says nothing."""
+        size, highest = self._host.resident_bytes(), self._limit_bytes - 4 * self._gap_bytes
+        if not size or self._was_beyond:
+            return None
+        if size + wanted_bytes > highest and now_ms - self._released_ms >= FULL_RELEASE_INTERVAL_MS:
+            self._released_ms = now_ms
+            self._host.release()
+            size = self._host.resident_bytes()
+        return highest - size
+
     def _release(self) -> None:
         self._host.release()
         self.size_bytes = self._host.resident_bytes()
@@ -198,6 +210,7 @@ class MemoryLimit:
         self._divided = limit, usable, cache
         self._usable_bytes = usable // self._host.scale
         self._runtime.storage.pending_bytes_max = self._buffer_bytes(PENDING_BYTES_MAX)
+        self._runtime.storage.budget.is_tight = limit > 0
         if limit:
             # Without the HTTP process. A limit that is too low counts as the lowest one.
             spare = max(self.share_bytes(), SERVER_BYTES + usable) // SPARE_SHARE
@@ -233,6 +246,19 @@ class MemoryLimit:
     def cache_room_bytes(self) -> int:
         """Return the most that the cache could take now, whatever `cache-memory` is."""
         return max(self._usable_bytes - self._unevictable_bytes, self._least_cache_bytes())
+
+    def command_room_bytes(self, wanted_bytes: int) -> int:
+        """Return the memory that a command may take.
+
+        The cache counts with at least its default size: the command may fill it, and it may be full
+        on another replica, or in a replay.
+        """
+        used = self._runtime.storage.budget.used_bytes
+        unused = max(min(self.cache_bytes_max, self._usable_bytes // CACHE_SHARE) - used, 0)
+        free = self._resident.free_bytes(wanted_bytes + unused, self._runtime.monotonic_ms())
+        if free is None:
+            free = (self._usable_bytes - self._unevictable_bytes - used) * self._host.scale
+        return max(free - unused, self.share_bytes() // COMMAND_SHARE_MIN)
 
     def _least_cache_bytes(self) -> int:
         cache: int = self._config["cache-memory"]

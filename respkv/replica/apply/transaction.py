@@ -8,7 +8,16 @@ from typing import Any, Final
 from respkv.clock import TimeSlice
 from respkv.commands.common.lost_values import lost_error, spread_loss
 from respkv.commands.generic.once import bounded, kept, remember, revived
-from respkv.commands.table import PUBSUB, SPECULATIVE, Command, Handler, lookup, resolve
+from respkv.commands.memory.needs import check_fits
+from respkv.commands.table import (
+    PUBSUB,
+    SPECULATIVE,
+    Command,
+    Handler,
+    lookup,
+    resolve,
+    resolve_logged,
+)
 from respkv.errors import (
     CommandError,
     DataDamaged,
@@ -200,6 +209,9 @@ class Transaction:
         began = keyspace.node.command_stats.clock()
         keyspace.context.may_block = self.is_paused = False
         first, time_slice = len(replies), self.time_slice
+        keeps_replies = (
+            self.client is not None or self.ticket is not None or not keyspace.context.is_replayed
+        )
         for position in range(first, len(self.commands)):
             if time_slice is not None and position > first and time_slice.is_over():
                 self.replies, self.is_paused = replies, True
@@ -214,7 +226,7 @@ class Transaction:
                 # A read-only transaction is not logged, so it must not advance the position.
                 if keyspace.context.applying:
                     keyspace.context.position += 1
-            replies.append(reply)
+            replies.append(reply if keeps_replies else None)
             if self.client is not None:  # as outside a transaction, replay is not timed
                 began = keyspace.node.command_stats.record_one(
                     handler, command_argv, began, self.client
@@ -299,8 +311,10 @@ class Transaction:
         if refusal is not None:
             return refusal
         try:
+            if keyspace.node.memory_room is not None:  # a script may have replaced its keys
+                check_fits(keyspace, resolve_logged(argv), argv)
             effects.add(keyspace.db_index, argv)
-        except CommandError as error:  # the entry's size or command limit is reached
+        except CommandError as error:  # a limit of the entry or of the node is reached
             return error.without_frames()
         keyspace.context.applying = True
         reply = frozen(execute(handler, keyspace, argv))

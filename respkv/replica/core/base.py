@@ -12,7 +12,7 @@ from respkv.consensus.messages import Message
 from respkv.consensus.raft import Raft
 from respkv.errors import CommandError, InvariantViolation
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.admission import Refusals
+from respkv.replica.admission.refusals import Refusals
 from respkv.replica.batch import (
     AWAITED_READ,
     COMPOSED,
@@ -277,7 +277,11 @@ class ReplicaBase(LogClient):
     def _speculative_batch(self) -> Batch:
         """Make the current batch speculative, and return it."""
         batch = self.proposals.current
-        if self.leading_term == 0 and not batch.is_speculative and batch.has_reads():
+        if (
+            self.leading_term == 0
+            and not batch.is_speculative
+            and (batch.has_reply_in_parts or batch.has_reads())
+        ):
             batch = self._seal_batch()
         batch.is_speculative = True
         return batch
@@ -289,7 +293,7 @@ class ReplicaBase(LogClient):
             return
         if self.leading_term == 0 and batch.items and pipeline.has_scripts != batch.is_speculative:
             has_reads = batch.has_reads() if pipeline.has_scripts else pipeline.has_reads
-            if has_reads:
+            if has_reads or batch.has_reply_in_parts:
                 batch = self._seal_batch()
         pipeline.batch_serial = batch.serial
 

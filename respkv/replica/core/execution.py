@@ -10,7 +10,7 @@ from respkv.entry import COMMANDS, FORWARDED, Entry
 from respkv.errors import InvariantViolation
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.settings import Settings
-from respkv.replica.admission import PENDING_BYTES_MAX, busy_error_line, refusal_of
+from respkv.replica.admission.refusals import PENDING_BYTES_MAX, busy_error_line, refusal_of
 from respkv.replica.apply.forwarded_results import Results, encode_results, tracked_reads
 from respkv.replica.apply.replay import EntryReplay
 from respkv.replica.apply.speculation import Outcome, Speculation

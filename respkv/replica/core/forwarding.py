@@ -8,7 +8,7 @@ from typing import Final
 from respkv.commands.table import FREES, WRITE
 from respkv.consensus.raft import FOLLOWER
 from respkv.entry import FORWARDED, Entry
-from respkv.replica.admission import only_frees
+from respkv.replica.admission.refusals import only_frees
 from respkv.replica.apply.forwarded_results import encode_items, read_items
 from respkv.replica.batch import QUEUED, SENT, Batch
 from respkv.replica.client import Client

@@ -158,6 +158,10 @@ class ProposalQueue:
         """Return the sealed batches that still need an entry, oldest first."""
         return [batch for batch in self.sealed if not batch.is_in_flight and batch.needs_entry()]
 
+    def pending_memory(self) -> int:
+        """Return the `memory_bytes` of all batches, the current one included."""
+        return self.current.memory_bytes + sum([batch.memory_bytes for batch in self.sealed])
+
     def pending_cost(self) -> int:
         """Return the estimated cost of all batches, the current one included."""
         cost = self.current.cost

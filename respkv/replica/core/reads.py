@@ -17,7 +17,7 @@ from respkv.errors import (
     ScriptTooSlow,
     TryAgain,
 )
-from respkv.replica.admission import refusal_of
+from respkv.replica.admission.refusals import refusal_of
 from respkv.replica.apply.transaction import Transaction, checked, execute
 from respkv.replica.apply.watch import Watch, WatchList
 from respkv.replica.batch import AWAITED_READ, LOCAL, READ, Argv, Handler, is_plain_read, replying

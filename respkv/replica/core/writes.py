@@ -8,6 +8,8 @@ from typing import Final
 from respkv.commands.common.blocking import is_blocking, unblock_reply
 from respkv.commands.common.lost_values import refusal_for_loss
 from respkv.commands.cost import estimate_elements
+from respkv.commands.generic.once import recaller
+from respkv.commands.memory.needs import ALWAYS_FITS_BYTES, Need
 from respkv.commands.routing import count_cross_slot
 from respkv.commands.table import (
     BLOCKING,
@@ -19,19 +21,21 @@ from respkv.commands.table import (
     resolve_logged,
 )
 from respkv.errors import CommandError, Discarded, HugeCommand
-from respkv.replica.admission import (
-    BATCH_BYTES_MAX,
+from respkv.replica.admission.cost import (
     COST_MAX,
-    NO_ROOM,
-    PENDING_BYTES_MAX,
     RECORDED_WRITE_BYTES,
-    TOO_LARGE,
-    TOO_LARGE_TO_LOG,
     UNPACKED_FACTOR,
     Call,
     CostEstimator,
-    disk_bytes,
     has_all_keys,
+)
+from respkv.replica.admission.disk import NO_ROOM, disk_bytes
+from respkv.replica.admission.memory import ONCE_REFUSAL, MemoryEstimator, may_need_much
+from respkv.replica.admission.refusals import (
+    BATCH_BYTES_MAX,
+    PENDING_BYTES_MAX,
+    TOO_LARGE,
+    TOO_LARGE_TO_LOG,
     refusal_of,
 )
 from respkv.replica.apply.effects_log import encode_watched
@@ -50,6 +54,10 @@ from respkv.wire.run import EXEC, MULTI, encode_command
 from respkv.wire.streamed_reply import LONG_ITEMS
 
 ENTRY_BYTES_MAX: Final = 1 << 20  # a batch is sealed here; a larger command is sent alone
+CHARGED_BYTES_MIN: Final = 64 << 10  # a write that needs less memory never waits for it
+# Writes in flight share this part of the free memory. The rest is for other partitions, and for
+# replies that clients have yet to read.
+SHARED_ROOM_SHARE: Final = 4
 PIPELINE_COST_MAX: Final = 16 << 20  # beyond this cost in flight, a short pipeline is divided
 
 
@@ -60,6 +68,8 @@ class WritePath(ReadPath):
         super().__init__(parts)
         self._blocked = BlockedClients(self.proposals)
         self._cost_estimator = CostEstimator()
+        self._memory_estimator = MemoryEstimator()
+        self._awaited_serial = 0  # of the last batch whose memory a write has waited for
         # With size and cost, and any further condition for being submitted again.
         self._backpressured: list[tuple[Client, int, int, Callable[[], bool] | None]] = []
         self._storage = parts.runtime.storage
@@ -101,6 +111,11 @@ class WritePath(ReadPath):
             return
         if self._storage.checks_keys and not self._admit_run(client, command, argvs, raw):
             return
+        need: Need | None = None
+        if self.keyspace.node.memory_room is not None and may_need_much(command, argvs):
+            need = self._need_of_run(client, command, argvs, raw)
+            if need is None:
+                return
         if command.flags & EXPANDS:
             if not self._admit_cost(client, command, argvs, raw):
                 return
@@ -121,6 +136,8 @@ class WritePath(ReadPath):
             self.log_client_context(client)
             batch.items.append((client, command.handler, argvs, client.db, LOGGED, batch.principal))
             batch.payload.append(raw)
+        if need is not None:
+            self._charge_memory(need)
         batch.payload_bytes += len(raw)
         client.batch_serial = batch.serial
         if client.waited_ms:
@@ -190,6 +207,18 @@ class WritePath(ReadPath):
             partial(self.submit_transaction, client, transaction, raws, argv, changes_db),
         ):
             return
+        need: Need | None = None
+        if self.keyspace.node.memory_room is not None:
+            calls = self._calls_of(transaction, client.db)
+            need = self._estimate_memory(client, calls, transaction.is_speculative)
+            if need.total_bytes() >= CHARGED_BYTES_MIN and not self._admit_memory(
+                client,
+                need,
+                argv,
+                partial(self.submit_transaction, client, transaction, raws, argv, changes_db),
+                False,
+            ):
+                return
         self._blocked.before_write(self)
         batch = self.proposals.current
         if batch.payload_bytes + size > ENTRY_BYTES_MAX and batch.payload and pipeline is None:
@@ -205,6 +234,8 @@ class WritePath(ReadPath):
         for raw in raws:
             batch.log(raw)
         batch.log(EXEC)
+        if need is not None:
+            self._charge_memory(need)
         if changes_db:
             batch.payload_db = -1
         if client.waited_ms:
@@ -311,6 +342,69 @@ class WritePath(ReadPath):
         if self._storage.room_bytes == AMPLE:
             return 0
         return disk_bytes(self.keyspace, calls)
+
+    def _estimate_memory(self, client: Client, calls: list[Call], is_speculative: bool) -> Need:
+        pipeline = _short_pipeline(client)
+        if pipeline is not None and pipeline.has_scripts and not self.leading_term:
+            is_speculative = True
+        done_serial = self.proposals.done_serial
+        return self._memory_estimator.estimate(self.keyspace, done_serial, calls, is_speculative)
+
+    def _need_of_run(
+        self, client: Client, command: Command, argvs: list[Argv], raw: bytes
+    ) -> Need | None:
+        """Return the memory for a run; None if the run was refused, divided or made to wait."""
+        calls = [(client.db, command, argv) for argv in argvs]
+        need = self._estimate_memory(client, calls, command.is_speculative(argvs))
+        if need.total_bytes() < CHARGED_BYTES_MIN:
+            return need
+        if len(argvs) > 1 and need.total_bytes() > ALWAYS_FITS_BYTES:
+            self._submit_each(client, command, argvs)
+            return None
+        submit = partial(self.submit_write, client, command, argvs, raw)
+        is_once = command.inner is not None
+        return need if self._admit_memory(client, need, argvs[0], submit, is_once) else None
+
+    def _admit_memory(
+        self, client: Client, need: Need, argv: Argv, submit: Callable[[], None], is_once: bool
+    ) -> bool:
+        """Check one write against the memory limit; return False if it is refused or waits."""
+        proposals, estimator, size = self.proposals, self._memory_estimator, need.total_bytes()
+        in_flight, room_for = proposals.pending_memory(), self.keyspace.node.memory_room
+        room = SHARED_ROOM_SHARE * ALWAYS_FITS_BYTES
+        if room_for is not None and size + in_flight > ALWAYS_FITS_BYTES:
+            room = max(room_for(size), ALWAYS_FITS_BYTES)
+        if size > room:  # the writes in flight may show that the estimate is too high
+            serial = max(client.batch_serial, estimator.serial if need.sizes.is_assumed else 0)
+        elif estimator.serial > proposals.done_serial and self._must_wait(client, size, in_flight, room):
+            serial = self._awaited_serial = estimator.serial
+        else:
+            is_with_scripts = proposals.current.is_speculative and not self.leading_term
+            if need.has_reply_in_parts and is_with_scripts:
+                self._seal_batch()
+            return True
+        if serial > proposals.done_serial:
+            self._apply_backpressure(client, 0, 0, submit, lambda: serial <= proposals.done_serial)
+        elif is_once:  # an earlier attempt may have run
+            self._submit_read(client, recaller(ONCE_REFUSAL % (need.name, need.advice)), [argv])
+        else:
+            self.answer(client, refusal_of(argv, need.refusal(room).text))
+        return False
+
+    def _must_wait(self, client: Client, size: int, in_flight: int, room: int) -> bool:
+        """Return whether a write that fits by itself must wait for those in flight."""
+        proposals = self.proposals
+        if _short_pipeline(client) is not None and client.batch_serial == proposals.current.serial:
+            return size + in_flight > room
+        if self._awaited_serial > proposals.done_serial:  # or smaller ones could starve that write
+            return True
+        return in_flight > ALWAYS_FITS_BYTES and size + in_flight > room // SHARED_ROOM_SHARE
+
+    def _charge_memory(self, need: Need) -> None:
+        batch = self.proposals.current
+        batch.memory_bytes += need.kept_bytes
+        batch.has_reply_in_parts = batch.has_reply_in_parts or need.has_reply_in_parts
+        self._memory_estimator.record(need, batch.serial)
 
     def _is_full(self, size: int) -> bool:
         proposals = self.proposals

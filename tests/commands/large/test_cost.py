@@ -1,4 +1,4 @@
-"""The memory cost of commands is estimated before admission; see respkv/replica/admission.py."""
+"""The memory cost of commands is estimated before admission; see respkv/replica/admission."""
 
 import random
 from pathlib import Path

@@ -186,6 +186,10 @@ class Group:
         if self._by_age is not None:
             self._by_age.discard(self._age_key(entry_id, self.deliveries[hashed_id(entry_id)]))
 
+    def has_index(self) -> bool:
+        """Return whether `oldest_first` has built its index."""
+        return self._by_age is not None
+
     def drop_index(self) -> None:
         """Make `oldest_first` consider all pending entries again."""
         self._by_age = None

@@ -132,21 +132,25 @@ class Stream(Container):
 
     def range(self, start: int, end: int, count: int) -> list[Entry]:
         """Return at most `count` entries with ids from `start` to `end`, in ascending order."""
+        return self.range_part(start, end, count, -1, 1 << 60)[0]
+
+    def range_part(
+        self, start: int, end: int, count: int, at: int, bytes_max: int
+    ) -> tuple[list[Entry], int]:
+        """Return about `bytes_max` of a `range`, and the next part's `at`; the first has -1."""
         found: list[Entry] = []
-        at = max(self.nodes.index_of(start), 0)
-        while at < self.nodes.count and len(found) < count:
+        at = max(self.nodes.index_of(start), 0) if at < 0 else at
+        while at < self.nodes.count and len(found) < count and (bytes_max > 0 or not found):
             node = self.nodes.at(at, 1)
             ms, sequence, deleted = node.ms, node.sequence, node.deleted
             for position in range(node.position(start), len(ms)):
-                if len(found) >= count:
-                    return found
                 entry_id = (ms[position] << 64) | sequence[position]
-                if entry_id > end:
-                    return found
+                if len(found) >= count or entry_id > end:
+                    return found, self.nodes.count
                 if not deleted or node.is_live(position):
                     found.append((entry_id, node.items_at(position)))
-            at += 1
-        return found
+            at, bytes_max = at + 1, bytes_max - node.memory_bytes()
+        return found, at
 
     def reverse_range(self, start: int, end: int, count: int) -> list[Entry]:
         """Return at most `count` entries with ids from `start` to `end`, in descending order."""

@@ -1,0 +1,1 @@
+"""Estimates the memory that a call needs while it runs, for nodes with a memory limit."""

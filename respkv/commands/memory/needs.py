@@ -1,0 +1,271 @@
+"""The commands whose memory is not bounded by their request, and how much each call needs.
+
+A command without a rule works in parts, or on a few elements. See "Memory limit" in DESIGN.md.
+"""
+
+from collections.abc import Callable
+from typing import Final
+
+from respkv.commands.arguments import parse_int64
+from respkv.commands.common.value_keys import reads_values
+from respkv.commands.memory import selections
+from respkv.commands.memory.sizes import SMALL_BYTES, Size, Sizes
+from respkv.commands.streams.reads import ReadOptions
+from respkv.commands.table import Argv, Command, keys_of
+from respkv.errors import CommandError, DoesNotFit
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.strings.long_string import BLOCK_BYTES, LONG_BYTES, LongString
+from respkv.keyspace.types.values import Container
+from respkv.semantics import PARTS_SEMANTICS
+from respkv.storage.damage import RecordDamaged
+from respkv.wire.reply import LARGE_BYTES
+from respkv.wire.streamed_reply import LONG_ITEMS
+
+Select = Callable[[Sizes, list[bytes], Argv], Size]
+
+# What a command does with its selection.
+REPLIES: Final = 0
+STREAMS: Final = 1  # reads it while the reply is sent, if it is large
+BUILDS: Final = 2  # holds it as objects while it runs
+STORES: Final = 3  # writes it to its first key in parts
+COPIES: Final = 4
+RENAMES: Final = 5
+PADS: Final = 6
+
+ALWAYS_FITS_BYTES: Final = 2 << 20
+ENCODED_COPIES: Final = 3  # a reply that is encoded at once: its objects, its bytes, the buffer
+SCRIPT_COPIES: Final = 5  # to Lua and back, or through the log to a follower
+ID_BYTES: Final = 64  # that a reply in parts keeps for a pending entry
+AGE_INDEX_BYTES: Final = 150  # for a pending entry, while XREADGROUP CLAIM builds its index
+INDEX_BYTES: Final = 24  # for a record of a paged value
+STORED_BYTES: Final = 34  # for a member of a result that is written in parts
+
+LOWER_COUNT: Final = b"Take fewer elements at a time with a count"
+SMALLER_RANGE: Final = b"Ask for fewer elements at a time"
+SCAN_INSTEAD: Final = b"Read the elements with HSCAN, SSCAN or ZSCAN"
+SMALLER_KEYS: Final = b"Use fewer or smaller keys"
+STRING_PARTS: Final = b"Read the value in parts with GETRANGE"
+CLAIM_INSTEAD: Final = b"Use XAUTOCLAIM instead of the CLAIM option"
+
+
+class Rule:
+    """How to estimate a command. Calls with fewer than `words_min` words need little."""
+
+    def __init__(
+        self, select: Select, use: int, advice: bytes, words_min: int, copies: int
+    ) -> None:
+        self.select: Select = select
+        self.use = use
+        self.advice = advice
+        self.words_min = words_min
+        self.copies = copies  # of the selection, that the command holds while it runs
+
+
+RULES: Final[dict[bytes, Rule]] = {}
+
+
+def _declare(
+    names: bytes,
+    select: Select,
+    use: int,
+    advice: bytes = SMALLER_KEYS,
+    words_min: int = 0,
+    copies: int = 0,
+) -> None:
+    for name in names.split():
+        RULES[name] = Rule(select, use, advice, words_min, copies)
+
+
+_declare(b"LPOP RPOP ZPOPMIN ZPOPMAX", selections.counted, STREAMS, LOWER_COUNT, 3)
+_declare(b"LMPOP BLMPOP ZMPOP BZMPOP", selections.by_count_option, STREAMS, LOWER_COUNT, 6)
+_declare(b"SPOP", selections.counted, REPLIES, LOWER_COUNT, 3, 1)
+_declare(b"XREADGROUP", selections.stream_read, STREAMS, LOWER_COUNT)
+_declare(b"XAUTOCLAIM", selections.claimed, STREAMS, LOWER_COUNT)
+_declare(b"XCLAIM", selections.named, STREAMS, SMALLER_RANGE, 16)
+_declare(b"LRANGE", selections.by_index, STREAMS, SMALLER_RANGE)
+_declare(b"XREAD", selections.stream_read, REPLIES, LOWER_COUNT)
+_declare(b"XRANGE XREVRANGE", selections.stream_range, REPLIES, LOWER_COUNT)
+_declare(b"XPENDING", selections.pending_rows, REPLIES, LOWER_COUNT, 6)
+_declare(b"XINFO|STREAM", selections.described, REPLIES, LOWER_COUNT, 6, 2)
+_declare(b"HSCAN SSCAN ZSCAN", selections.by_count_option, REPLIES, LOWER_COUNT, 5)
+_declare(b"HRANDFIELD SRANDMEMBER ZRANDMEMBER", selections.picked, REPLIES, LOWER_COUNT, 3)
+_declare(b"HMGET HGETDEL HGETEX", selections.named, REPLIES, SMALLER_RANGE, 16)
+_declare(b"HGETALL HKEYS HVALS SMEMBERS", selections.first, REPLIES, SCAN_INSTEAD)
+_declare(b"SUNION ZUNION", selections.whole, REPLIES, SCAN_INSTEAD, 0, 1)
+_declare(b"SINTER ZINTER", selections.smallest, REPLIES, SCAN_INSTEAD)
+_declare(b"SDIFF ZDIFF", selections.first, REPLIES, SCAN_INSTEAD)
+_declare(b"ZRANGE ZRANGEBYSCORE ZRANGEBYLEX", selections.sorted_range, REPLIES, SMALLER_RANGE)
+_declare(
+    b"ZREVRANGE ZREVRANGEBYSCORE ZREVRANGEBYLEX", selections.sorted_range, REPLIES, SMALLER_RANGE
+)
+_declare(b"GET GETDEL GETEX GETSET MGET", selections.whole, REPLIES, STRING_PARTS, 0, 1)
+_declare(b"SET", selections.first, REPLIES, STRING_PARTS, 4, 1)
+_declare(b"GETRANGE SUBSTR", selections.by_index, REPLIES, SMALLER_RANGE, 0, 1)
+_declare(b"DUMP", selections.first, REPLIES, copies=2)
+_declare(b"SORT SORT_RO", selections.sorted_elements, BUILDS, copies=1)
+_declare(b"RESTORE RESTORE-ASKING", selections.restored, BUILDS, b"Write the value in parts", 0, 2)
+_declare(b"SUNIONSTORE ZUNIONSTORE", selections.whole, STORES)
+_declare(b"SINTERSTORE ZINTERSTORE", selections.smallest, STORES)
+_declare(b"SDIFFSTORE ZDIFFSTORE", selections.first, STORES)
+_declare(b"ZRANGESTORE", selections.sorted_range, STORES, SMALLER_RANGE)
+_declare(b"BITOP", selections.largest, STORES)
+_declare(b"COPY", selections.first, COPIES, b"Delete other keys")
+_declare(b"RENAME RENAMENX MOVE SWAPDB", selections.first, RENAMES)
+_declare(b"SETRANGE SETBIT", selections.first, PADS)
+_DOCUMENT: Final = Rule(selections.largest, BUILDS, b"Divide the document among keys", 0, 8)
+_ROOTS: Final = (b"$", b".")
+_WITHOUT_PARSING: Final = (b"JSON.DEL", b"JSON.FORGET", b"JSON.SET", b"JSON.GET")
+# These can make much of a small key.
+_MULTIPLYING: Final = frozenset(
+    b"SORT SORT_RO RESTORE RESTORE-ASKING HRANDFIELD SRANDMEMBER ZRANDMEMBER".split()
+)
+
+
+def rule_for(command: Command, argv: Argv) -> Rule | None:
+    """Return the rule of a call, or None if the call needs little whatever its keys hold."""
+    rule = RULES.get(command.name)
+    if rule is None:
+        if command.group != "json":
+            return None
+        if command.name in _WITHOUT_PARSING and (len(argv) < 3 or argv[2] in _ROOTS):
+            return RULES[b"DUMP"] if command.name == b"JSON.GET" else None
+        return _DOCUMENT
+    if len(argv) < rule.words_min or (command.name == b"SET" and not reads_values(command, argv)):
+        return None
+    return rule
+
+
+class Need:
+    """The memory for some calls that run back to back.
+
+    With `copies_replies`, the replies go to a script, or through the log to a follower.
+    """
+
+    def __init__(self, sizes: Sizes, copies_replies: bool) -> None:
+        self.sizes = sizes
+        self.kept_bytes = 0  # replies and results, which add up
+        self.working_bytes = 0  # the most that one call frees when it ends
+        self.largest_bytes = 0  # of one call, whose `name` and `advice` follow
+        self.name = b""
+        self.advice = b""
+        self.has_reply_in_parts = False
+        self._copies_replies = copies_replies
+
+    def total_bytes(self) -> int:
+        """Return the peak."""
+        return self.kept_bytes + self.working_bytes
+
+    def refusal(self, room_bytes: int) -> DoesNotFit:
+        """Return the error for calls that exceed the room."""
+        if self.largest_bytes > room_bytes:
+            return DoesNotFit(self.name, self.largest_bytes, room_bytes, self.advice)
+        advice = b"Send fewer commands in one transaction"
+        return DoesNotFit(b"EXEC", self.total_bytes(), room_bytes, advice)
+
+    def add(self, rule: Rule, command: Command, argv: Argv) -> None:
+        """Add the next call."""
+        try:
+            self._add(rule, command.name, keys_of(command, argv), argv)
+        except (CommandError, RecordDamaged, IndexError, ValueError):
+            return  # the command itself will report the error
+
+    def _add(self, rule: Rule, name: bytes, keys: list[bytes], argv: Argv) -> None:
+        sizes, use = self.sizes, rule.use
+        if name == b"SWAPDB":
+            sizes.may_be_swapped = sizes.has_swap = True
+            return
+        if use == PADS:
+            self._add_padding(
+                name, keys[0], parse_int64(argv[2]) >> (3 if name == b"SETBIT" else 0)
+            )
+            return
+        if name not in _MULTIPLYING and sizes.are_small(keys):
+            return
+        size = rule.select(sizes, keys[1:] if use == STORES else keys, argv)
+        kept, working = 0, rule.copies * size.total_bytes
+        if use in (REPLIES, STREAMS):
+            if size.count <= 1 and rule.advice == LOWER_COUNT:  # a backlog can always be drained
+                return
+            kept = self._reply_bytes(use, name, size, argv)
+        elif use == STORES:
+            kept = self._bitop_bytes(size, argv) if name == b"BITOP" else STORED_BYTES * size.count
+            sizes.expect(keys[0], Size(size.count, size.total_bytes))
+        elif use == BUILDS:
+            if rule is not _DOCUMENT:
+                kept = size.total_bytes // 4
+            if name.startswith(b"RESTORE") or (name == b"SORT" and len(keys) > 1):
+                sizes.expect(keys[-1], size)
+        else:
+            kept = _copy_bytes(size) if use == COPIES else 0
+            sizes.expect(keys[-1], size)
+        self._count(name, kept, working, rule.advice)
+        if name == b"XREADGROUP" and selections.option(argv, b"CLAIM", -1) >= 0:
+            self._add_age_indexes(keys, ReadOptions(argv, True).group)
+
+    def _count(self, name: bytes, kept_bytes: int, working_bytes: int, advice: bytes) -> None:
+        self.kept_bytes += kept_bytes
+        self.working_bytes = max(self.working_bytes, working_bytes)
+        if kept_bytes + working_bytes > self.largest_bytes:
+            self.largest_bytes, self.name, self.advice = kept_bytes + working_bytes, name, advice
+
+    def _reply_bytes(self, use: int, name: bytes, size: Size, argv: Argv) -> int:
+        if self._copies_replies:
+            return SCRIPT_COPIES * size.total_bytes
+        is_long = size.count >= LONG_ITEMS
+        may_stream = use == STREAMS and self.sizes.keyspace.node.semantics >= PARTS_SEMANTICS
+        if may_stream and size.total_bytes > (LARGE_BYTES if is_long else 2 * LARGE_BYTES):
+            self.has_reply_in_parts = True
+            has_ids = name.startswith(b"X") and argv[-1] != b">"
+            return LARGE_BYTES + (ID_BYTES * size.count if has_ids else 0)
+        return size.total_bytes * (1 if is_long else ENCODED_COPIES)
+
+    def _add_padding(self, name: bytes, key: bytes, length: int) -> None:
+        """A long string is sparse, so a write adds at most one block."""
+        if length >= SMALL_BYTES and length > self.sizes.of(key).total_bytes:
+            self.sizes.expect(key, Size(length, length))
+            self._count(name, BLOCK_BYTES if length > LONG_BYTES else 0, 0, SMALLER_KEYS)
+
+    def _bitop_bytes(self, size: Size, argv: Argv) -> int:
+        if argv[1].upper() == b"NOT":
+            return size.total_bytes
+        stored = [_stored_bytes(self.sizes.of(key)) for key in argv[3:]]
+        return min(sum(stored), size.total_bytes)
+
+    def _add_age_indexes(self, keys: list[bytes], group_name: bytes) -> None:
+        for key in keys:
+            group = selections.group_in(self.sizes.of(key), group_name)
+            if group is not None and not group.has_index():
+                self._count(b"XREADGROUP", AGE_INDEX_BYTES * len(group.pending), 0, CLAIM_INSTEAD)
+
+
+def _stored_bytes(size: Size) -> int:
+    value = size.value
+    if isinstance(value, LongString):
+        return len(value.base) + BLOCK_BYTES * len(value.blocks)
+    return size.total_bytes
+
+
+def _copy_bytes(size: Size) -> int:
+    value = size.value
+    if isinstance(value, Container) and value.is_paged():
+        records: int = sum([subtable.table.count for subtable in value.subtables()])
+        return INDEX_BYTES * records
+    return _stored_bytes(size)
+
+
+def check_fits(keyspace: Keyspace, command: Command, argv: Argv) -> None:
+    """Raise DoesNotFit for a call that a script, or a transaction with one, is about to run."""
+    rule = rule_for(command, argv)
+    if rule is not None:
+        need = Need(Sizes(keyspace, keyspace.db_index, {}), True)
+        need.add(rule, command, argv)
+        check_room(keyspace, need.name, need.total_bytes(), need.advice)
+
+
+def check_room(keyspace: Keyspace, name: bytes, need_bytes: int, advice: bytes) -> None:
+    """Raise DoesNotFit if the node lacks this much memory. A logged command must not call it."""
+    room_for = keyspace.node.memory_room
+    if room_for is not None and need_bytes > ALWAYS_FITS_BYTES:
+        room_bytes = room_for(need_bytes)
+        if need_bytes > room_bytes:
+            raise DoesNotFit(name, need_bytes, room_bytes, advice)

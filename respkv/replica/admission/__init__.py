@@ -1,0 +1,1 @@
+"""Admission control: which writes wait or are refused before they are logged."""

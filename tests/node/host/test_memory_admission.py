@@ -1,0 +1,100 @@
+"""Under a memory limit, a write works in parts, waits, or is refused before it is logged."""
+
+import pytest
+import redis
+
+from tests.harness.simulated import SimulatedReplicatedCluster, SimulatedServer
+
+LIMITED = "--memory-limit", "81mb"  # leaves about 12 MiB
+ITEMS = [b"%04d" % number * 12_500 for number in range(100)]  # 5 MB
+
+
+def raw(node, protocol=2):
+    client = node.redis(protocol=protocol)
+    client.response_callbacks.clear()
+    return client
+
+
+def run(client, line):
+    """Send commands as one pipeline, and return the last reply."""
+    pipeline = client.pipeline(transaction=False)
+    for command in line.split(", "):
+        pipeline.execute_command(*command.split())
+    return pipeline.execute(raise_on_error=False)[-1]
+
+
+def test_what_cannot_fit_is_refused_without_an_effect_and_the_advice_works():
+    with SimulatedReplicatedCluster(*LIMITED) as cluster:
+        follower = next(node for node in cluster.nodes if node is not cluster.leader())
+        client = raw(follower)
+        assert run(client, "RESPKV.ONCE me 1 SPOP s 100") == []
+        for item in ITEMS:
+            client.sadd("s", item)
+        for line in (
+            "SPOP s 100",
+            "RESPKV.ONCE me 2 SPOP s 100",
+            "EVAL return(redis.call('SPOP','s',100)) 0",
+            "MULTI, RENAME s t, SPOP t 100, EXEC",
+            "MULTI, SWAPDB 0 1, SELECT 1, SPOP s 100, EXEC",
+            "MULTI, SMEMBERS s, DEL s, EXEC",
+            "MULTI, SRANDMEMBER s -1000, DEL s, EXEC",
+            "MULTI, " + "SPOP s 10, " * 10 + "EXEC",
+            "COPY s t, SPOP t 100",
+            "SETRANGE long 99999999 x, GETDEL long",
+        ):
+            assert "raise that limit" in str(run(client, line))[:300], line
+            assert client.scard("s") == 100
+        assert run(client, "RESPKV.ONCE me 1 SPOP s 100") == []
+        assert run(client, "DEL long t, SPOP t 100") == []
+        assert len(client.spop("s", 10)) == 10
+        with pytest.raises(redis.ResponseError, match="fewer elements"):
+            client.spop("s", 90)
+        client.config_set("memory-limit", "1gb")
+        assert len(client.spop("s", 90)) == 90
+
+
+def test_writes_that_fit_only_one_after_another_all_run():
+    with SimulatedServer(*LIMITED, "--maxmemory-clients", "0") as server:
+        clients = [raw(server.nodes[0]) for _ in range(5)]
+        for item in ITEMS:
+            clients[0].sadd("s", item)
+        tasks = [server.spawn(lambda client=client: client.spop("s", 20)) for client in clients]
+        assert sorted([item for task in tasks for item in task.result()]) == ITEMS
+
+
+@pytest.mark.parametrize("protocol", [2, 3])
+def test_replies_in_parts_have_the_elements_of_their_moment(protocol):
+    def of_stream(entries):
+        return [[b"x", entries]] if protocol == 2 else {b"x": entries}
+
+    with SimulatedServer() as server:
+        client, blocked = raw(server.nodes[0], protocol), raw(server.nodes[0], protocol)
+        for number, item in enumerate(ITEMS):
+            client.xadd("x", {"f": item}, f"1-{number}")
+            client.zadd("z", {item: 1})
+            client.rpush("l", item)
+        entries = [[b"1-%d" % number, [b"f", item]] for number, item in enumerate(ITEMS)]
+        client.xgroup_create("x", "g")
+        task = server.spawn(lambda: run(blocked, "XREADGROUP GROUP g c BLOCK 0 STREAMS x >"))
+        server.advance(0.1)
+        run(client, "XGROUP SETID x g 0, XADD x 2-0 f v, XDEL x 2-0")
+        assert task.result() == of_stream([*entries, [b"2-0", [b"f", b"v"]]])
+        replies = run(
+            client,
+            "MULTI, XREADGROUP GROUP g c STREAMS x 0, XAUTOCLAIM x g d 0 0 COUNT 200, "
+            "XADD x 3-0 f v, XREADGROUP GROUP g e CLAIM 0 STREAMS x >, COPY z y, ZPOPMAX z 99, "
+            "ZMPOP 1 y MIN COUNT 999, LMPOP 1 l RIGHT COUNT 99, DEL x y z l, EXEC",
+        )
+        score = b"1" if protocol == 2 else 1.0
+        pairs = [[item, score] for item in ITEMS]
+        assert replies == [
+            of_stream([*entries, [b"2-0", None]]),
+            [b"0-0", entries, [b"2-0"]],
+            b"3-0",
+            of_stream([*[[*entry, 0, 3] for entry in entries], [b"3-0", [b"f", b"v"], 0, 0]]),
+            1,
+            [each for pair in pairs[:0:-1] for each in pair] if protocol == 2 else pairs[:0:-1],
+            [b"y", pairs],
+            [b"l", ITEMS[:0:-1]],
+            3,
+        ]
