@@ -14,6 +14,7 @@ from respkv.commands.geo.area import Area, Match
 from respkv.commands.geo.basic import distance_reply, parse_point, parse_unit, point_reply
 from respkv.commands.geo.geohash import Point, decode
 from respkv.commands.geo.polygon import Polygon
+from respkv.commands.memory.needs import SCRIPT_COPIES, check_room
 from respkv.commands.table import Argv
 from respkv.errors import BadSyntax, CommandError, HugeCommand, NotAFloat, quoted
 from respkv.keyspace.keyspace import Keyspace
@@ -159,6 +160,8 @@ class Search:
             if self.vertices
             else Area(self.center, self.is_box, self.width, self.height, self.unit_m)
         )
+        if keyspace.node.memory_room is not None and keyspace.context.effects is not None:
+            self._check_memory(keyspace, area)
         ranges = [] if self.zset is None else _candidates(self.zset, area)
         if self.target is None:
             held: list[list[Any]] = [members for _, members in ranges]
@@ -179,6 +182,18 @@ class Search:
     def _candidate_cost(self) -> int:
         """Return the work to test one candidate, relative to that for a circle."""
         return 1 + len(self.vertices) // EDGES_PER_DISTANCE
+
+    def _check_memory(self, keyspace: Keyspace, area: Area | Polygon) -> None:
+        """Refuse a search that the leader runs before it logs the result, if that may not fit."""
+        zset = self.zset
+        if zset is None or keyspace.context.applying:
+            return
+        rank = zset.order.rank_of_score
+        count = sum([rank(high, False) - rank(low, False) for low, high in area.score_ranges()])
+        kept = min(self.count or count, count)
+        copies = (kept if self.any else count) + SCRIPT_COPIES * kept
+        need_bytes = copies * zset.memory_bytes() // len(zset)
+        check_room(keyspace, self.argv[0].upper(), need_bytes, b"Search a smaller area")
 
     @staticmethod
     def _store(keyspace: Keyspace, key: bytes, members: list[bytes], scores: list[float]) -> None:

@@ -33,7 +33,7 @@ RENAMES: Final = 5
 PADS: Final = 6
 
 ALWAYS_FITS_BYTES: Final = 2 << 20
-ENCODED_COPIES: Final = 3  # a reply that is encoded at once: its objects, its bytes, the buffer
+ENCODED_COPIES: Final = 2  # of a reply that is encoded at once: its bytes, and the socket's buffer
 SCRIPT_COPIES: Final = 5  # to Lua and back, or through the log to a follower
 ID_BYTES: Final = 64  # that a reply in parts keeps for a pending entry
 AGE_INDEX_BYTES: Final = 150  # for a pending entry, while XREADGROUP CLAIM builds its index
@@ -101,9 +101,9 @@ _declare(
 _declare(b"GET GETDEL GETEX GETSET MGET", selections.whole, REPLIES, STRING_PARTS, 0, 1)
 _declare(b"SET", selections.first, REPLIES, STRING_PARTS, 4, 1)
 _declare(b"GETRANGE SUBSTR", selections.by_index, REPLIES, SMALLER_RANGE, 0, 1)
-_declare(b"DUMP", selections.first, REPLIES, copies=2)
-_declare(b"SORT SORT_RO", selections.sorted_elements, BUILDS, copies=1)
-_declare(b"RESTORE RESTORE-ASKING", selections.restored, BUILDS, b"Write the value in parts", 0, 2)
+_declare(b"DUMP", selections.first, REPLIES, b"Read the value in parts", 0, 2)
+_declare(b"SORT SORT_RO", selections.sorted_elements, BUILDS, copies=2)
+_declare(b"RESTORE RESTORE-ASKING", selections.restored, BUILDS, b"Write the value in parts", 0, 1)
 _declare(b"SUNIONSTORE ZUNIONSTORE", selections.whole, STORES)
 _declare(b"SINTERSTORE ZINTERSTORE", selections.smallest, STORES)
 _declare(b"SDIFFSTORE ZDIFFSTORE", selections.first, STORES)
@@ -115,6 +115,8 @@ _declare(b"SETRANGE SETBIT", selections.first, PADS)
 _DOCUMENT: Final = Rule(selections.largest, BUILDS, b"Divide the document among keys", 0, 8)
 _ROOTS: Final = (b"$", b".")
 _WITHOUT_PARSING: Final = (b"JSON.DEL", b"JSON.FORGET", b"JSON.SET", b"JSON.GET")
+# Prefixes of the reads whose large replies are encoded in steps.
+_STEPPED: Final = tuple(b"HGETALL HKEYS HVALS SMEMBERS XRANGE XREVRANGE ZRANGE ZREVRANGE".split())
 # These can make much of a small key.
 _MULTIPLYING: Final = frozenset(
     b"SORT SORT_RO RESTORE RESTORE-ASKING HRANDFIELD SRANDMEMBER ZRANDMEMBER".split()
@@ -217,7 +219,10 @@ class Need:
             self.has_reply_in_parts = True
             has_ids = name.startswith(b"X") and argv[-1] != b">"
             return LARGE_BYTES + (ID_BYTES * size.count if has_ids else 0)
-        return size.total_bytes * (1 if is_long else ENCODED_COPIES)
+        encoded = 0 if is_long else size.total_bytes
+        if name.startswith(_STEPPED):
+            encoded = min(encoded, LARGE_BYTES)
+        return size.total_bytes + ENCODED_COPIES * encoded
 
     def _add_padding(self, name: bytes, key: bytes, length: int) -> None:
         """A long string is sparse, so a write adds at most one block."""

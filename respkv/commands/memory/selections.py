@@ -9,6 +9,7 @@ from respkv.commands.streams.ids import parse_end, parse_id, parse_start
 from respkv.commands.streams.reads import ReadOptions
 from respkv.commands.table import Argv
 from respkv.commands.zsets.ranges import ANY, LEX, RANK, SCORE, RangeOptions
+from respkv.keyspace.rdb.streams import STREAM_TYPES
 from respkv.keyspace.type_table.table import estimate_payload_memory
 from respkv.keyspace.types.collection import IndexedContainer
 from respkv.keyspace.types.list import List, bounds
@@ -134,7 +135,9 @@ def _mean_found_bytes(sizes: Sizes, key: bytes, pattern: Pattern) -> int:
 def restored(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
     """Select the payload of RESTORE."""
     total = estimate_payload_memory(argv[3])
-    return Size(total // ELEMENT_BYTES + 1, total)
+    if argv[3][0] in STREAM_TYPES:  # its entries stay packed
+        total //= 3
+    return Size(total // ELEMENT_BYTES + 1, total + 2 * len(argv[3]))
 
 
 def stream_range(sizes: Sizes, keys: Keys, argv: Argv) -> Size:

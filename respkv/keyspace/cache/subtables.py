@@ -23,6 +23,7 @@ from respkv.storage.table import Table, key_in, payload_in
 RECENT_PAGES_MAX: Final = 64  # that a subtable without a budget keeps
 DIRTY_FIELDS_MAX: Final = 400_000  # more are written through, as a view copies them in one step
 SLACK_BYTES_MAX: Final = 16 << 20  # the slack is evicted in one step
+RECENT_BYTES_MAX: Final = 1 << 20
 SLACK_PAGES: Final = 256  # beside an eighth of the cache; see `Subtable.relieve`
 SAMPLED_ROWS: Final = 4
 
@@ -89,11 +90,11 @@ class Subtable(Cache):
     def _recent_page(self, name: bytes) -> CachedKey:
         cached = self._recent.get(name)
         if cached is None:
-            if len(self._recent) >= RECENT_PAGES_MAX:
-                self._recent.clear()
             self.budget.misses += 1
             position = self.known_position(name)
             body = self._bodies(position, position + 1)[0]
+            if len(self._recent) >= min(RECENT_PAGES_MAX, 4 + RECENT_BYTES_MAX // len(body)):
+                self._recent.clear()
             cached = CachedKey(name, decode(body[0], payload_in(body)), position)
             self._recent[name] = cached
         return cached

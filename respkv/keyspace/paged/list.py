@@ -1,6 +1,7 @@
 """A list whose middle is in a tree. Both ends are in memory, so few pushes and pops reach a page."""
 
 from collections.abc import Iterator
+from itertools import islice
 from struct import Struct
 from typing import Any, Final
 
@@ -15,6 +16,7 @@ from respkv.storage.prefetch import Probe
 
 LOOSE_LEAVES: Final = 4  # the ends together hold as much as this many leaves
 KEPT_ITEMS: Final = 8  # at an end whose other items move to the tree
+REMOVED_AT_ONCE: Final = 1_024
 PROBED_LEAVES: Final = 64
 _ENDS: Final = Struct("<II")
 
@@ -105,8 +107,8 @@ class PagedList(List):
             items += self._right[max(start - past, 0) : end - past]
         return items
 
-    def _positions_of(self, item: bytes, left: bool, within: int) -> Iterator[int]:
-        passed, step, step_max = 0, KEPT_ITEMS, self.part_items()
+    def _positions_of(self, item: bytes, left: bool, within: int, passed: int = 0) -> Iterator[int]:
+        step, step_max = KEPT_ITEMS, self.part_items()
         while passed < within:
             step = min(2 * step, step_max, within - passed)
             start = passed if left else self.count - passed - step
@@ -118,12 +120,18 @@ class PagedList(List):
             passed += step
 
     def remove(self, item: bytes, left: bool, limit: int) -> int:
-        positions = self.find(item, left, 0, limit, self.count)
-        if positions:
+        before, passed, limit = self.count, 0, limit or self.count
+        while wanted := min(limit - (before - self.count), REMOVED_AT_ONCE):
+            found = list(islice(self._positions_of(item, left, self.count, passed), wanted))
+            if not found:
+                break
+            passed = (found[-1] + 1 if left else self.count - found[-1]) - len(found)
             self._whole_tree()
-        for position in reversed(positions) if left else positions:
-            self._remove_from_tree(position, position + 1)
-        return len(positions)
+            for position in reversed(found) if left else found:
+                self._remove_from_tree(position, position + 1)
+            if len(found) < wanted:
+                break
+        return before - self.count
 
     def probe(self, index: int, probe: Probe) -> None:
         """Probe the leaf with a position."""

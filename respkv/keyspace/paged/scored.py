@@ -42,10 +42,14 @@ class ScoredNames:
             self.tree.discard(old + name)
         return old is not None
 
+    def part_names(self) -> int:
+        """Return how many names a bulk removal reads at a time."""
+        return min((1 << 20) * self.tree.count // (self.tree.size + 1) + 1, REMOVED_AT_ONCE)
+
     def remove_ranks(self, start: int, stop: int) -> None:
         """Remove the names start <= rank < stop, lowest first."""
         while start < stop:
-            items = self.tree.between(start, min(stop, start + REMOVED_AT_ONCE), 1)
+            items = self.tree.between(start, min(stop, start + self.part_names()), 1)
             for item in items:
                 self.names.discard(item[SCORE_BYTES:])
             self.tree.remove(start, start + len(items))

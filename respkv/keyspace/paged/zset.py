@@ -8,7 +8,7 @@ from typing import Any, Final
 from librt.strings import read_f64_be
 
 from respkv.keyspace.cache.subtables import Subtable, Subtables
-from respkv.keyspace.paged.scored import REMOVED_AT_ONCE, SCORE_BYTES, ScoredNames
+from respkv.keyspace.paged.scored import SCORE_BYTES, ScoredNames
 from respkv.keyspace.paged.tree import Tree
 from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.types.collection import Rows
@@ -120,10 +120,10 @@ class PagedZSet(ZSet):
         self._recount()
 
     def without(self, start: int, stop: int) -> ZSet:
-        is_left = bytearray(len(self))
+        is_left, step = bytearray(len(self)), self._scored.part_names()
         for low, high in ((0, start), (stop, len(self))):
-            for rank in range(low, high, REMOVED_AT_ONCE):
-                for member in self.order.members(rank, min(rank + REMOVED_AT_ONCE, high)):
+            for rank in range(low, high, step):
+                for member in self.order.members(rank, min(rank + step, high)):
                     is_left[self._names.known_position(member)] = 1
         names = self._names.selected(compress(range(len(self)), is_left))
         left = self.with_subtables([names, self._tree.pages.copy(names.registry)])

@@ -376,7 +376,9 @@ class WritePath(ReadPath):
             room = max(room_for(size), ALWAYS_FITS_BYTES)
         if size > room:  # the writes in flight may show that the estimate is too high
             serial = max(client.batch_serial, estimator.serial if need.sizes.is_assumed else 0)
-        elif estimator.serial > proposals.done_serial and self._must_wait(client, size, in_flight, room):
+        elif estimator.serial > proposals.done_serial and self._must_wait(
+            client, size, in_flight, room
+        ):
             serial = self._awaited_serial = estimator.serial
         else:
             is_with_scripts = proposals.current.is_speculative and not self.leading_term

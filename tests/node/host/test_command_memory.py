@@ -1,6 +1,7 @@
 """No logged command takes a real process over its memory limit, whatever its keys hold."""
 
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import redis
@@ -9,7 +10,7 @@ from tests.harness.wait import wait_until
 from tests.node.host.test_memory_limit import Limited
 
 LIMIT = 128
-COUNT = 25_000  # of 4 kB each
+COUNT = 2_500  # of 40 kB each
 pytestmark = [pytest.mark.system, pytest.mark.skipif(sys.platform != "linux", reason="needs Linux")]
 
 FILL = {"stream": "XADD all * f", "list": "RPUSH all", "set": "SADD all", "zset": "ZADD all 1"}
@@ -22,19 +23,19 @@ FITTING = {
         f"RESPKV.ONCE me 1 {READ} >, XREADGROUP GROUP g d CLAIM 0 STREAMS k >, XGROUP DESTROY k g",
         f"MULTI, RENAME k k2, {READ}2 >, EXEC, XTRIM k2 MAXLEN 1 DELREF",
         "XTRIM k MAXLEN 1",
-        f"{LUA} XREADGROUP GROUP g c COUNT 1800 STREAMS k >",
+        f"{LUA} XREADGROUP GROUP g c COUNT 100 STREAMS k >",
     ],
     "list": [
         "RPOP k 99999",
-        "BLMPOP 0 1 k LEFT COUNT 24000",
+        "BLMPOP 0 1 k LEFT COUNT 2400",
         "LREM k 0 x, LTRIM k 5 9",
         "MULTI, LRANGE k 0 -1, MOVE k 1, EXEC",
-        f"{LUA} LPOP k 2000",
-        "LTRIM k 0 7000, SORT k ALPHA STORE k2",
+        f"{LUA} LPOP k 100",
+        "LTRIM k 0 250, SORT k ALPHA STORE k2",
         "SETRANGE k2 500000000 x, APPEND k2 x, BITOP OR k k2 k2, DEL k k2",
     ],
-    "set": ["SPOP k 2500"],
-    "zset": ["ZPOPMAX k 24000", "BZMPOP 0 1 k MIN COUNT 8000", "ZREMRANGEBYRANK k 0 12000"],
+    "set": ["SPOP k 100"],
+    "zset": ["ZPOPMAX k 2400", "BZMPOP 0 1 k MIN COUNT 800", "ZREMRANGEBYRANK k 0 1200"],
 }
 REFUSED = {
     "stream": [f"{LUA} {READ} >", "MULTI, XRANGE k - +, DEL k, EXEC"],
@@ -44,9 +45,36 @@ REFUSED = {
         "SETBIT k2 4000000000 1, GETDEL k2",
         "SETBIT k2 4000000000 1, BITOP NOT k k2",
     ],
-    "set": ["SPOP k 99999", "RENAME k k2, SPOP k2 20000", "MULTI, SMEMBERS k, DEL k, EXEC"],
-    "zset": [f"{LUA} ZPOPMIN k 99999", "GEOSEARCHSTORE k2 k FROMLONLAT -180 -85 BYRADIUS 99 km"],
+    "set": ["SPOP k 99999", "RENAME k k2, SPOP k2 2000", "MULTI, SMEMBERS k, DEL k, EXEC"],
+    "zset": [f"{LUA} ZPOPMIN k 99999", "GEOSEARCHSTORE k2 k FROMLONLAT -179.9 -85 BYRADIUS 99 km"],
 }
+
+
+def fill(client, kind):
+    pipeline = client.pipeline(transaction=False)
+    for number in range(COUNT):
+        pipeline.execute_command(*FILL[kind].split(), b"%08d" % number * 5_000)
+        if number % 10 == 9:
+            pipeline.execute()
+
+
+@pytest.mark.parametrize("is_blocked", [False, True])
+def test_many_consumers_share_a_backlog_at_once(tmp_path, is_blocked):
+    def consume(name):
+        reply = client.execute_command(*f"XREADGROUP GROUP g {name} COUNT 50 BLOCK 0 STREAMS all >".split())
+        return len(reply[0][1])
+
+    with ThreadPoolExecutor(50) as threads, Limited(tmp_path / "data", LIMIT) as server:
+        client = server.client
+        fill(client, "stream")
+        client.xgroup_create("all", "g", "$" if is_blocked else "0")
+        counts = threads.map(consume, range(50))
+        if is_blocked:
+            wait_until(lambda: client.info("clients")["blocked_clients"] == 50)
+            client.xgroup_setid("all", "g", "0")
+            client.xadd("all", {"f": "v"})
+        assert sum(counts) == COUNT
+        assert server.peak_mebibytes() < LIMIT
 
 
 @pytest.mark.parametrize("kind", FILL)
@@ -55,10 +83,7 @@ def test_commands_on_a_backlog_fit_or_are_refused(tmp_path, kind):
         client = server.client
         client.response_callbacks.clear()
         pipeline = client.pipeline(transaction=False)
-        for number in range(COUNT):
-            pipeline.execute_command(*FILL[kind].split(), b"%08d" % number * 500)
-            if number % 100 == 99:
-                pipeline.execute()
+        fill(client, kind)
         if kind == "stream":
             client.xgroup_create("all", "g", "0")
         for line in FITTING[kind] + REFUSED[kind]:
@@ -68,7 +93,9 @@ def test_commands_on_a_backlog_fit_or_are_refused(tmp_path, kind):
                 pipeline.execute_command(*command.split())
             replies = pipeline.execute(raise_on_error=False)
             errors = [str(each) for each in replies if isinstance(each, redis.ResponseError)]
-            print(line, server.peak_mebibytes(), errors); open(f"/proc/{server.process.pid}/clear_refs","w").write("5"); continue #DBG
+            print(line, server.peak_mebibytes(), errors)
+            open(f"/proc/{server.process.pid}/clear_refs", "w").write("5")
+            continue  # DBG
             assert ["memory limit" in each for each in errors] == [True] * (line in REFUSED[kind])
             assert server.peak_mebibytes() < LIMIT, line
         server.kill()

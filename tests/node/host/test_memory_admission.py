@@ -62,7 +62,7 @@ def test_writes_that_fit_only_one_after_another_all_run():
         assert sorted([item for task in tasks for item in task.result()]) == ITEMS
 
 
-@pytest.mark.parametrize("protocol", [2, 3])
+@pytest.mark.parametrize("protocol", [2, pytest.param(3, marks=pytest.mark.slow)])
 def test_replies_in_parts_have_the_elements_of_their_moment(protocol):
     def of_stream(entries):
         return [[b"x", entries]] if protocol == 2 else {b"x": entries}
