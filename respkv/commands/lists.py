@@ -323,7 +323,9 @@ def lmpop(keyspace: Keyspace, argv: Argv) -> Reply:
     return NULL_ARRAY if reply is NOT_SERVED else reply
 
 
-def pop_many(keyspace: Keyspace, wanted: MultiPopOptions, key: bytes) -> Reply:
+def pop_many(
+    keyspace: Keyspace, wanted: MultiPopOptions, key: bytes, has_blocked: bool = False
+) -> Reply:
     """Pop for LMPOP or BLMPOP: return [key, items], or NOT_SERVED if the key does not exist.
 
     Raises:
@@ -334,7 +336,7 @@ def pop_many(keyspace: Keyspace, wanted: MultiPopOptions, key: bytes) -> Reply:
         return NOT_SERVED
     count = min(wanted.count, list_.count)
     popped: Reply
-    if pops_in_parts(keyspace, list_, count):
+    if pops_in_parts(keyspace, list_, count, has_blocked):
         popped = _pop_in_parts(list_, count, wanted.from_first)
     else:
         popped = list_.pop_some(count, wanted.from_first)
@@ -428,7 +430,7 @@ def _serve_pop(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
 
 @serves("BLMPOP", type_name="list")
 def _serve_multi_pop(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
-    return pop_many(keyspace, MultiPopOptions(argv, 2, b"LEFT", b"RIGHT"), key)
+    return pop_many(keyspace, MultiPopOptions(argv, 2, b"LEFT", b"RIGHT"), key, True)
 
 
 @serves("BLMOVE", type_name="list")

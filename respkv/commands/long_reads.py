@@ -11,8 +11,10 @@ from respkv.semantics import PARTS_SEMANTICS
 from respkv.steps import Prefetch, Steps, finish
 from respkv.storage.prefetch import Probe
 from respkv.wire.reply import LARGE_BYTES, Reply, SteppedReply
-from respkv.wire.streamed_reply import LONG_ITEMS
+from respkv.wire.streamed_reply import LONG_ITEMS, PART_BYTES
 
+INDEX_BYTES: Final = 24  # for a record of a paged value
+SERVED_WHOLE_MAX: Final = 4  # blocked calls
 FEW: Final = 8  # elements, which are read at once whatever their size
 
 Read = Callable[[Any, int, int], Rows]  # takes the collection, the start and the end
@@ -45,9 +47,22 @@ def may_reply_in_parts(keyspace: Keyspace) -> bool:
     return keyspace.context.semantics >= PARTS_SEMANTICS and not keyspace.context.in_script
 
 
-def pops_in_parts(keyspace: Keyspace, value: Collection, count: int) -> bool:
+def serves_many(keyspace: Keyspace) -> bool:
+    """Return whether the replies to the blocked calls of one command could fill the memory limit.
+
+    Those replies are not stored, so nodes may decide differently.
+    """
+    is_limited = keyspace.node.memory_room is not None
+    return is_limited and len(keyspace.blocked.answered) >= SERVED_WHOLE_MAX
+
+
+def pops_in_parts(keyspace: Keyspace, value: Collection, count: int, has_blocked: bool) -> bool:
     """Return whether the reply to a pop of `count` existing elements is read from a view."""
-    is_large = count > FEW and count * (value.payload_bytes // len(value)) > LARGE_BYTES
+    bytes_max = LARGE_BYTES
+    if has_blocked and serves_many(keyspace) and value.is_paged():
+        records: int = sum([subtable.table.count for subtable in value.subtables()])
+        bytes_max = min(INDEX_BYTES * records + PART_BYTES, bytes_max)  # what the view takes
+    is_large = count > FEW and count * (value.payload_bytes // len(value)) > bytes_max
     return (is_large or count >= LONG_ITEMS) and may_reply_in_parts(keyspace)
 
 

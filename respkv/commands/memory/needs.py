@@ -8,6 +8,7 @@ from typing import Final
 
 from respkv.commands.arguments import parse_int64
 from respkv.commands.common.value_keys import reads_values
+from respkv.commands.long_reads import INDEX_BYTES
 from respkv.commands.memory import selections
 from respkv.commands.memory.sizes import SMALL_BYTES, Size, Sizes
 from respkv.commands.streams.reads import ReadOptions
@@ -37,7 +38,6 @@ ENCODED_COPIES: Final = 2  # of a reply that is encoded at once: its bytes, and 
 SCRIPT_COPIES: Final = 5  # to Lua and back, or through the log to a follower
 ID_BYTES: Final = 64  # that a reply in parts keeps for a pending entry
 AGE_INDEX_BYTES: Final = 150  # for a pending entry, while XREADGROUP CLAIM builds its index
-INDEX_BYTES: Final = 24  # for a record of a paged value
 STORED_BYTES: Final = 34  # for a member of a result that is written in parts
 
 LOWER_COUNT: Final = b"Take fewer elements at a time with a count"

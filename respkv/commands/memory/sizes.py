@@ -3,10 +3,13 @@
 from typing import Final
 
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.collection import IndexedContainer
+from respkv.keyspace.types.hash import Hash
 from respkv.keyspace.types.streams.stream import Stream
 from respkv.keyspace.types.values import Container, Unloaded, Value
 
 ENTRY_BYTES: Final = 350  # the objects of a stream entry in a reply
+STRING_BYTES: Final = 64
 SMALL_BYTES: Final = 16 << 10  # commands on less data are not estimated
 
 
@@ -36,6 +39,9 @@ def size_of(value: Value | None) -> Size:
         return Size(len(value), value.nodes.memory_bytes() + ENTRY_BYTES * len(value), value)
     if isinstance(value, Unloaded):
         return Size(max(len(value), 1), value.weight)
+    if isinstance(value, IndexedContainer):  # a reply has no index
+        strings = len(value) * (2 if isinstance(value, Hash) else 1)
+        return Size(len(value), value.payload_bytes + STRING_BYTES * strings, value)
     if isinstance(value, Container):
         return Size(len(value), value.unpacked_bytes(), value)
     return Size(len(value), len(value), value)

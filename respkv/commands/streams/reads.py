@@ -6,6 +6,7 @@ from respkv.commands.arguments import INT64_MAX, int64_or_none, parse_int64
 from respkv.commands.common.blocking import NOT_SERVED, block, parse_timeout_ms, serves
 from respkv.commands.common.semantics import accepts_newer_option
 from respkv.commands.key_specs import KeySpec
+from respkv.commands.long_reads import serves_many
 from respkv.commands.streams.delivered import READ_BYTES, Delivered
 from respkv.commands.streams.entries import ALL, format_entries
 from respkv.commands.streams.groups import consumer_of, has_newer_groups
@@ -25,7 +26,6 @@ from respkv.keyspace.types.streams.stream import MAX_ID, Stream
 from respkv.wire.reply import LARGE_BYTES, NULL_ARRAY, PairMap, Reply
 
 BLOCKED_COUNT: Final = b"1000"  # default COUNT for a call that has blocked
-SERVED_WHOLE_MAX: Final = 4  # calls; under a memory limit, further ones get their replies in parts
 NEW: Final = MAX_ID  # the ID ">": entries not yet delivered to any consumer of the group
 
 
@@ -260,10 +260,7 @@ def _serve_read(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
 
 
 def _for_blocked(keyspace: Keyspace, stream: Stream, options: ReadOptions) -> Delivered:
-    """One command may serve any number of calls. Their replies are not stored, so nodes may differ."""
-    is_limited = keyspace.node.memory_room is not None
-    is_one_of_many = is_limited and len(keyspace.blocked.answered) >= SERVED_WHOLE_MAX
-    bytes_max = READ_BYTES if is_one_of_many else LARGE_BYTES
+    bytes_max = READ_BYTES if serves_many(keyspace) else LARGE_BYTES
     return Delivered(keyspace, stream, options.min_idle_ms >= 0, bytes_max)
 
 

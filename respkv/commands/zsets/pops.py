@@ -90,7 +90,7 @@ def _serve_pop(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
 
 @serves("BZMPOP", type_name="zset")
 def _serve_multi_pop(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
-    return _pop_many(keyspace, MultiPopOptions(argv, 2, b"MIN", b"MAX"), key)
+    return _pop_many(keyspace, MultiPopOptions(argv, 2, b"MIN", b"MAX"), key, True)
 
 
 def _pop_or_block(keyspace: Keyspace, argv: Argv) -> Reply:
@@ -129,11 +129,11 @@ class _Parts:
 
 
 def _pop_in_parts(
-    keyspace: Keyspace, key: bytes, zset: ZSet, count: int, lowest: bool
+    keyspace: Keyspace, key: bytes, zset: ZSet, count: int, lowest: bool, has_blocked: bool = False
 ) -> _Parts | None:
     """Pop as `_pop_some` does if the reply is long; otherwise do nothing."""
     taken = min(count, len(zset))
-    if not pops_in_parts(keyspace, zset, taken):
+    if not pops_in_parts(keyspace, zset, taken, has_blocked):
         return None
     parts = _Parts(zset, taken, lowest)
     if count <= REMOVED_SINGLY:
@@ -146,11 +146,13 @@ def _pop_in_parts(
     return parts
 
 
-def _pop_many(keyspace: Keyspace, wanted: MultiPopOptions, key: bytes) -> Reply:
+def _pop_many(
+    keyspace: Keyspace, wanted: MultiPopOptions, key: bytes, has_blocked: bool = False
+) -> Reply:
     zset = lookup_zset(keyspace, key)
     if zset is None:
         return NOT_SERVED
-    parts = _pop_in_parts(keyspace, key, zset, wanted.count, wanted.from_first)
+    parts = _pop_in_parts(keyspace, key, zset, wanted.count, wanted.from_first, has_blocked)
     if parts is not None:
         return [key, parts.array(3)]
     popped = _pop_some(keyspace, key, zset, wanted.count, wanted.from_first)

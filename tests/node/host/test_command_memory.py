@@ -61,7 +61,9 @@ def fill(client, kind):
 @pytest.mark.parametrize("is_blocked", [False, True])
 def test_many_consumers_share_a_backlog_at_once(tmp_path, is_blocked):
     def consume(name):
-        reply = client.execute_command(*f"XREADGROUP GROUP g {name} COUNT 50 BLOCK 0 STREAMS all >".split())
+        reply = client.execute_command(
+            *f"XREADGROUP GROUP g {name} COUNT 50 BLOCK 0 STREAMS all >".split()
+        )
         return len(reply[0][1])
 
     with ThreadPoolExecutor(50) as threads, Limited(tmp_path / "data", LIMIT) as server:
@@ -93,9 +95,6 @@ def test_commands_on_a_backlog_fit_or_are_refused(tmp_path, kind):
                 pipeline.execute_command(*command.split())
             replies = pipeline.execute(raise_on_error=False)
             errors = [str(each) for each in replies if isinstance(each, redis.ResponseError)]
-            print(line, server.peak_mebibytes(), errors)
-            open(f"/proc/{server.process.pid}/clear_refs", "w").write("5")
-            continue  # DBG
             assert ["memory limit" in each for each in errors] == [True] * (line in REFUSED[kind])
             assert server.peak_mebibytes() < LIMIT, line
         server.kill()

@@ -1,5 +1,7 @@
 """Under a memory limit, a write works in parts, waits, or is refused before it is logged."""
 
+from functools import partial
+
 import pytest
 import redis
 
@@ -98,3 +100,41 @@ def test_replies_in_parts_have_the_elements_of_their_moment(protocol):
             [b"l", ITEMS[:0:-1]],
             3,
         ]
+
+
+def test_documents_and_payloads_that_expand_are_refused_and_keys_stay_deletable():
+    with SimulatedServer() as server:
+        client = raw(server.nodes[0])
+        client.execute_command("JSON.SET", "j", "$", b'{"a":"%b"}' % b"".join(ITEMS[:40]))
+        client.config_set("memory-limit", "81mb")
+        assert "Divide the document" in str(run(client, "JSON.SET j $.b 1"))
+        assert run(client, "JSON.DEL j") == 1
+        with pytest.raises(redis.OutOfMemoryError):  # one compressed byte that declares 1 GiB
+            client.restore("r", 0, b"\0\xc3\x01\x80\x40\0\0\0x" + bytes(10))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("count", [0, 1500, -1500])
+def test_a_removal_in_parts_takes_the_right_items(count):
+    items = [b"%d" % number if number % 5 == 0 else b"x" for number in range(2500)]
+    places = [at for at, item in enumerate(items) if item == b"x"]
+    removed = set(places[:count] if count > 0 else places[count:])
+    with SimulatedServer() as server:
+        client = raw(server.nodes[0])
+        client.rpush("l", b"0" * 5_000_000, *items)  # too large for any other form
+        assert client.lrem("l", count, "x") == len(removed)
+        assert client.lrange("l", 1, -1) == [
+            item for at, item in enumerate(items) if at not in removed
+        ]
+
+
+@pytest.mark.slow
+def test_one_rename_serves_many_blocked_pops():
+    with SimulatedServer(*LIMITED, "--maxmemory-clients", "0") as server:
+        client, *others = [raw(server.nodes[0]) for _ in range(11)]
+        for item in ITEMS:
+            client.rpush("all", item)
+        tasks = [server.spawn(partial(run, each, "BLMPOP 0 1 l LEFT COUNT 10")) for each in others]
+        server.advance(0.1)
+        client.rename("all", "l")
+        assert sorted([item for task in tasks for item in task.result()[1]]) == ITEMS
