@@ -38,7 +38,7 @@ def test_what_cannot_fit_is_refused_without_an_effect_and_the_advice_works():
             "EVAL return(redis.call('SPOP','s',100)) 0",
             "MULTI, RENAME s t, SPOP t 100, EXEC",
             "MULTI, SWAPDB 0 1, SELECT 1, SPOP s 100, EXEC",
-            "MULTI, SMEMBERS s, DEL s, EXEC",
+            "MULTI, SMEMBERS s, SMEMBERS s, SMEMBERS s, DEL s, EXEC",
             "MULTI, SRANDMEMBER s -1000, DEL s, EXEC",
             "MULTI, " + "SPOP s 10, " * 10 + "EXEC",
             "COPY s t, SPOP t 100",
