@@ -4,14 +4,18 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, cast
 
-from respkv.keyspace.types.collection import Rows
 from respkv.keyspace.types.streams.stream import Stream
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.collection import Collection, Rows
 from respkv.keyspace.types.values import Container
+from respkv.semantics import PARTS_SEMANTICS
 from respkv.steps import Prefetch, Steps, finish
 from respkv.storage.prefetch import Probe
 from respkv.wire.reply import LARGE_BYTES, Reply, SteppedReply
-from respkv.wire.streamed_reply import LONG_ITEMS
+from respkv.wire.streamed_reply import LONG_ITEMS, PART_BYTES
 
+INDEX_BYTES: Final = 24  # for a record of a paged value
+SERVED_WHOLE_MAX: Final = 4  # blocked calls
 FEW: Final = 8  # elements, which are read at once whatever their size
 CACHED_ITEMS_MAX: Final = 65_536  # collecting this many from the cache takes a few milliseconds
 CACHED_BYTES_MAX: Final = 16 << 20
@@ -42,6 +46,33 @@ def is_long_read(value: Container, count: int) -> bool:
         return False
     size = value.nodes.memory_bytes() if isinstance(value, Stream) else value.memory_bytes()
     return count >= LONG_ITEMS or count * (size // len(value)) > LARGE_BYTES
+
+
+def may_reply_in_parts(keyspace: Keyspace) -> bool:
+    """Return whether a write may leave its long reply to be read from a view.
+
+    RESPKV.ONCE stores no such reply, so what counts as long must not depend on the value's form.
+    """
+    return keyspace.context.semantics >= PARTS_SEMANTICS and not keyspace.context.in_script
+
+
+def serves_many(keyspace: Keyspace) -> bool:
+    """Return whether the replies to the blocked calls of one command could fill the memory limit.
+
+    Those replies are not stored, so nodes may decide differently.
+    """
+    is_limited = keyspace.node.memory_room is not None
+    return is_limited and len(keyspace.blocked.answered) >= SERVED_WHOLE_MAX
+
+
+def pops_in_parts(keyspace: Keyspace, value: Collection, count: int, has_blocked: bool) -> bool:
+    """Return whether the reply to a pop of `count` existing elements is read from a view."""
+    bytes_max = LARGE_BYTES
+    if has_blocked and serves_many(keyspace) and value.is_paged():
+        records: int = sum([subtable.table.count for subtable in value.subtables()])
+        bytes_max = min(INDEX_BYTES * records + PART_BYTES, bytes_max)  # what the view takes
+    is_large = count > FEW and count * (value.payload_bytes // len(value)) > bytes_max
+    return (is_large or count >= LONG_ITEMS) and may_reply_in_parts(keyspace)
 
 
 def reply_of(

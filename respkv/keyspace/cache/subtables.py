@@ -23,6 +23,7 @@ from respkv.storage.table import Table, key_in, payload_in
 RECENT_BYTES_MAX: Final = 256 << 10  # of records that a subtable without a budget keeps, beside 8
 DIRTY_FIELDS_MAX: Final = 400_000  # more are written through, as a view copies them in one step
 SLACK_BYTES_MAX: Final = 16 << 20  # the slack is evicted in one step
+COPIED_RECORDS_MAX: Final = 64  # that are dirty, under a memory limit
 SLACK_PAGES: Final = 256  # beside an eighth of the cache; see `Subtable.relieve`
 SAMPLED_ROWS: Final = 4
 
@@ -332,10 +333,12 @@ class Subtable(Cache):
 
     def copy(self, registry: "Subtables") -> "Subtable":
         """Return an independent copy. The store of `registry` must have this one's files."""
+        self._write_before_copy()
         return self._copy_to(registry.add(self.table.copy(registry.records())))
 
     def view(self) -> "Subtable":
         """Return a copy that is only read, and keeps the present files while it is referenced."""
+        self._write_before_copy()
         view = Subtable(
             self.registry, 0, self.table.copy(self.table.records), CacheBudget(UNLIMITED)
         )
@@ -345,6 +348,13 @@ class Subtable(Cache):
         view.hold = FileHold(self.registry.store, size)
         view.table.kept_files = view.hold.files
         return view
+
+    def _write_before_copy(self) -> None:
+        """A copy duplicates the dirty records, for which a memory limit leaves no room."""
+        if self.budget.is_tight and self.dirty_count > COPIED_RECORDS_MAX:
+            for cached in self._evictable.keys:
+                if cached.dirty_in != CLEAN and not self.table.records.is_stalled:
+                    self._write(cached)
 
     def _copy_to(self, other: "Subtable") -> "Subtable":
         other.last_page, other.owner = self.last_page, self.owner
