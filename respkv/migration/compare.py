@@ -12,19 +12,23 @@ from respkv.errors import CommandError
 from respkv.keyspace.rdb.payload import FOOTER_BYTES
 from respkv.keyspace.rdb.values import MODULE, Neutral
 from respkv.keyspace.type_table.table import TYPES
+from respkv.migration.compare_parts import PartComparison
 from respkv.migration.errors import shown
-from respkv.migration.key_reader import Dumped, KeyReader
+from respkv.migration.key_reader import Dumped, KeyChanged, KeyReader
+from respkv.migration.sizes import LARGE_BYTES, LENGTH_COMMANDS, in_groups
 from respkv.migration.target.json_numbers import differ_by_rounding
 from respkv.migration.unsupported import refused_kind, unsupported_kind
 from respkv.remote.indexes import is_same_index
 
 TTL_TOLERANCE_MS: Final = 1_000  # for a server that reports only TTLs
+PASSES_MAX: Final = 3  # over a large key that changes
 
 ONLY_IN_FIRST: Final = "only_in_first"
 ONLY_IN_SECOND: Final = "only_in_second"
 TYPE: Final = "type"
 VALUE: Final = "value"
 DEADLINE: Final = "deadline"
+CHANGING: Final = "changing"
 LIBRARY: Final = "library"
 INDEX: Final = "index"
 
@@ -56,6 +60,7 @@ class Difference:
         problems = {
             ONLY_IN_FIRST: f"is missing in {second}",
             ONLY_IN_SECOND: f"is missing in {first}",
+            CHANGING: "kept changing while it was compared",
             TYPE: "has different types",
             VALUE: "has differently rounded floats" if self.rounded else "has different values",
             DEADLINE: f"has the deadline {one} in {first}, and {other} in {second}",
@@ -133,8 +138,58 @@ class Comparison:
                 yield difference
 
     def _compare(self, db: int, keys: list[bytes]) -> Iterator[Difference]:
-        if not keys:
-            return
+        ours, theirs = [reader.sizes(keys) for reader in self._readers]
+        whole: dict[bytes, int] = {}
+        for key in ours:
+            size = max(ours[key], theirs[key])
+            if size <= LARGE_BYTES or not self._is_collection(key):
+                whole[key] = size
+            elif difference := self._compare_large(db, key, size):
+                yield difference
+        for group in in_groups(whole):
+            yield from self._compare_whole(db, group)
+
+    def _is_collection(self, key: bytes) -> bool:
+        return any(reader.head(key)[0] in LENGTH_COMMANDS for reader in self._readers)
+
+    def _compare_large(self, db: int, key: bytes, size: int) -> Difference | None:
+        """Equal parts prove nothing if the key has changed between them.
+
+        Where WATCH cannot tell, or may have noticed only expired fields, two passes must agree.
+        """
+        was_equal = False
+        for _ in range(PASSES_MAX):
+            for reader in self._readers:
+                reader.watch(key)
+            parts = PartComparison(self._readers, key, size)
+            difference = self._difference_in_parts(db, key, parts)
+            changes = {reader.has_changed(key) for reader in self._readers}
+            if changes == {False} or (difference and True not in changes):
+                return difference
+            is_equal = not difference and (True not in changes or parts.has_expiring_fields())
+            if is_equal and was_equal:
+                return None
+            was_equal = is_equal
+        return difference or Difference(CHANGING, db, key)
+
+    def _difference_in_parts(self, db: int, key: bytes, parts: PartComparison) -> Difference | None:
+        (one, our_ms), (other, their_ms) = [reader.head(key) for reader in self._readers]
+        try:
+            is_equal = one == other and one in LENGTH_COMMANDS and parts.is_equal(one)
+        except KeyChanged:
+            is_equal = False
+        now_ms = max([reader.now_ms() for reader in self._readers]) + self._tolerance_ms
+        has_one = one != b"none" and not 0 < our_ms <= now_ms
+        has_other = other != b"none" and not 0 < their_ms <= now_ms
+        if not (has_one and has_other):
+            kind = ONLY_IN_FIRST if has_one else ONLY_IN_SECOND if has_other else None
+        elif not is_equal:
+            kind = VALUE if one == other else TYPE
+        else:
+            kind = DEADLINE if abs(our_ms - their_ms) > self._tolerance_ms else None
+        return Difference(kind, db, key, (our_ms, their_ms)) if kind else None
+
+    def _compare_whole(self, db: int, keys: list[bytes]) -> Iterator[Difference]:
         firsts, seconds = [reader.dump(keys) for reader in self._readers]
         now_ms = max([reader.now_ms() for reader in self._readers]) + self._tolerance_ms
         for key in keys:

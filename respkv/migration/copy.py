@@ -14,6 +14,7 @@ from respkv.migration.files.rdb import KeyRecord, Progress, RdbFile
 from respkv.migration.inventory import Inventory
 from respkv.migration.key_reader import KeyReader
 from respkv.migration.server import ALL_SLOTS, Server, time_ms_of
+from respkv.migration.sizes import in_groups
 from respkv.migration.target.batches import Batches
 from respkv.migration.target.deployment import NO_OFFSET, Deployment, Request, is_position_error
 from respkv.migration.target.translation import Translator
@@ -221,7 +222,7 @@ def _scanned(
     with progress_bar("scanning", sum(counts.values()), " keys") as bar:
         for db in counts:
             reader.select(db)
-            for keys in reader.scan():
+            for keys in (each for page in reader.scan() for each in in_groups(reader.sizes(page))):
                 records = []
                 for key, (payload, deadline_ms) in reader.dump(keys).items():
                     if (kind := unsupported_kind(payload)) or (

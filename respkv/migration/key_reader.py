@@ -1,4 +1,4 @@
-"""Reads the keys of any server or cluster with SCAN and DUMP."""
+"""Reads the keys of any server or cluster with SCAN, DUMP and the commands of their types."""
 
 from collections import Counter
 from collections.abc import Iterator
@@ -17,13 +17,18 @@ from respkv.migration.server import Server, time_ms_of
 from respkv.migration.unsupported import JSON_TYPE, OTHER_JSON_ENCODING, unsupported_kind
 from respkv.remote.client import Refused, RespClient
 from respkv.remote.indexes import Definitions
-from respkv.remote.refusals import is_brief, is_transient
+from respkv.remote.refusals import code_of, is_brief, is_missing_feature, is_transient
 from respkv.remote.slot_map import Address
 
 SCAN_KEYS: Final = 500
 DBSIZE_RETRIES: Final = 2
+_INEXACT_WATCH: Final = ("0.1.", "0.2.", "0.3.", "0.4.", "0.5.")  # other keys abort EXEC too
 
 Dumped: TypeAlias = tuple[bytes, int]  # a DUMP payload, and the deadline in Unix ms or 0
+
+
+class KeyChanged(MigrationError):
+    """A key has lost its type or a consumer group between two reads."""
 
 
 class KeyReader:
@@ -38,6 +43,7 @@ class KeyReader:
         self.has_absolute_deadlines = server.has_absolute_deadlines(self._shards[0].address)
         self._clients: dict[Address, RespClient] = {}
         self.converted: set[bytes] = set()  # the keys of the last `dump` that JSON.GET has read
+        self._lacking: set[bytes] = set()  # optional commands that the server has refused
         self._db = 0
         self._is_empty = False
         self._masters = {
@@ -107,6 +113,75 @@ class KeyReader:
                 f"slots of {self.server.name} have changed their master during the scan, which may "
                 "have missed keys: run the command again"
             )
+
+    def sizes(self, keys: list[bytes]) -> dict[bytes, int]:
+        """Return the memory of each key; 0 if it is absent, or if the server does not reveal it."""
+        sizes = dict.fromkeys(keys, 0)
+        for address, own in self._by_master(keys).items():
+            replies = self._run_optional(address, [(b"MEMORY", b"USAGE", key) for key in own])
+            sizes.update({key: size or 0 for key, size in zip(own, replies, strict=False)})
+        return sizes
+
+    def head(self, key: bytes) -> tuple[bytes, int]:
+        """Return a key's type, or b"none", and its deadline as in `Dumped`."""
+        if self._is_empty:
+            return b"none", 0
+        name = b"PEXPIRETIME" if self.has_absolute_deadlines else b"PTTL"
+        kind, ms, time = self.pipeline(key, [(b"TYPE", key), (name, key), (b"TIME",)])
+        base_ms = 0 if self.has_absolute_deadlines else time_ms_of(time)
+        return b"none" if ms == -2 else kind, 0 if ms < 0 else base_ms + ms
+
+    def pipeline(self, key: bytes, commands: list[Any], may_be_unknown: bool = False) -> list[Any]:
+        """Run reads at the master of a key. This may also raise KeyChanged."""
+        with self.server.explaining():
+            try:
+                return self._client(self._masters[slot_of(key)]).pipeline(commands)
+            except Refused as refusal:
+                if str(refusal).startswith(("WRONGTYPE", "NOGROUP", "ERR no such key")):
+                    raise KeyChanged(str(refusal)) from None
+                if not (may_be_unknown and is_missing_feature(refusal)):
+                    raise
+        self._lacking.add(commands[0][0])
+        return [None]
+
+    def call(self, key: bytes, *argv: bytes | int) -> Any:
+        """Like `pipeline`, for one command."""
+        return self.pipeline(key, [argv])[0]
+
+    def call_if_known(self, key: bytes, *argv: bytes | int) -> Any:
+        """Like `call`; return None if the server lacks the command."""
+        return None if argv[0] in self._lacking else self.pipeline(key, [argv], True)[0]
+
+    def watch(self, key: bytes) -> None:
+        """Begin to notice changes of a key, until `has_changed`."""
+        self._run_optional(self._masters[slot_of(key)], [(b"WATCH", key)])
+
+    def has_changed(self, key: bytes) -> bool | None:
+        """Return whether a key was touched since `watch`; None if the server cannot tell."""
+        address = self._masters[slot_of(key)]
+        if b"WATCH" in self._lacking:
+            return None
+        replies = self._run_optional(address, [(b"MULTI",), (b"EXISTS", key), (b"EXEC",)])
+        if not replies:
+            self._lacking.add(b"WATCH")
+            self.close()  # the connection may be within MULTI
+            return None
+        if replies[-1] is not None:
+            return False
+        release = self.server.info(address, "server").get("respkv_version", "")
+        return None if release.startswith(_INEXACT_WATCH) else True
+
+    def _run_optional(self, address: Address, commands: list[Any]) -> list[Any]:
+        """Like `_run`; return no replies if the server or the user lacks the first command."""
+        if commands[0][0] not in self._lacking:
+            with self.server.explaining():
+                try:
+                    return self._client(address).pipeline(commands)
+                except Refused as refusal:
+                    if code_of(refusal) not in ("ERR", "NOPERM"):
+                        raise
+                    self._lacking.add(commands[0][0])
+        return []
 
     def dump(self, keys: list[bytes]) -> dict[bytes, Dumped]:
         """Return those of the keys that exist."""

@@ -57,6 +57,10 @@ class Router:
                 self._clients[address].call("SELECT", str(self._db))
         return self._clients[address]
 
+    def take_client(self, address: Address) -> RespClient:
+        """Hand over the open connection to a node, which the caller must close."""
+        return self._clients.pop(address)
+
     def select(self, db: int) -> None:
         """Select a database for later requests; none may be in flight."""
         if db != self._db:

@@ -1,6 +1,6 @@
 """Reads the type, TTL and size of many keys, without reading their values."""
 
-from typing import Final, TypeAlias
+from typing import Any, Final, TypeAlias
 
 from redis.exceptions import ResponseError
 from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
@@ -31,10 +31,7 @@ async def key_details(nodes: Nodes, keys: list[bytes]) -> list[KeyDetails]:
     """
     by_slot = sorted(keys, key=slot_of)  # so that each partition takes one round trip
     replies = await nodes.pipeline([[*words, key] for key in by_slot for words in _COMMANDS])
-    replies = [None if isinstance(reply, ResponseError) else reply for reply in replies]
-    for reply in replies:
-        if isinstance(reply, Exception):
-            raise reply
+    replies = _allowed(replies)
     columns = zip(by_slot, replies[::3], replies[1::3], replies[2::3], strict=True)
     found = {
         key: KeyDetails(
@@ -43,3 +40,20 @@ async def key_details(nodes: Nodes, keys: list[bytes]) -> list[KeyDetails]:
         for key, kind, ttl, size in columns
     }
     return [found[key] for key in keys]
+
+
+async def key_sizes(nodes: Nodes, keys: list[bytes]) -> list[int]:
+    """Return the memory of each key, or 0 if it is absent or hidden; raises like `key_details`."""
+    by_slot = sorted(keys, key=slot_of)
+    replies = await nodes.pipeline([[b"MEMORY", b"USAGE", key] for key in by_slot]) if keys else []
+    sizes = dict(zip(by_slot, _allowed(replies), strict=True))
+    return [sizes[key] or 0 for key in keys]
+
+
+def _allowed(replies: list[Any]) -> list[Any]:
+    """Replace error replies by None, and raise other failures."""
+    replies = [None if isinstance(reply, ResponseError) else reply for reply in replies]
+    for reply in replies:
+        if isinstance(reply, Exception):
+            raise reply
+    return replies

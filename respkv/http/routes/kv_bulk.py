@@ -14,6 +14,7 @@ from respkv.commands.common.glob import matcher
 from respkv.errors import CommandError
 from respkv.http.backend import store
 from respkv.http.backend.client import Nodes, not_sent
+from respkv.http.backend.key_details import key_sizes
 from respkv.http.backend.key_order import in_order
 from respkv.http.codec.bodies import ACTIONS, OPERATIONS_MAX, Operation, operations_of_body
 from respkv.http.codec.offload import offload
@@ -38,6 +39,8 @@ LIMIT: Final = 100
 LIMIT_MAX: Final = 1_000
 VISITED: Final = 1_000  # SCAN COUNT when a pattern may filter out most keys
 VISITED_MAX: Final = 50_000  # keys scanned per request, even if none of them matches
+VALUE_BYTES_MAX: Final = 1 << 20  # of a listed value, by MEMORY USAGE
+PAGE_BYTES_MAX: Final = 16 << 20  # of all values of a page
 
 _CURSOR: Final = re.compile(rb"([0-9]{1,5})-([0-9]{1,18})")
 _GLOB_SPECIAL: Final = re.compile(rb"([*?\[\]\\])")
@@ -76,16 +79,22 @@ async def list_keys(request: Request) -> Response:
 
     Repeat the request with `cursor` until it is null; a page may be short or empty before the end.
     A key that exists throughout the scan is listed at least once, even across leader changes.
+    With `values=1`, a key above 1 MiB has `"omitted": "too_large"` instead of its value.
     """
     options = options_of(request, "prefix", "match", "limit", "cursor", "values")
     nodes = nodes_of(request)
     limit = _number(options, "limit", LIMIT, 1, LIMIT_MAX)
     with_values = _number(options, "values", 0, 0, 1)
-    keys, cursor = await _page(
-        nodes, options.get("prefix", b""), options.get("match"), limit, options.get("cursor", b"")
-    )
+    page = partial(_page, nodes, options.get("prefix", b""), options.get("match"))
+    start = options.get("cursor", b"")
+    keys, cursor = await page(limit, start)
     if with_values:
-        found = await in_order([(key, partial(_item, nodes, key)) for key in keys])
+        sizes = await key_sizes(nodes, keys)
+        while (total := sum([at for at in sizes if at <= VALUE_BYTES_MAX])) > PAGE_BYTES_MAX:
+            keys, cursor = await page(len(keys) * PAGE_BYTES_MAX // total * 3 // 4, start)
+            sizes = await key_sizes(nodes, keys)
+        sized = zip(keys, sizes, strict=True)
+        found = await in_order([(key, partial(_item, nodes, key, size)) for key, size in sized])
         items = [item for item in found if item]
     else:
         items = [_item_without_value(key) for key in keys]
@@ -151,8 +160,10 @@ def _item_without_value(key: bytes) -> bytes:
     return b'{"key":%b}' % dumps(text_or_base64(key))
 
 
-async def _item(nodes: Nodes, key: bytes) -> bytes:
+async def _item(nodes: Nodes, key: bytes, size: int) -> bytes:
     """Return the JSON list item for a key and its value; empty if the key was deleted."""
+    if size > VALUE_BYTES_MAX:
+        return dumps({"key": text_or_base64(key), "omitted": "too_large", "memory_bytes": size})
     try:
         stored = await store.read(nodes, key)
     except ResponseError as error:

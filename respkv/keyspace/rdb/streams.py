@@ -11,9 +11,14 @@ from respkv.clock import shifted_ms
 from respkv.errors import BadDataFormat
 from respkv.keyspace.rdb.back_lengths import with_short_back_lengths
 from respkv.keyspace.rdb.primitives import Reader, pack_length, pack_string
-from respkv.keyspace.rdb.stream_entries import pack_entries, read_entries
+from respkv.keyspace.rdb.stream_entries import (
+    ENTRIES_PER_LISTPACK,
+    LISTPACK_BYTES_FULL,
+    pack_entries,
+    read_entries,
+)
 from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_2, REDIS_8_6, REDIS_8_8, is_valkey
-from respkv.keyspace.types.streams.groups import NEVER
+from respkv.keyspace.types.streams.groups import NEVER, PIECE_ENTRIES, Group, hashed_id
 from respkv.keyspace.types.streams.producers import (
     DURATION_MAX_S,
     MAXSIZE_MAX,
@@ -49,6 +54,29 @@ class Pending:
         self.consumer = consumer
 
 
+class StoredPending:
+    """The pending entries of a group that does not change, which are read on demand."""
+
+    def __init__(self, group: Group) -> None:
+        self.group, self.shift_ms = group, 0
+
+    def __len__(self) -> int:
+        return len(self.group.pending)
+
+    def __iter__(self) -> Iterator[Pending]:
+        start = 0
+        while ids := self.group.pending.not_below(start, PIECE_ENTRIES):
+            yield from map(self.entry, ids)
+            start = ids[-1] + 1
+
+    def entry(self, entry_id: int) -> Pending:
+        """Return one of them."""
+        at = self.group.deliveries[hashed_id(entry_id)]
+        if at.consumer is self.group.released:
+            return Pending(entry_id, at.time_ms, at.count)
+        return Pending(entry_id, shifted_ms(at.time_ms, self.shift_ms), at.count, at.consumer.name)
+
+
 class NeutralConsumer(NamedTuple):
     """A consumer, with its last attempt and its last success."""
 
@@ -64,7 +92,7 @@ class NeutralGroup:
         self.name = name
         self.last_id = last_id
         self.entries_read = entries_read
-        self.pending: list[Pending] = []
+        self.pending: list[Pending] | StoredPending = []
         self.consumers: list[NeutralConsumer] = []
         self.released: list[int] = []  # the pending ids without a consumer, in the order of release
 
@@ -92,6 +120,9 @@ class NeutralStream:
             for at, (name, seen_ms, active_ms) in enumerate(group.consumers):
                 shifted = NEVER if active_ms == NEVER else shifted_ms(active_ms, by_ms)
                 group.consumers[at] = NeutralConsumer(name, shifted_ms(seen_ms, by_ms), shifted)
+            if isinstance(group.pending, StoredPending):
+                group.pending.shift_ms += by_ms
+                continue
             for pending in group.pending:
                 if pending.consumer is not None:
                     pending.time_ms = shifted_ms(pending.time_ms, by_ms)
@@ -152,10 +183,10 @@ def dump_stream(stream: NeutralStream, version: int, short_back_lengths: bool = 
 
 
 def stream_parts(stream: NeutralStream, version: int, is_short: bool = False) -> Iterator[bytes]:
-    """Like `dump_stream`, in parts if it is paged. That takes a first pass to count the listpacks."""
-    if not stream.entries.is_paged():
-        return iter([dump_stream(stream, version, is_short)])
-    count = sum(1 for _ in pack_entries(stream.entries))
+    """Like `dump_stream`, in parts. Only a huge stream takes a first pass to count its listpacks."""
+    count = -(-len(stream.entries) // ENTRIES_PER_LISTPACK)
+    if stream.entries.memory_bytes() > LISTPACK_BYTES_FULL >> 2:  # one may be full with fewer
+        count = sum(1 for _ in pack_entries(stream.entries))
     return _parts(stream, version, is_short, count, pack_entries(stream.entries))
 
 
@@ -173,10 +204,10 @@ def _parts(
         parts.append(_pack_length_id(entry_id))
     parts += (pack_length(stream.entries_added), pack_length(len(stream.groups)))
     for group in stream.groups:
-        _pack_group(group, kind, parts)
+        yield from _packing_group(group, kind, parts)
     if kind >= WITH_PRODUCERS:
         _pack_producers(stream.producers or Producers(), parts)
-    yield b"".join(parts)
+    yield from parts
 
 
 def dump_trailer(stream: NeutralStream) -> bytes:
@@ -225,7 +256,7 @@ def _read_group(reader: Reader, kind: int) -> NeutralGroup:
             raise BadDataFormat
         previous = entry_id
         by_id[raw] = pending
-        group.pending.append(pending)
+    group.pending = list(by_id.values())
     names: dict[bytes, None] = {}
     for _ in range(reader.count(least=0)):
         consumer = reader.string()
@@ -250,18 +281,21 @@ def _take_pending(reader: Reader, by_id: dict[bytes, Pending]) -> list[Pending]:
         raise BadDataFormat from None
 
 
-def _pack_group(group: NeutralGroup, kind: int, parts: list[bytes]) -> None:
+def _packing_group(group: NeutralGroup, kind: int, parts: list[bytes]) -> Iterator[bytes]:
     entries_read = -1 if group.entries_read is None else group.entries_read
     parts += (pack_string(group.name), _pack_length_id(group.last_id))
     parts += (pack_length(entries_read & _U64), pack_length(len(group.pending)))
-    owned: dict[bytes | None, list[bytes]] = {}
+    owned: dict[bytes | None, bytearray] = {}
     # In a type without released entries, they stay pending under a consumer with an empty name.
     nobody = None if kind >= WITH_RELEASED else b""
     for pending in group.pending:
         entry_id = pending.entry_id.to_bytes(16, "big")
         parts += (entry_id, _pack_time(pending.time_ms), pack_length(pending.deliveries))
         owner = nobody if pending.consumer is None else pending.consumer
-        owned.setdefault(owner, []).append(entry_id)
+        owned.setdefault(owner, bytearray()).extend(entry_id)
+        if len(parts) > PIECE_ENTRIES:
+            yield b"".join(parts)
+            parts.clear()
     consumers = group.consumers
     if b"" in owned and all(consumer.name for consumer in consumers):
         consumers = [NeutralConsumer(b"", 0, NEVER), *consumers]
@@ -270,8 +304,8 @@ def _pack_group(group: NeutralGroup, kind: int, parts: list[bytes]) -> None:
         parts += (pack_string(name), _pack_time(seen_ms))
         if kind >= WITH_ACTIVE_TIMES:
             parts.append(_pack_time(active_ms))
-        ids = owned.get(name, [])
-        parts += (pack_length(len(ids)), *ids)
+        ids = bytes(owned.pop(name, b""))
+        parts += (pack_length(len(ids) // 16), ids)
     if kind >= WITH_RELEASED:
         parts.append(pack_length(len(group.released)))
         parts += [released.to_bytes(16, "big") for released in group.released]

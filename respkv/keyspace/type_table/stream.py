@@ -6,7 +6,7 @@ from typing import Any
 from respkv.keyspace.rdb import streams
 from respkv.keyspace.rdb.back_lengths import AMBIGUOUS_LENGTHS
 from respkv.keyspace.rdb.primitives import Reader
-from respkv.keyspace.rdb.streams import NeutralConsumer, NeutralGroup, NeutralStream, Pending
+from respkv.keyspace.rdb.streams import NeutralConsumer, NeutralGroup, NeutralStream, StoredPending
 from respkv.keyspace.type_table.base import Command, DataType, Dump, Text, mixed
 from respkv.keyspace.type_table.basic import fields_as_json
 from respkv.keyspace.types.streams.groups import Delivery, Group, hashed_id
@@ -69,10 +69,7 @@ class StreamType(DataType):
             each.consumers = [
                 NeutralConsumer(one.name, one.seen_ms, one.active_ms) for one in group.in_order()
             ]
-            for entry_id in group.pending.all():
-                delivery = group.deliveries[hashed_id(entry_id)]
-                owner = None if delivery.consumer is group.released else delivery.consumer.name
-                each.pending.append(Pending(entry_id, delivery.time_ms, delivery.count, owner))
+            each.pending = StoredPending(group) if group.subtables() else list(StoredPending(group))
             each.released = group.released_in_order()
             neutral.groups.append(each)
         return neutral
@@ -84,7 +81,7 @@ class StreamType(DataType):
         content.shift_times(by_ms)
 
     def digest(self, digest: int, value: Stream) -> int:
-        for entry_id, items in _entries(value):
+        for entry_id, items in entries_of(value):
             for item in (b"%d.%d" % divmod(entry_id, 1 << 64), *items):
                 digest = mixed(digest, item)
         return digest
@@ -94,7 +91,7 @@ class StreamType(DataType):
         groups = NeutralStream()
         groups.groups, groups.producers = stream.groups, stream.producers
         yield b"RESTORE", key, 0, dump(("stream", groups))
-        for entry_id, items in _entries(stream.entries):
+        for entry_id, items in entries_of(stream.entries):
             yield b"XADD", key, _id_text(entry_id), *items
         counters = b"ENTRIESADDED", stream.entries_added, b"MAXDELETEDID"
         # An earlier XSETID may have gone below a deleted ID, but one call cannot set that state.
@@ -122,11 +119,12 @@ class StreamType(DataType):
 def has_ambiguous_item(stream: NeutralStream) -> bool:
     """Return whether a field or a value has a size for which servers' listpacks differ."""
     return any(
-        len(item) in AMBIGUOUS_LENGTHS for _, items in _entries(stream.entries) for item in items
+        len(item) in AMBIGUOUS_LENGTHS for _, items in entries_of(stream.entries) for item in items
     )
 
 
-def _entries(stream: Stream) -> Iterator[Entry]:
+def entries_of(stream: Stream) -> Iterator[Entry]:
+    """Yield all entries, reading a part at a time."""
     start = 0
     while some := stream.range(start, MAX_ID, stream.part_items()):
         yield from some

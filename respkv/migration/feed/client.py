@@ -122,6 +122,15 @@ class FeedClient:
             cursor.follow_splits(self.require_on())
         return [event for events in map(parse_events, partitions, replies) for event in events]
 
+    def run_in(self, db: int, calls: list[tuple[bytes, Call]]) -> list[Any]:
+        """Like `run`. The replies are None for a database that sharding has removed."""
+        try:
+            return self.run(calls, db)
+        except Refused:
+            if db == 0 or not self.is_sharded():
+                raise
+            return [None] * len(calls)
+
     def run(self, calls: list[tuple[bytes, Call]], db: int | None = None) -> list[Any]:
         """Run idempotent calls, each at the node that serves the key that it is paired with."""
 

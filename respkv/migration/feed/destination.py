@@ -25,6 +25,7 @@ from respkv.migration.errors import MigrationError, shown
 from respkv.migration.feed.client import Call
 from respkv.migration.key_reader import SCAN_KEYS, Dumped
 from respkv.migration.server import Server
+from respkv.migration.sizes import LENGTH_COMMANDS
 from respkv.remote.capacity import EvictionWatch, missing_types
 from respkv.remote.client import Refused
 from respkv.remote.indexes import creating_command, drop_index, put_index
@@ -109,9 +110,42 @@ class Destination:
     def write(self, db: int, values: dict[bytes, Dumped | None]) -> None:
         """Replace keys, and delete those whose value is None."""
         calls = [call for key, dumped in values.items() for call in self._replacing(key, dumped)]
+        self._write(db, calls)
+
+    def build(self, db: int, key: bytes, commands: list[list[Any]]) -> None:
+        """Run a part of RESPKV.EXPORT for a key, in commands and formats that this server has."""
+        calls: list[Call] = []
+        for name, temporary, *words in commands:
+            if name == b"RESTORE":
+                calls += self._replacing(temporary, (words[1], 0))
+            elif name == b"HSETEX" and self._version is not None:  # Redis 7.4 lacks it
+                self._check_field_deadlines(key)
+                items = words[words.index(b"FIELDS") + 2 :]
+                calls.append((b"HSET", temporary, *items))
+                if words[0] == b"PXAT":
+                    calls.append((b"HPEXPIREAT", temporary, *words[1:4], *items[::2]))
+            else:
+                calls.append((name, temporary, *words))
+        self.run(db, calls)
+
+    def publish(
+        self, db: int, temporary: bytes, key: bytes, kind: bytes, length: int, deadline_ms: int
+    ) -> None:
+        """Replace a key by the value that `build` has made. `length` is -1 if fields may expire."""
+        self.check_evictions()
+        if length not in (-1, *self.run(db, [(LENGTH_COMMANDS[kind], temporary)])):
+            raise MigrationError(
+                f"another client of {self._server.name} has changed the copy of {shown(key)}: "
+                "export again with --force"
+            )
+        calls: list[Call] = [(b"MULTI",), (b"UNLINK", key), (b"RENAME", temporary, key)]
+        calls += [(b"PEXPIREAT", key, deadline_ms)] * bool(deadline_ms)
+        self._write(db, [*calls, (b"EXEC",)], "ERR no such key" if length < 0 else "")
+
+    def _write(self, db: int, calls: list[Call], ignored_error: str = "") -> None:
         for replies in self.run(db, calls):
             for reply in replies if isinstance(replies, list) else ():  # of EXEC
-                if isinstance(reply, Exception):
+                if isinstance(reply, Exception) and str(reply) != ignored_error:
                     raise MigrationError(f"{self._server.name} refuses a command ({reply})")
 
     def check_type(self, key: bytes, name: str) -> None:
@@ -166,13 +200,17 @@ class Destination:
                 return self._building(key, value, deadline_ms)
         if self._version is not None and version_of(payload) not in (REDIS_7_0, self._version):
             value = load_value(payload, body_bytes(payload), version_of(payload))
-            if isinstance(value[1], ExpiringHash) and self._version < REDIS_7_4:
-                raise MigrationError(
-                    f"the hash {shown(key)} has field deadlines, which {self._server.name} does "
-                    "not support: export to Redis 7.4, Valkey 9.0 or later"
-                )
+            if isinstance(value[1], ExpiringHash):
+                self._check_field_deadlines(key)
             payload = self._payload_of(value)
         return [(b"RESTORE", key, deadline_ms, payload, b"REPLACE", b"ABSTTL")]
+
+    def _check_field_deadlines(self, key: bytes) -> None:
+        if self._version is not None and self._version < REDIS_7_4:
+            raise MigrationError(
+                f"the hash {shown(key)} has field deadlines, which {self._server.name} does "
+                "not support: export to Redis 7.4, Valkey 9.0 or later"
+            )
 
     def _building(self, key: bytes, value: Neutral, deadline_ms: int) -> list[Call]:
         pieces: Any = writing_commands(key, value, deadline_ms, False, self._payload_of)

@@ -19,11 +19,14 @@ from respkv.keyspace.types.feed import FLUSHED, SWAPPED
 from respkv.migration.errors import MigrationError, ServerUnavailable
 from respkv.migration.feed.client import POLL_SECONDS, Call, FeedClient
 from respkv.migration.feed.destination import Destination
+from respkv.migration.feed.large_keys import TEMPORARY_PREFIX, LargeKeys
 from respkv.migration.key_reader import SCAN_KEYS
 from respkv.migration.server import Server
+from respkv.migration.sizes import LARGE_BYTES, in_groups
 from respkv.remote.capacity import PROBED_KEY, missing_types
 from respkv.remote.client import Refused
 from respkv.remote.indexes import Definitions, read_indexes
+from respkv.remote.refusals import code_of
 
 STATUS_SECONDS: Final = 1.0
 _OF_DATABASES: Final = (FLUSHED.decode(), SWAPPED.decode())
@@ -33,7 +36,9 @@ class Mirror:
     """Lasts for one connection to the destination, and until the first gap in the feed."""
 
     def __init__(self, source: FeedClient, destination: Destination) -> None:
-        self.events = self.keys = 0  # read and written so far
+        self.events = self._whole_keys = 0  # read and written so far
+        self.large = LargeKeys(source, destination, self._copy_whole)
+        self._reveals_sizes = True
         self._source = source
         self._destination = destination
         streams = source.require_on()
@@ -44,18 +49,24 @@ class Mirror:
         self._indexes: Definitions | None = {}
 
     @property
+    def keys(self) -> int:
+        """How many keys were written so far."""
+        return self._whole_keys + self.large.copies
+
+    @property
     def is_scanning(self) -> bool:
         """Whether a database is still being copied as a whole."""
-        return bool(self._scans)
+        return bool(self._scans or self.large.scanned)
 
     def step(self) -> bool:
-        """Handle the next events and one page of a scan; return whether there was any work."""
+        """Handle some events, a page of a scan and parts of a large key; return False if idle."""
         events = self._source.read(self._cursor)
         changed: defaultdict[int, set[bytes]] = defaultdict(set)
         for event in events:
             self._cursor.advance(event)
             if event.event in _OF_DATABASES:
                 self._scans[event.db] = self._rescan(event.db)
+                self.large.restart(event.db)
             else:
                 changed[event.db].add(event.key)
         self.events += len(events)
@@ -64,11 +75,16 @@ class Mirror:
             if (page := next(scan, None)) is None:
                 del self._scans[db]
             else:
-                changed[db].update(key for key in page if key.startswith(self.prefixes or b""))
+                changed[db].update(key for key in page if self._is_covered(key))
         for db, keys in changed.items():
             while keys:
                 self._copy(db, [keys.pop() for _ in range(min(len(keys), SCAN_KEYS))])
-        return bool(events or self._scans)
+        return self.large.step() or bool(events or self._scans)
+
+    def _is_covered(self, key: bytes) -> bool:
+        if key.startswith(TEMPORARY_PREFIX):  # an earlier run may have left it at the destination
+            return key != self.large.temporary
+        return key.startswith(self.prefixes or b"")
 
     def catch_up(self) -> None:
         """Return once the destination has every write that was acknowledged before this call."""
@@ -77,6 +93,7 @@ class Mirror:
         end = Cursor(NOW, self._source.require_on())
         while self._scans or not self._cursor.has_reached(end):
             self.step()
+        self.large.finish()
         self.copy_functions()
         self._destination.check_evictions()
 
@@ -121,14 +138,14 @@ class Mirror:
         if self._source.is_sharded():
             return [0]
         count = int(self._source.router.call(b"CONFIG", b"GET", b"databases")[1])
-        sizes = [self._run([(b"", (b"DBSIZE",))], db)[0] for db in range(count)]
+        sizes = [self._source.run_in(db, [(b"", (b"DBSIZE",))])[0] for db in range(count)]
         at_destination = self._destination.databases()
         return [db for db in range(count) if sizes[db] or db in at_destination]
 
     def _rescan(self, db: int) -> Iterator[list[bytes]]:
         """Yield the keys that only the destination has, and then all keys of the source."""
         for keys in self._destination.scan(db):
-            counts = self._run([(key, (b"EXISTS", key)) for key in keys], db)
+            counts = self._source.run_in(db, [(key, (b"EXISTS", key)) for key in keys])
             yield [key for key, count in zip(keys, counts, strict=True) if not count]
         yield from self._scan_source(db)
 
@@ -149,24 +166,37 @@ class Mirror:
             ((cursor, keys),) = self._source.run([(cursor, call)], db)
             yield keys
 
-    def _run(self, calls: list[tuple[bytes, Call]], db: int) -> list[Any]:
-        """Read at the source. The replies are None for a database that sharding has removed."""
-        try:
-            return self._source.run(calls, db)
-        except Refused:
-            if db == 0 or not self._source.is_sharded():
-                raise
-            return [None] * len(calls)
-
     def _copy(self, db: int, keys: list[bytes]) -> None:
+        small: dict[bytes, int] = {}
+        for key, size in zip(keys, self._sizes(db, keys), strict=True):
+            if size > LARGE_BYTES:
+                self.large.add((db, key), db in self._scans)
+            else:
+                self.large.discard((db, key))
+                small[key] = size
+        for group in in_groups(small):
+            self._copy_whole(db, group)
+
+    def _sizes(self, db: int, keys: list[bytes]) -> list[int]:
+        if self._reveals_sizes:
+            try:
+                sizes = self._source.run_in(db, [(key, (b"MEMORY", b"USAGE", key)) for key in keys])
+                return [size or 0 for size in sizes]
+            except Refused as refusal:
+                if code_of(refusal) != "NOPERM":
+                    raise
+                self._reveals_sizes = False
+        return [0] * len(keys)
+
+    def _copy_whole(self, db: int, keys: list[bytes]) -> None:
         names = b"DUMP", b"PEXPIRETIME"
-        replies = self._run([(key, (name, key)) for key in keys for name in names], db)
+        replies = self._source.run_in(db, [(key, (name, key)) for key in keys for name in names])
         values = {
             key: None if payload is None or deadline_ms == -2 else (payload, max(deadline_ms, 0))
             for key, payload, deadline_ms in zip(keys, replies[::2], replies[1::2], strict=True)
         }
         self._destination.write(db, values)
-        self.keys += len(keys)
+        self._whole_keys += len(keys)
 
 
 class LiveExport:
@@ -253,4 +283,7 @@ class LiveExport:
         message = (
             f"{phase.capitalize()}: events read: {mirror.events:,}, keys written: {mirror.keys:,}."
         )
-        self._report(event, message, {"phase": phase, "events": mirror.events, "keys": mirror.keys})
+        if waiting := len(mirror.large):
+            message += f" Large keys that are not up to date: {waiting:,}."
+        counts = {"events": mirror.events, "keys": mirror.keys, "large_keys_waiting": waiting}
+        self._report(event, message, {"phase": phase, **counts})

@@ -86,6 +86,7 @@ class Session(Client):
         self.is_aborted = False  # its buffers are about to be freed
         self.no_evict = False
         self.rdb_content = ""  # what REPLCONF has asked SYNC to send: "keys" or "functions"
+        self.export: object = None  # the `KeyExport` that RESPKV.EXPORT has opened
         self.no_touch = False
         self.capabilities = ""  # the letters of those that CLIENT CAPA has declared
         self.streamed_commands: list[Argv] = []  # COMMANDLOG waits for the size of their replies

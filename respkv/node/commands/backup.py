@@ -1,6 +1,7 @@
-"""Commands that copy all data: RESPKV.BACKUP (`respkv/backup/DESIGN.md`), and SYNC for an RDB file."""
+"""Commands that copy data: RESPKV.BACKUP (`respkv/backup/DESIGN.md`), RESPKV.EXPORT and SYNC."""
 
 import json
+import weakref
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
@@ -15,24 +16,33 @@ from respkv.commands.table import (
     NO_ASYNC_LOADING,
     NO_MULTI,
     NOSCRIPT,
+    READONLY,
     STALE,
+    TABLE,
     Argv,
     command,
 )
 from respkv.errors import BadSyntax, CommandError
+from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import Layout
+from respkv.keyspace.types.collection import Collection
+from respkv.keyspace.types.hash import Hash
+from respkv.keyspace.types.streams.stream import Stream
 from respkv.log.damage import LogDamaged
+from respkv.node.backup.key_export import KeyExport
 from respkv.node.backup.service import REPLY_BYTES
 from respkv.node.clients.internal_client import InternalClient
 from respkv.node.commands.cluster_replies import nodes_text
 from respkv.node.frontend.connection import Connection
-from respkv.node.frontend.dispatch import LATER
+from respkv.node.frontend.dispatch import LATER, LATER_UNTIMED
 from respkv.node.rdb_transfer import USE_EXPORT, send_rdb
 from respkv.replica.replica import Replica
+from respkv.storage.damage import RecordDamaged
 from respkv.wire.reply import OK, Reply
 
 CONFIRM_SECONDS: Final = 0.5  # how long STATUS waits for the quorums
 EXPORT_SECONDS: Final = 3.0  # how long SNAPSHOT waits for its file; the tool waits for 5
+VIEW_IDLE_SECONDS_MAX: Final = 120  # a view keeps compaction from deleting files
 HOLDS_MAX: Final = 64
 _FLAGS: Final = CONNECTION | INTERNAL | ADMIN | NO_MULTI | NOSCRIPT
 _NEEDS_ALL_KEYS: Final = (
@@ -94,6 +104,55 @@ def _check_reads_all_keys(session: Connection) -> None:
     user = session.permissions
     if user and not any([each.reads_all_keys() for each in (user.root, *user.selectors)]):
         raise CommandError(_NEEDS_ALL_KEYS)
+
+
+@command(name="RESPKV.EXPORT", arity=-2, flags=_FLAGS, group="server", keys=(1, 1, 1),
+         access="RO access")  # fmt: skip
+def export(session: Connection, argv: Argv) -> Any:
+    """With `key name`, open a view; with `key`, read on. See `respkv/migration/DESIGN.md`."""
+    _check_reads_all_keys(session)
+    if len(argv) > 3:
+        raise BadSyntax
+    opened, session.export = session.export, None
+    if len(argv) == 3:
+        read = TABLE[b"RESPKV.EXPORT"].with_handler(partial(_open_export, session))
+        read.flags = READONLY | INTERNAL
+        session.node.router.submit_read(session, read, [argv])
+        return LATER_UNTIMED
+    if not isinstance(opened, KeyExport):
+        raise CommandError(b"TRYAGAIN this connection has no open export")
+    try:
+        part = opened.next_part()
+    except (RecordDamaged, OSError) as error:
+        raise _failure(error) from None
+    session.export = opened if part else None
+    return part
+
+
+def _open_export(session: Connection, keyspace: Keyspace, argv: Argv) -> Reply:
+    """Reply with the type, the length or -1 if fields may expire, and the deadline or 0."""
+    value = keyspace.peek(argv[1])
+    if not isinstance(value, Collection | Stream):
+        return None
+    session.export = opened = KeyExport(value, argv[2], keyspace.now_ms, keyspace.clock_offset_ms)
+    _close_when_unused(session, weakref.ref(opened))
+    deadline_ms = keyspace.deadline(argv[1])
+    return [
+        value.type_name.encode(),
+        -1 if isinstance(value, Hash) and value.deadlines is not None else len(value),
+        0 if deadline_ms is None else keyspace.to_unix_ms(deadline_ms),
+    ]
+
+
+def _close_when_unused(session: Connection, reference: Callable[[], KeyExport | None]) -> None:
+    opened = reference()
+    if opened is None or opened is not session.export:
+        return
+    opened.idle_seconds += 1
+    if session.id in session.node.clients and opened.idle_seconds <= VIEW_IDLE_SECONDS_MAX:
+        session.node.call_later(1.0, partial(_close_when_unused, session, reference))
+    else:
+        session.export = None
 
 
 @command(name="RESPKV.BACKUP", arity=-2, flags=_FLAGS, group="server")

@@ -1,0 +1,104 @@
+"""Turns a collection, as it is at one moment, into the commands that build it on another server."""
+
+import heapq
+from collections.abc import Iterator
+from copy import copy
+from itertools import groupby, islice
+from operator import itemgetter
+from typing import Any, Final
+
+from respkv.commands.streams.ids import format_id
+from respkv.keyspace.rdb.streams import NeutralGroup, NeutralStream, Pending, StoredPending
+from respkv.keyspace.type_table.base import Command
+from respkv.keyspace.type_table.stream import entries_of
+from respkv.keyspace.type_table.table import TYPES, neutral_of, payload_of, shift_times
+from respkv.keyspace.types.streams.stream import Stream
+from respkv.keyspace.types.values import Container
+
+PART_BYTES: Final = 256 << 10
+PART_WORDS: Final = 2_000
+CLAIMED_AT_ONCE: Final = 500
+
+Claims = dict[tuple[bytes, bytes, int, int], list[bytes]]  # by group, consumer, time and count
+
+
+class KeyExport:
+    """Reads from a view, which keeps the present record files for as long as it is referenced."""
+
+    def __init__(self, value: Container, name: bytes, now_ms: int, offset_ms: int) -> None:
+        self.idle_seconds = 0
+        if value.is_paged() or isinstance(value, Stream):  # the content of the others is a copy
+            value = value.view()
+        kind, content = shift_times(neutral_of(value, now_ms), offset_ms)
+        self._commands = (
+            _stream_commands(name, content)
+            if kind == "stream"
+            else TYPES[kind].building_commands(name, content, payload_of)
+        )
+
+    def next_part(self) -> list[Any]:
+        """Return the next commands, or none at the end. May raise RecordDamaged."""
+        part: list[Any] = []
+        self.idle_seconds = size = words = 0
+        while size < PART_BYTES and words < PART_WORDS and (command := next(self._commands, None)):
+            part.append(list(command))
+            size += sum([len(word) for word in command if isinstance(word, bytes)])
+            words += len(command)
+        return part
+
+
+def _stream_commands(key: bytes, stream: NeutralStream) -> Iterator[Command]:
+    """Like `building_commands`, but paged pending entries are claimed instead of restored.
+
+    XCLAIM needs the entry, so a deleted one is added and deleted again. Before the first live
+    entry, XTRIM does that: XSETID could not reset the highest deleted ID to 0-0.
+    """
+    head = copy(stream)
+    head.entries = Stream()
+    head.groups = [_without_claims(group, stream.last_id) for group in stream.groups]
+    restore, set_counters = TYPES["stream"].building_commands(key, head, payload_of)
+    yield restore
+    rows: list[Iterator[tuple[int, Any]]] = [entries_of(stream.entries)]
+    rows += [_claims_of(group, stream.last_id) for group in stream.groups]
+    by_id, live = groupby(heapq.merge(*rows, key=itemgetter(0)), itemgetter(0)), 0
+    while True:
+        claims: Claims = {}
+        deleted, live_before = [], live
+        for entry_id, same in islice(by_id, CLAIMED_AT_ONCE):
+            text, items = format_id(entry_id), None
+            for _, row in same:
+                if isinstance(row, tuple):
+                    claims.setdefault(row, []).append(text)
+                else:
+                    items, live = row, live + 1
+            if live and not items:
+                deleted.append(text)
+            yield b"XADD", key, text, *(items or (b"", b""))
+        if not claims and live == live_before:
+            break
+        for (group, consumer, time_ms, count), ids in claims.items():
+            options = b"TIME", time_ms, b"RETRYCOUNT", count, b"FORCE", b"JUSTID"
+            yield b"XCLAIM", key, group, consumer, 0, *ids, *options
+        if deleted:
+            yield b"XDEL", key, *deleted
+        if not live_before:
+            yield b"XTRIM", key, b"MAXLEN", live
+    yield set_counters
+
+
+def _claims_of(group: NeutralGroup, last_id: int) -> Iterator[tuple[int, Any]]:
+    for each in group.pending if isinstance(group.pending, StoredPending) else ():
+        if each.consumer is not None and each.entry_id <= last_id:
+            yield each.entry_id, (group.name, each.consumer, each.time_ms, each.deliveries)
+
+
+def _without_claims(group: NeutralGroup, last_id: int) -> NeutralGroup:
+    """Keep what XCLAIM cannot create: released entries, and those that XSETID has gone below."""
+    stored = group.pending
+    if not isinstance(stored, StoredPending):
+        return group
+    ids = {*group.released, *stored.group.pending.not_below(last_id + 1, len(stored))}
+    kept: list[Pending] = [stored.entry(each) for each in sorted(ids)]
+    group = copy(group)
+    group.pending = kept
+    return group
