@@ -173,7 +173,7 @@ class KeyReader:
 
     def _run_optional(self, address: Address, commands: list[Any]) -> list[Any]:
         """Like `_run`; return no replies if the server or the user lacks the first command."""
-        if commands[0][0] not in self._lacking:
+        if commands and commands[0][0] not in self._lacking:
             with self.server.explaining():
                 try:
                     return self._client(address).pipeline(commands)

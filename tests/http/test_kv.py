@@ -340,6 +340,17 @@ def test_keys_are_listed_in_pages(http):
         assert http.get("/kv", params=wrong).status_code == 400
 
 
+def test_a_listing_omits_large_values_and_shortens_its_pages(http):
+    http.post("/command", json=["SETRANGE", "large", 2_000_000, "x"])
+    for number in range(17):
+        http.post("/command", json=["SET", number, "x" * 1_000_000])
+    assert http.get("/kv?values=1").json()["cursor"] is not None
+    items = {item["key"]: item for item in pages(http, values=1)}
+    large = items.pop("large")
+    assert (large["omitted"], "value" in large) == ("too_large", False)
+    assert [len(item["value"]) for item in items.values()] == [1_000_000] * 17
+
+
 def test_a_batch_runs_many_operations(http):
     done = http.post(
         "/kv:batch",

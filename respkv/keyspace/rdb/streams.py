@@ -122,8 +122,7 @@ class NeutralStream:
                 group.consumers[at] = NeutralConsumer(name, shifted_ms(seen_ms, by_ms), shifted)
             if isinstance(group.pending, StoredPending):
                 group.pending.shift_ms += by_ms
-                continue
-            for pending in group.pending:
+            for pending in group.pending if isinstance(group.pending, list) else ():
                 if pending.consumer is not None:
                     pending.time_ms = shifted_ms(pending.time_ms, by_ms)
         if self.producers is not None:  # may belong to a stream in a keyspace
@@ -164,12 +163,8 @@ def load_stream(reader: Reader, kind: int) -> NeutralStream:
         or entries.last_id > stream.last_id
     ):
         raise BadDataFormat
-    names: dict[bytes, None] = {}
-    for _ in range(reader.count(least=0)):
-        group = _read_group(reader, kind)
-        stream.groups.append(group)
-        names[group.name] = None
-    if len(names) != len(stream.groups):
+    stream.groups = [_read_group(reader, kind) for _ in range(reader.count(least=0))]
+    if len({group.name for group in stream.groups}) != len(stream.groups):
         raise BadDataFormat
     if kind >= WITH_PRODUCERS:
         stream.producers = _read_producers(reader)

@@ -32,6 +32,7 @@ class LargeKeys:
     ) -> None:
         # Commands of an earlier connection may still arrive, so its name is not used again.
         self.temporary = TEMPORARY_PREFIX + secrets.token_hex(8).encode()
+        self.is_refused = False  # the source has refused RESPKV.EXPORT
         self.copies = 0  # that were made in parts
         self.scanned: set[Place] = set()  # that a scan has found, and that are not copied yet
         self._source = source
@@ -118,6 +119,7 @@ class LargeKeys:
             (opened,) = self._source.run_in(db, [(key, (EXPORT, key, self.temporary))])
         except Refused as refusal:
             if is_unknown_command(refusal) or code_of(refusal) == "NOPERM":
+                self.is_refused = True
                 return None
             raise
         return (opened[0], opened[1], opened[2]) if opened else None

@@ -29,6 +29,10 @@ from respkv.remote.indexes import Definitions, read_indexes
 from respkv.remote.refusals import code_of
 
 STATUS_SECONDS: Final = 1.0
+_READ_WHOLE: Final = (
+    "Large keys are read whole, which stalls the source. Reading them in parts needs respkv 0.6.0, "
+    "and a user who may read all keys and has +@admin."
+)
 _OF_DATABASES: Final = (FLUSHED.decode(), SWAPPED.decode())
 
 
@@ -257,10 +261,13 @@ class LiveExport:
         if mirror.prefixes:
             self._report("warning", "Only the keys with the feed's prefixes are exported.", {})
         self._copy_indexes(mirror)
-        status_due = 0.0
+        status_due, has_warned = 0.0, False
         while not self.is_stopping:
             if not mirror.step():
                 time.sleep(POLL_SECONDS)
+            if mirror.large.is_refused and not has_warned:
+                has_warned = True
+                self._report("warning", _READ_WHOLE, {})
             if time.monotonic() >= status_due:
                 mirror.copy_functions()
                 self._copy_indexes(mirror)

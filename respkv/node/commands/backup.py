@@ -37,7 +37,6 @@ from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER, LATER_UNTIMED
 from respkv.node.rdb_transfer import USE_EXPORT, send_rdb
 from respkv.replica.replica import Replica
-from respkv.storage.damage import RecordDamaged
 from respkv.wire.reply import OK, Reply
 
 CONFIRM_SECONDS: Final = 0.5  # how long STATUS waits for the quorums
@@ -123,7 +122,7 @@ def export(session: Connection, argv: Argv) -> Any:
         raise CommandError(b"TRYAGAIN this connection has no open export")
     try:
         part = opened.next_part()
-    except (RecordDamaged, OSError) as error:
+    except OSError as error:
         raise _failure(error) from None
     session.export = opened if part else None
     return part
