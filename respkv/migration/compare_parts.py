@@ -106,8 +106,8 @@ class PartComparison:
         self, reader: KeyReader, fields: list[bytes], values: list[Any]
     ) -> list[tuple[bytes | None, int]]:
         key, lasting = self._key, [_NO_DEADLINE] * len(fields)
-        argv = b"HPEXPIRETIME", key, b"FIELDS", len(fields), *fields
-        deadlines = reader.call_if_known(key, *argv) or lasting
+        found = reader.call_if_known(key, b"HPEXPIRETIME", key, b"FIELDS", len(fields), *fields)
+        deadlines = found or lasting
         self._earliest_ms = min([self._earliest_ms, *[at for at in deadlines if at > 0]])
         return list(zip(values, deadlines, strict=True))
 

@@ -17,6 +17,7 @@ from tests.harness.local_cluster import LocalCluster
 from tests.harness.process import ServerProcess
 from tests.migration.data import FAR_MS, content
 from tests.migration.sources import REDIS_8, VALKEY, Source
+from tests.migration.tools import LiveImport
 
 pytestmark = pytest.mark.system
 
@@ -77,7 +78,7 @@ def test_backlogs_are_exported_and_compared_without_dump(redis_programs, sides, 
         mirror.catch_up()
         assert content(copy.data, kind) == content(data, kind)
         assert compare(data, copy).status == compare(copy, data).status == 0
-    assert b"cmdstat_dump" not in data.call("INFO", "commandstats")
+    assert b"cmdstat_dump:calls=1," in data.call("INFO", "commandstats")  # for the temporary key
 
 
 def test_a_cluster_exports_and_compares_in_parts(sides, tmp_path):
@@ -138,6 +139,24 @@ def test_compare_needs_no_permission_for_transactions(sides):
     for rules in ("-@transaction", "-exec", "-multi", "-memory"):
         sides[0].call("ACL", "SETUSER", "u", "on", ">p", "~*", "+@all", rules)
         assert compare(*sides, "u:p@").status == 0
+
+
+def test_compare_reads_a_server_whose_writes_are_paused(sides):
+    for each in sides:
+        each.call("RPUSH", "list", *ITEMS)
+    sides[0].call("CLIENT", "PAUSE", "100000", "WRITE")
+    try:
+        assert compare(*sides).status == 0
+    finally:
+        sides[0].call("CLIENT", "UNPAUSE")
+
+
+def test_a_cut_over_compares_backlogs(redis_programs, sides, tmp_path):
+    with Source(VALKEY, tmp_path) as source:
+        fill(source.data)
+        with LiveImport(tmp_path, source.url, sides[1], "--refuse-writes") as live:
+            live.wait_current(source.data)
+            succeed("import", source.url, "--finish", "--port", sides[1].port)
 
 
 def test_a_key_that_changes_between_its_parts_is_not_equal(sides):
