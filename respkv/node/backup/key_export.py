@@ -17,7 +17,8 @@ from respkv.keyspace.types.values import Container
 
 PART_BYTES: Final = 256 << 10
 PART_WORDS: Final = 2_000
-CLAIMED_AT_ONCE: Final = 500
+CLAIMED_AT_ONCE: Final = 100
+CLAIM_WEIGHT: Final = 20  # each ID of an XCLAIM costs the destination as much as this many words
 
 Claims = dict[tuple[bytes, bytes, int, int], list[bytes]]  # by group, consumer, time and count
 
@@ -43,7 +44,7 @@ class KeyExport:
         while size < PART_BYTES and words < PART_WORDS and (command := next(self._commands, None)):
             part.append(list(command))
             size += sum([len(word) for word in command if isinstance(word, bytes)])
-            words += len(command)
+            words += len(command) * (CLAIM_WEIGHT if command[0] == b"XCLAIM" else 1)
         return part
 
 
