@@ -6,7 +6,7 @@ from typing import Any, Final, cast
 
 from respkv.keyspace.types.collection import Rows
 from respkv.keyspace.types.values import Container
-from respkv.steps import Prefetch, Steps, finish
+from respkv.steps import Prefetch, Steps
 from respkv.storage.prefetch import Probe
 from respkv.wire.reply import LARGE_BYTES, Reply, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS
@@ -45,15 +45,6 @@ def reply_of(
     held: Held = []
     steps = [reading(value, start, end, held, read)]
     return SteppedReply(_built(steps, held, partial(_of_first, build)), held)
-
-
-def reply_of_all(values: list[Container], build: Callable[[list[Rows]], Reply]) -> Reply:
-    """Return what `build` makes of all rows of each of these collections."""
-    held: Held = []
-    steps = [reading(value, 0, len(value), held, by_position) for value in values]
-    if any([is_long_read(value, len(value)) for value in values]):
-        return SteppedReply(_built(steps, held, build), held)
-    return build([finish(each) for each in steps])
 
 
 def reading(value: Container, start: int, end: int, held: Held, read: Read) -> Steps[Rows]:

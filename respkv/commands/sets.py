@@ -1,23 +1,19 @@
 """Set commands: membership, union, intersection and difference, random members, and SSCAN."""
 
-from collections.abc import Callable
 from functools import partial
 from itertools import compress
 from typing import Final, cast
 
+from respkv.commands.algebra import long_sets
+from respkv.commands.algebra.results import store
+from respkv.commands.algebra.scans import FIRST_CANDIDATES, SEPARATE_MAX, common_count
 from respkv.commands.arguments import glance_at, parse_natural, parse_positive
-from respkv.commands.common.incremental_algebra import (
-    incremental_count,
-    incremental_difference,
-    incremental_intersection,
-    incremental_union,
-)
-from respkv.commands.common.operands import Operand, common_members, filtered, operands_at
+from respkv.commands.common.operands import Operand, are_long, filtered, operands_at
 from respkv.commands.common.random_picks import parse_picks, pick, pick_one, picks_from
 from respkv.commands.common.scan_options import scan_options
 from respkv.commands.common.semantics import semantics_in_use
 from respkv.commands.key_specs import KeySpec
-from respkv.commands.long_reads import is_long_read, reply_of, reply_of_all
+from respkv.commands.long_reads import is_long_read, reply_of
 from respkv.commands.table import (
     DENYOOM,
     EXPANDS,
@@ -33,7 +29,6 @@ from respkv.commands.table import (
 from respkv.errors import BadSyntax, CommandError, WrongType
 from respkv.keyspace.event_classes import GENERIC, SET
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.packed import packed_if_small
 from respkv.keyspace.types.set import MemorySet, PackedSet, Set, all_integers, new_packed_set
 from respkv.semantics import BULK_REMOVAL_SEMANTICS, SMALL_SET_PAGE_SEMANTICS
 from respkv.wire.reply import LARGE_BYTES, Reply, SetReply, stepped_if_large
@@ -152,10 +147,10 @@ def _lookup_any(keyspace: Keyspace, key: bytes) -> Set | PackedSet | None:
 
 @command(arity=-2, flags=READONLY, group="set", keys=(1, -1, 1), access="RO access", tips=UNORDERED)
 def sinter(keyspace: Keyspace, argv: Argv) -> Reply:
-    sets = _distinct(_lookup_sets(keyspace, argv[1:]))
-    if min(_sizes(sets)) >= LONG_ITEMS and _are_in_memory(sets):
-        return _incremental(incremental_intersection, sets)
-    return _reply(keyspace, _intersection(sets, 0))
+    sets = _smallest_first(keyspace, argv[1:])
+    if are_long(sets[:1]):
+        return _long_reply(keyspace, sets, long_sets.intersection, sets[0].size)
+    return _reply(keyspace, _intersection(sets))
 
 
 @command(
@@ -170,56 +165,62 @@ def sintercard(keyspace: Keyspace, argv: Argv) -> Reply:
         if argv[position].upper() != b"LIMIT" or position + 1 == len(argv):
             raise BadSyntax
         limit = parse_natural(argv[position + 1], b"ERR LIMIT can't be negative")
-    sets = _distinct(_lookup_sets(keyspace, argv[2 : 2 + count]))
-    if min(*_sizes(sets), limit or LONG_ITEMS) >= LONG_ITEMS and _are_in_memory(sets):
-        return _incremental(partial(incremental_count, limit=limit), sets)
-    return len(_intersection(sets, limit))
+    sets = _smallest_first(keyspace, argv[2 : 2 + count])
+    if are_long(sets[:1]) or 0 < limit < sets[0].size - FIRST_CANDIDATES:
+        return common_count(sets, limit)
+    return min(len(_intersection(sets)), limit or sets[0].size)
 
 
 @command(arity=-3, flags=WRITE | DENYOOM | EXPANDS, group="set",
          specs=(KeySpec("RW update", (1, 1, 1)), KeySpec("RO access", (2, -1, 1))))  # fmt: skip
 def sinterstore(keyspace: Keyspace, argv: Argv) -> int:
-    common = _intersection(_distinct(_lookup_sets(keyspace, argv[2:])), 0)
+    sets = _smallest_first(keyspace, argv[2:])
+    if are_long(sets[:1]):
+        common = long_sets.set_of(keyspace, sets, long_sets.intersection)
+    else:
+        common = _set_of(_intersection(sets))
     return _store(keyspace, argv[1], common, b"sinterstore")
 
 
 @command(arity=-2, flags=READONLY, group="set", keys=(1, -1, 1), access="RO access", tips=UNORDERED)
 def sunion(keyspace: Keyspace, argv: Argv) -> Reply:
     sets = _distinct(_lookup_sets(keyspace, argv[1:]))
-    if sum(_sizes(sets)) >= LONG_ITEMS and _are_in_memory(sets):
-        return _incremental(incremental_union, sets)
+    if are_long(sets):
+        return _long_reply(keyspace, sets, long_sets.union, sum([set_.size for set_ in sets]))
     return _reply(keyspace, _union(sets))
 
 
 @command(arity=-3, flags=WRITE | DENYOOM | EXPANDS, group="set",
          specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, -1, 1))))  # fmt: skip
 def sunionstore(keyspace: Keyspace, argv: Argv) -> int:
-    found = _distinct(_lookup_sets(keyspace, argv[2:]))
-    sets = [set_ for set_ in found if set_.size]
-    if not sets:
-        return _store(keyspace, argv[1], [], b"sunionstore")
+    sets = _distinct(_lookup_sets(keyspace, argv[2:]))
+    if are_long(sets):
+        return _store(keyspace, argv[1], long_sets.set_of_union(keyspace, sets), b"sunionstore")
     union = MemorySet()
     for set_ in sets:
         union.extend(union.keeping(set_.members(), False) if len(union) else set_.members())
-    keyspace.set(argv[1], packed_if_small(union))
-    keyspace.notify(SET, b"sunionstore", argv[1])
-    return len(union)
+    return _store(keyspace, argv[1], union, b"sunionstore")
 
 
 @command(arity=-2, flags=READONLY, group="set", keys=(1, -1, 1), access="RO access", tips=UNORDERED)
 def sdiff(keyspace: Keyspace, argv: Argv) -> Reply:
     first, *others = _lookup_sets(keyspace, argv[1:])
     sets = [first, *_distinct(others)]
-    if first.size >= LONG_ITEMS and _are_in_memory(sets):
-        return _incremental(incremental_difference, sets)
-    return _reply(keyspace, _difference(sets))
+    if are_long([first]):
+        return _long_reply(keyspace, sets, long_sets.difference, first.size)
+    return _reply(keyspace, _difference(keyspace, sets))
 
 
 @command(arity=-3, flags=WRITE | DENYOOM | EXPANDS, group="set",
          specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, -1, 1))))  # fmt: skip
 def sdiffstore(keyspace: Keyspace, argv: Argv) -> int:
     first, *others = _lookup_sets(keyspace, argv[2:])
-    return _store(keyspace, argv[1], _difference([first, *_distinct(others)]), b"sdiffstore")
+    sets = [first, *_distinct(others)]
+    if are_long([first]):
+        left = long_sets.set_of(keyspace, sets, long_sets.difference)
+    else:
+        left = _set_of(_difference(keyspace, sets))
+    return _store(keyspace, argv[1], left, b"sdiffstore")
 
 
 def _lookup_sets(keyspace: Keyspace, keys: list[bytes]) -> list[Operand]:
@@ -231,24 +232,22 @@ def _distinct(sets: list[Operand]) -> list[Operand]:
     return list({id(set_): set_ for set_ in sets}.values())
 
 
-def _sizes(sets: list[Operand]) -> list[int]:
-    return [set_.size for set_ in sets]
-
-
-def _are_in_memory(sets: list[Operand]) -> bool:
-    return not any([set_.is_on_disk() for set_ in sets])
-
-
-def _incremental(compute: Callable[[list[list[bytes]]], Reply], sets: list[Operand]) -> Reply:
-    return reply_of_all(
-        [set_.load() for set_ in sets], lambda rows: compute([at[0] for at in rows])
-    )
-
-
-def _intersection(sets: list[Operand], limit: int) -> list[bytes]:
-    """Return at most `limit` common members (0: all), in the order of the smallest set."""
+def _smallest_first(keyspace: Keyspace, keys: list[bytes]) -> list[Operand]:
     # A stable sort, so that all replicas get the same order.
-    return common_members(sorted(sets, key=lambda set_: set_.size), limit)
+    return sorted(_distinct(_lookup_sets(keyspace, keys)), key=lambda set_: set_.size)
+
+
+def _long_reply(
+    keyspace: Keyspace, sets: list[Operand], compute: long_sets.Compute, examined: int
+) -> Reply:
+    """A result from very many members keeps their order, even if it has only a few integers."""
+    if examined >= LONG_ITEMS:
+        return long_sets.reply_of(keyspace, sets, compute, SetReply)
+    return long_sets.reply_of(keyspace, sets, compute, partial(_reply, keyspace))
+
+
+def _intersection(sets: list[Operand]) -> list[bytes]:
+    return filtered(sets[0].members(), sets[1:], True)
 
 
 def _union(sets: list[Operand]) -> list[bytes]:
@@ -258,8 +257,10 @@ def _union(sets: list[Operand]) -> list[bytes]:
     return list(members)
 
 
-def _difference(sets: list[Operand]) -> list[bytes]:
+def _difference(keyspace: Keyspace, sets: list[Operand]) -> list[bytes]:
     """Return the members of the first set that are in no other set, in the first set's order."""
+    if len(sets) > SEPARATE_MAX + 1 and sets[0].size > FIRST_CANDIDATES:
+        return long_sets.members_of(keyspace, sets, long_sets.difference)
     return filtered(sets[0].members(), sets[1:], False)
 
 
@@ -270,17 +271,14 @@ def _reply(keyspace: Keyspace, members: list[bytes]) -> Reply:
     return SetReply(members)
 
 
-def _store(keyspace: Keyspace, key: bytes, members: list[bytes], event: bytes) -> int:
-    """Store `members` as the set at `key`, replacing any value; delete the key if empty."""
-    if members:
-        set_ = MemorySet()
-        set_.extend(members)
-        keyspace.set(key, packed_if_small(set_))
-        keyspace.notify(SET, event, key)
-    elif keyspace.contains(key):
-        keyspace.delete(key)
-        keyspace.notify(GENERIC, b"del", key)
-    return len(members)
+def _set_of(members: list[bytes]) -> Set:
+    set_ = MemorySet()
+    set_.extend(members)
+    return set_
+
+
+def _store(keyspace: Keyspace, key: bytes, set_: Set, event: bytes) -> int:
+    return store(keyspace, key, set_, SET, event) if len(set_) or keyspace.contains(key) else 0
 
 
 # Random members and iteration

@@ -7,8 +7,9 @@ a key, so it must not happen while a handler holds that.
 from contextlib import suppress
 from typing import Final
 
-from respkv.keyspace.cache.cache import CachedKey
+from respkv.keyspace.cache.cache import CacheBudget, CachedKey
 from respkv.keyspace.cache.subtables import Subtables
+from respkv.keyspace.cache.value_records import memory_size
 from respkv.keyspace.database import Database
 from respkv.keyspace.lazyfree import LazyFreeQueue
 from respkv.keyspace.paged.forms import in_other_form, is_misplaced, may_page
@@ -18,6 +19,7 @@ from respkv.keyspace.types.values import Container
 from respkv.storage.damage import RecordDamaged
 
 RELOADED_ELEMENTS: Final = 512  # loading more takes a hundred times as long as a command
+UNPAGED_BYTES_MAX: Final = 12 << 20  # a checkpoint pages them in one step
 SUBTABLES_MAX: Final = 10_000  # for `page_if_reloaded`; each adds 10 µs to a checkpoint's start
 
 
@@ -27,9 +29,28 @@ def rearrange(database: Database, lazy_free: LazyFreeQueue) -> None:
         cached = database.cache.by_key.get(key)
         if cached is None or not isinstance(value := cached.value, Container):
             continue
-        if is_misplaced(value, database.registry):
+        if is_misplaced(value, database.registry) and not _may_wait(database.cache.budget, cached):
             _change_form(database, cached, value, lazy_free)
     database.misplaced.clear()
+
+
+def unpaged_bytes_max(budget: CacheBudget) -> int:
+    """Return how much memory the large results of STORE commands may take as objects."""
+    return min(budget.limit_bytes >> 3, UNPAGED_BYTES_MAX)
+
+
+def postpone(database: Database, key: bytes) -> None:
+    """Let a large result stay an object until a checkpoint, as most are deleted before that."""
+    cached, postponed = database.stored(key), database.cache.budget.postponed
+    if database.cache.pinned.whole.holds(cached) and database.registry.may_page():
+        postponed[cached] = database.cache.pinned.whole
+
+
+def _may_wait(budget: CacheBudget, cached: CachedKey) -> bool:
+    budget.postponed = {at: listed for at, listed in budget.postponed.items() if listed.holds(at)}
+    if sum([memory_size(at.value) for at in budget.postponed]) > unpaged_bytes_max(budget):
+        budget.postponed.pop(cached, None)
+    return cached in budget.postponed
 
 
 def page_if_reloaded(database: Database, cached: CachedKey, lazy_free: LazyFreeQueue) -> None:

@@ -353,7 +353,7 @@ class LuaState:
                 next(reply.steps)
             except StopIteration as end:
                 result = end.value
-                return result
+                return self._finished(result) if isinstance(result, SteppedReply) else result
             self._checkpoint()
 
     def _lift(self, size: int) -> None:

@@ -103,26 +103,42 @@ class SteppedReply:
     def finish(self) -> Reply:
         """Run all remaining steps without yielding, and return the reply."""
         try:
-            return finish(self.steps)
+            reply: Reply = finish(self.steps)
+            return reply.finish() if isinstance(reply, SteppedReply) else reply
         except CommandError as error:
             return error.without_frames()
 
 
 class ArrayInParts(SteppedReply):
-    """An array of `count` items produced while it is sent: `take` returns the next ones."""
+    """An array of `count` items produced while it is sent: `take` returns the next ones.
 
-    def __init__(self, count: int, take: Callable[[], list[Any]]) -> None:
-        super().__init__(_all_taken(count, take), [])
+    It may stand for a `SetReply`, or for `count` `Pairs`, of which each item precedes its value.
+    """
+
+    def __init__(
+        self,
+        count: int,
+        take: Callable[[], list[Any]],
+        is_set: bool = False,
+        is_pairs: bool = False,
+    ) -> None:
+        super().__init__(_all_taken(count, take, is_set, is_pairs), [])
         self.count = count
         self.take = take
+        self.is_set = is_set
+        self.is_pairs = is_pairs
 
 
-def _all_taken(count: int, take: Callable[[], list[Any]]) -> Steps[Reply]:
+def _all_taken(
+    count: int, take: Callable[[], list[Any]], is_set: bool, is_pairs: bool
+) -> Steps[Reply]:
     items: list[Any] = []
-    while len(items) < count:
+    while len(items) < (2 * count if is_pairs else count):
         items += take()
         yield 0
-    return items
+    if is_pairs:
+        return Pairs(items[::2], items[1::2])
+    return SetReply(items) if is_set else items
 
 
 LARGE_BYTES: Final = 4 << 20  # encoding this much takes a few milliseconds

@@ -70,7 +70,9 @@ class StreamedReply:
         if isinstance(reply, PerProtocol):
             reply = reply.build(self._resp)
         if isinstance(reply, ArrayInParts):
-            self._header = b"*%d\r\n" % reply.count
+            self._in_pairs = reply.is_pairs and self._resp > 2
+            count = 2 * reply.count if reply.is_pairs and self._resp == 2 else reply.count
+            self._header = (b"~%d\r\n" if reply.is_set and self._resp > 2 else b"*%d\r\n") % count
             self._parts, self._unfetched = reply, reply.count
         elif isinstance(reply, list) and _is_long_inside(reply):
             self._header = b"*%d\r\n" % len(reply)
@@ -150,6 +152,8 @@ class StreamedReply:
         if self._parts is None or not self._unfetched:
             return False
         self._items = self._parts.take()
+        if self._parts.is_pairs:
+            self._prepare_pairs(self._items[::2], self._items[1::2])
         self._items.reverse()
         self._unfetched -= len(self._items)
         return True

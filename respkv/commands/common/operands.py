@@ -1,6 +1,6 @@
 """The source collections of SUNION, ZINTERSTORE and the like, which may be many times the cache."""
 
-from typing import Final
+from typing import Any, Final, cast
 
 from respkv.errors import WrongType
 from respkv.keyspace.keyspace import Keyspace
@@ -8,9 +8,10 @@ from respkv.keyspace.types.collection import IndexedContainer
 from respkv.keyspace.types.packed import Packed
 from respkv.keyspace.types.set import MemorySet
 from respkv.keyspace.types.values import Container, Value, type_name
+from respkv.wire.streamed_reply import LONG_ITEMS
 
 CACHE_SHARE: Final = 4  # one command brings about this fraction of the cache into it
-CANDIDATES_AT_ONCE: Final = 64
+LONG_BYTES: Final = 8 << 20
 
 
 class Operand:
@@ -19,6 +20,8 @@ class Operand:
     def __init__(self, keyspace: Keyspace, key: bytes, size: int) -> None:
         self.size = size
         self.value: Value | None = None  # unpacked, unless it is absent or stays on disk
+        self.memory_bytes: int = 0  # as objects
+        self.deferred: Any = None  # a `DeferredView`, which takes the place of `value`
         self._keyspace = keyspace
         self._key = key
 
@@ -28,6 +31,8 @@ class Operand:
 
     def load(self) -> IndexedContainer:
         """Return the unpacked value. A handler holds one result at a time, before any change."""
+        if self.deferred is not None:
+            return cast(IndexedContainer, self.deferred.value)
         value = self._keyspace.database.peek(self._key) if self.is_on_disk() else self.value
         value = value.unpacked() if isinstance(value, Packed) else value
         return value if isinstance(value, IndexedContainer) else MemorySet()
@@ -37,17 +42,13 @@ class Operand:
         return self.load().rows(0, self.size)[0]
 
 
-def common_members(operands: list[Operand], limit: int) -> list[bytes]:
-    """Return at most `limit` members (0: all) that each operand has, in the order of the first."""
-    first = operands[0].load()
-    common: list[bytes] = []
-    is_in_memory = not any([operand.is_on_disk() for operand in operands])
-    step = limit + CANDIDATES_AT_ONCE if limit and is_in_memory else len(first) + 1
-    for start in range(0, len(first), step):
-        common += filtered(first.rows(start, start + step)[0], operands[1:], True)
-        if 0 < limit <= len(common):
-            return common[:limit]
-    return common
+def are_long(operands: list[Operand]) -> bool:
+    """Return whether reading all their members at once takes too much time or memory."""
+    count = size = 0
+    for operand in operands:
+        count += operand.size
+        size += operand.memory_bytes
+    return count >= LONG_ITEMS or size > LONG_BYTES
 
 
 def filtered(members: list[bytes], operands: list[Operand], is_present: bool) -> list[bytes]:
@@ -73,11 +74,12 @@ def operands_at(keyspace: Keyspace, keys: list[bytes], types: tuple[str, ...]) -
         if key not in found:
             operand = found[key] = Operand(keyspace, key, 0 if value is None else len(value))
             if isinstance(value, Container):
+                operand.memory_bytes = value.unpacked_bytes()
                 is_ready = (
                     not isinstance(value, Packed) and keyspace.database.get_cached(key) is value
                 )
                 if is_ready or room > 0:
-                    room -= 0 if is_ready else value.unpacked_bytes()
+                    room -= 0 if is_ready else operand.memory_bytes
                     operand.value = _cached(keyspace, key, value if is_ready else None)
     return [found[key] for key in keys]
 

@@ -1,20 +1,29 @@
 """Argument parsing and score aggregation for ZUNION, ZINTER, ZDIFF and their variants."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 from math import copysign, isnan
-from typing import Final
+from typing import Any, Final
 
+from respkv.commands.algebra.results import ZSetResult
+from respkv.commands.algebra.scans import scanning, subtracting
 from respkv.commands.arguments import parse_int64, parse_natural
-from respkv.commands.common.operands import Operand, common_members, filtered, operands_at
+from respkv.commands.common.operands import Operand, operands_at
 from respkv.commands.common.scores import parse_score
 from respkv.commands.common.semantics import accepts_newer_option
+from respkv.commands.long_reads import Held
 from respkv.commands.table import Argv
 from respkv.errors import BadSyntax, CommandError, NotAFloat
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.zset import ZSet
+from respkv.steps import Steps, finish
 
 EXACT_MAX: Final = float(1 << 53)  # integers up to this magnitude add without rounding
+
+Add = Callable[
+    [dict[bytes, float]], None
+]  # takes the next members of the result, with their scores
+Compute = Callable[[Add], Steps[None]]
 
 
 class Operation:
@@ -34,7 +43,9 @@ class Operation:
             raise BadSyntax
         operands = operands_at(keyspace, argv[position + 1 : options], ("zset", "set"))
         self.sources: list[Source] = [Source(operand) for operand in operands]
-        self.is_in_memory = not any([operand.is_on_disk() for operand in operands])
+        self.merges_repeats = False  # see `smallest_first`
+        self.held: Held = []
+        self._keyspace = keyspace
         self.aggregate: Callable[[float, float], float] = _sum
         self.adds: bool = True
         self.with_scores: bool = False
@@ -46,85 +57,96 @@ class Operation:
                 source.ignores_scores = True
 
     def union(self) -> dict[bytes, float]:
-        """Return the union of all sources, as member -> aggregated score."""
-        aggregate = self.aggregate
+        """Return the union of small sources, as member -> aggregated score."""
         result: dict[bytes, float] = {}
         for source in self.smallest_first():
-            entries = zip(*source.weighted(zero_for_nan=True), strict=True)
-            times = source.times
-            if times > 1:
-                for member, score in entries:
-                    known = result.get(member)
-                    if known is None:
-                        result[member] = add_times(score, score, times - 1)
-                    else:
-                        result[member] = add_times(known, score, times)
-                continue
-            if not result:
-                result = dict(entries)
-                continue
+            members, scores = source.operand.load().rows(0, source.operand.size)
+            weighted = source.weighted(members, scores, zero_for_nan=True)
+            self.merge(source, zip(members, weighted, strict=True), result)
+        return result
+
+    def union_into(self, result: ZSetResult) -> None:
+        """Like `union`, for sources of any size."""
+
+        def visit(source: Source, members: list[bytes], scores: Any) -> None:
+            weighted = source.weighted(members, scores, zero_for_nan=True)
+            result.update(members, partial(self.merge, source, zip(members, weighted, strict=True)))
+
+        for source in self.smallest_first():
+            finish(scanning(source.operand, partial(visit, source)))
+
+    def merge(
+        self, source: "Source", entries: Iterable[tuple[bytes, float]], union: dict[bytes, float]
+    ) -> None:
+        """Add distinct members of a source, with their weighted scores, to a union."""
+        aggregate, times = self.aggregate, source.times
+        if times > 1:
             for member, score in entries:
-                known = result.get(member)
-                result[member] = score if known is None else aggregate(known, score)
-        return result
+                known = union.get(member)
+                if known is None:
+                    union[member] = add_times(score, score, times - 1)
+                else:
+                    union[member] = add_times(known, score, times)
+        elif not union:
+            union.update(entries)
+        else:
+            for member, score in entries:
+                known = union.get(member)
+                union[member] = score if known is None else aggregate(known, score)
 
-    def intersection(self) -> dict[bytes, float]:
-        """Return the intersection of all sources."""
+    def intersection(self, add: Add) -> Steps[None]:
+        """Find the members of the smallest source that all others have."""
         smallest, *others = self.smallest_first()
-        result = dict(zip(*smallest.weighted(zero_for_nan=True), strict=True))
-        if smallest.times > 1:
-            for member, score in zip(*smallest.weighted(zero_for_nan=False), strict=True):
-                result[member] = add_times(result[member], score, smallest.times - 1)
-        for source in others:
-            if not result:
-                break
-            aggregate = (
-                partial(add_times, times=source.times) if source.times > 1 else self.aggregate
-            )
-            found = source.weighted_among(list(result))
-            result = {member: aggregate(result[member], score) for member, score in found}
-        return result
 
-    def intersection_size(self) -> int:
-        """Count the members that are in all sources, up to `limit` if that is set."""
-        operands = [source.operand for source in self.smallest_first(together=True)]
-        return len(common_members(operands, self.limit))
+        def visit(members: list[bytes], scores: Any) -> None:
+            result = dict(zip(members, smallest.weighted(members, scores, True), strict=True))
+            if smallest.times > 1:
+                weighted = smallest.weighted(members, scores, zero_for_nan=False)
+                for member, score in zip(members, weighted, strict=True):
+                    result[member] = add_times(result[member], score, smallest.times - 1)
+            for source in others:
+                if not result:
+                    return
+                aggregate = (
+                    partial(add_times, times=source.times) if source.times > 1 else self.aggregate
+                )
+                found = source.weighted_among(list(result))
+                result = {member: aggregate(result[member], score) for member, score in found}
+            add(result)
 
-    def difference(self) -> dict[bytes, float]:
-        """Return the members of the first source that are in no other source."""
-        minuend, *others = self.first_and_others()
-        members, scores = minuend.weighted(zero_for_nan=False)
-        left = filtered(members, [source.operand for source in others], False)
-        by_member = dict(zip(members, scores, strict=True))
-        return {member: by_member[member] for member in left}
+        return scanning(smallest.operand, visit, [source.operand for source in others])
 
-    def sizes(self) -> list[int]:
-        """Return the cardinality of each source."""
-        return list(map(_size, self.sources))
+    def difference(self, add: Add) -> Steps[None]:
+        """Find the members of the first source that are in no other source."""
+        first, *others = self.operands()
 
-    def smallest_first(self, together: bool = False) -> list["Source"]:
+        def visit(members: list[bytes], scores: Any) -> None:
+            add(dict(zip(members, scores or [1.0] * len(members), strict=True)))
+
+        return subtracting(self._keyspace, [first, *dict.fromkeys(others)], visit, self.held)
+
+    def operands(self) -> list[Operand]:
+        """Return the operand of each source."""
+        return [source.operand for source in self.sources]
+
+    def smallest_first(self) -> list["Source"]:
         """Return the sources in the order in which Redis aggregates their scores.
 
         Repeats of a source are merged, and `times` counts how often its scores are added.
         Floating-point addition is not associative, so for SUM only adjacent repeats are merged.
-        With `together`, which incremental replies use, all repeats are.
+        With `merges_repeats`, which incremental replies use, all repeats are.
         """
         merged: list[Source] = []
         known: dict[tuple[int, float, float], Source] = {}
         for source in sorted(self.sources, key=_size):
             identity = (id(source.operand), source.weight, copysign(1.0, source.weight))
             same = known.get(identity)
-            if same is None or (self.adds and not together and merged[-1] is not same):
+            if same is None or (self.adds and not self.merges_repeats and merged[-1] is not same):
                 known[identity] = source
                 merged.append(source)
             elif self.adds:
                 same.times += 1
         return merged
-
-    def first_and_others(self) -> list["Source"]:
-        """Return the first source, followed by the other sources without repeats."""
-        others = {id(source.operand): source for source in self.sources[1:]}
-        return [self.sources[0], *others.values()]
 
     def _parse(self, keyspace: Keyspace, argv: Argv, position: int) -> None:
         name = argv[0].upper()
@@ -167,16 +189,15 @@ class Source:
         self.times: int = 1
         self.ignores_scores = False
 
-    def weighted(self, zero_for_nan: bool) -> tuple[list[bytes], list[float]]:
-        """Return all members with their weighted scores. Those of a plain set score 1."""
-        members, scores = self.operand.load().rows(0, self.operand.size)
+    def weighted(self, members: list[bytes], scores: Any, zero_for_nan: bool) -> Iterable[float]:
+        """Return the weighted scores for some of its rows. The members of a plain set score 1."""
         weight = self.weight
         if self.ignores_scores or not scores:
-            return members, [weight] * len(members)
+            return [weight] * len(members)
         if weight == 1.0:
-            return members, scores.tolist()
+            return list(scores)
         weighted = [weight * score for score in scores]
-        return members, [0.0 if isnan(at) else at for at in weighted] if zero_for_nan else weighted
+        return [0.0 if isnan(at) else at for at in weighted] if zero_for_nan else weighted
 
     def weighted_among(self, members: list[bytes]) -> list[tuple[bytes, float]]:
         """Return those of `members` that it has, with their weighted scores, which may be NaN."""

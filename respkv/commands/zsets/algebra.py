@@ -1,18 +1,18 @@
 """ZUNION, ZINTER, ZDIFF, their STORE variants, and ZINTERCARD."""
 
+from functools import partial
+from operator import attrgetter
+
+from respkv.commands.algebra.results import ZSetResult, store
+from respkv.commands.algebra.scans import common_count
+from respkv.commands.common.operands import are_long
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import DENYOOM, EXPANDS, READONLY, WRITE, Argv, command
-from respkv.commands.zsets.aggregate import Operation
-from respkv.commands.zsets.algebra_incremental import (
-    incremental_count,
-    incremental_difference,
-    incremental_intersection,
-    incremental_union,
-)
-from respkv.keyspace.event_classes import GENERIC, SORTED_SET
+from respkv.commands.zsets.aggregate import Compute, Operation
+from respkv.commands.zsets.long_algebra import long_reply, long_union
+from respkv.keyspace.event_classes import SORTED_SET
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.packed import packed_if_small
-from respkv.keyspace.types.zset import zset_of
+from respkv.steps import finish
 from respkv.wire.reply import Pairs, Reply
 
 
@@ -20,46 +20,66 @@ from respkv.wire.reply import Pairs, Reply
          specs=(KeySpec("RO access", (1, 0, 1), counted=True),))  # fmt: skip
 def zunion(keyspace: Keyspace, argv: Argv) -> Reply:
     operation = Operation(keyspace, argv, 1)
-    return incremental_union(operation) or _reply(operation, operation.union())
+    if are_long(scanned := operation.operands()):
+        return long_reply(operation, partial(long_union, operation), scanned)
+    return _reply(operation, operation.union())
 
 
 @command(arity=-3, flags=READONLY, group="sorted-set",
          specs=(KeySpec("RO access", (1, 0, 1), counted=True),))  # fmt: skip
 def zinter(keyspace: Keyspace, argv: Argv) -> Reply:
     operation = Operation(keyspace, argv, 1)
-    return incremental_intersection(operation) or _reply(operation, operation.intersection())
+    if are_long(scanned := [min(operation.operands(), key=attrgetter("size"))]):
+        return long_reply(operation, operation.intersection, scanned)
+    return _reply(operation, _collected(operation.intersection))
 
 
 @command(arity=-3, flags=READONLY, group="sorted-set",
          specs=(KeySpec("RO access", (1, 0, 1), counted=True),))  # fmt: skip
 def zdiff(keyspace: Keyspace, argv: Argv) -> Reply:
     operation = Operation(keyspace, argv, 1)
-    return incremental_difference(operation) or _reply(operation, operation.difference())
+    if are_long(scanned := operation.operands()[:1]):
+        return long_reply(operation, operation.difference, scanned)
+    return _reply(operation, _collected(operation.difference))
 
 
 @command(arity=-4, flags=WRITE | DENYOOM | EXPANDS, group="sorted-set",
          specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, 0, 1), counted=True)))  # fmt: skip
 def zunionstore(keyspace: Keyspace, argv: Argv) -> int:
-    return _store(keyspace, argv[1], Operation(keyspace, argv, 2).union(), b"zunionstore")
+    operation = Operation(keyspace, argv, 2)
+    with ZSetResult(keyspace) as result:
+        if are_long(operation.operands()):
+            operation.union_into(result)
+        else:
+            result.extend(operation.union())
+        union = result.finish()
+    return store(keyspace, argv[1], union, SORTED_SET, b"zunionstore")
 
 
 @command(arity=-4, flags=WRITE | DENYOOM | EXPANDS, group="sorted-set",
          specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, 0, 1), counted=True)))  # fmt: skip
 def zinterstore(keyspace: Keyspace, argv: Argv) -> int:
-    return _store(keyspace, argv[1], Operation(keyspace, argv, 2).intersection(), b"zinterstore")
+    return _store(keyspace, argv[1], Operation(keyspace, argv, 2).intersection, b"zinterstore")
 
 
 @command(arity=-4, flags=WRITE | DENYOOM | EXPANDS, group="sorted-set",
          specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, 0, 1), counted=True)))  # fmt: skip
 def zdiffstore(keyspace: Keyspace, argv: Argv) -> int:
-    return _store(keyspace, argv[1], Operation(keyspace, argv, 2).difference(), b"zdiffstore")
+    return _store(keyspace, argv[1], Operation(keyspace, argv, 2).difference, b"zdiffstore")
 
 
 @command(arity=-3, flags=READONLY, group="sorted-set",
          specs=(KeySpec("RO access", (1, 0, 1), counted=True),))  # fmt: skip
 def zintercard(keyspace: Keyspace, argv: Argv) -> Reply:
     operation = Operation(keyspace, argv, 1)
-    return incremental_count(operation) or operation.intersection_size()
+    operands = sorted(dict.fromkeys(operation.operands()), key=attrgetter("size"))
+    return common_count(operands, operation.limit)
+
+
+def _collected(compute: Compute) -> dict[bytes, float]:
+    result: dict[bytes, float] = {}
+    finish(compute(result.update))
+    return result
 
 
 def _reply(operation: Operation, result: dict[bytes, float]) -> Reply:
@@ -68,10 +88,8 @@ def _reply(operation: Operation, result: dict[bytes, float]) -> Reply:
     return Pairs(members, [score for score, _ in entries]) if operation.with_scores else members
 
 
-def _store(keyspace: Keyspace, key: bytes, result: dict[bytes, float], event: bytes) -> int:
-    if result:
-        keyspace.set(key, packed_if_small(zset_of(list(result), list(result.values()))))
-        keyspace.notify(SORTED_SET, event, key)
-    elif keyspace.delete(key):
-        keyspace.notify(GENERIC, b"del", key)
-    return len(result)
+def _store(keyspace: Keyspace, key: bytes, compute: Compute, event: bytes) -> int:
+    with ZSetResult(keyspace) as result:
+        finish(compute(result.extend))
+        value = result.finish()
+    return store(keyspace, key, value, SORTED_SET, event)

@@ -2,17 +2,17 @@
 
 from typing import Final
 
+from respkv.commands.algebra.results import copy_of_ranks, store
 from respkv.commands.arguments import parse_int64
 from respkv.commands.common.scores import LexRange, Range, RankRange, ScoreRange
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import DENYOOM, EXPANDS, READONLY, WRITE, Argv, command
 from respkv.commands.zsets.basic import lookup_any_zset, lookup_zset, range_reply, remove_ranks
 from respkv.errors import BadSyntax, CommandError
-from respkv.keyspace.event_classes import GENERIC, SORTED_SET
+from respkv.keyspace.event_classes import SORTED_SET
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.packed import packed_if_small
+from respkv.keyspace.types.collection import IndexedContainer
 from respkv.keyspace.types.zset import PackedZSet, ZSet, zset_of
-from respkv.keyspace.types.zset_index import Entry
 from respkv.semantics import LEX_SCAN_SEMANTICS
 from respkv.wire.reply import Reply
 
@@ -56,15 +56,8 @@ def zrevrangebylex(keyspace: Keyspace, argv: Argv) -> Reply:
 @command(arity=-5, flags=WRITE | DENYOOM | EXPANDS, group="sorted-set",
          specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, 2, 1))))  # fmt: skip
 def zrangestore(keyspace: Keyspace, argv: Argv) -> int:
-    entries = RangeOptions(argv, 2, ANY, store=True).entries(keyspace, argv[2])
-    if not entries:
-        if keyspace.delete(argv[1]):
-            keyspace.notify(GENERIC, b"del", argv[1])
-        return 0
-    members = [member for _, member in entries]
-    keyspace.set(argv[1], packed_if_small(zset_of(members, [score for score, _ in entries])))
-    keyspace.notify(SORTED_SET, b"zrangestore", argv[1])
-    return len(entries)
+    value = RangeOptions(argv, 2, ANY, store=True).copied(keyspace, argv[2])
+    return store(keyspace, argv[1], value, SORTED_SET, b"zrangestore")
 
 
 @command(arity=4, flags=WRITE, group="sorted-set", keys=(1, 1, 1), access="RW delete")
@@ -123,13 +116,16 @@ class RangeOptions:
         first, last = argv[source + 1], argv[source + 2]
         self.range: Range = self._range(first, last)
 
-    def entries(self, keyspace: Keyspace, key: bytes) -> list[Entry]:
-        """Return the (score, member) pairs in the range, in the requested direction."""
+    def copied(self, keyspace: Keyspace, key: bytes) -> IndexedContainer:
+        """Return a new sorted set of the range, whose members are added in the requested direction."""
         zset = lookup_zset(keyspace, key)
-        if zset is None:
-            return []
-        start, stop = self._ranks(keyspace, zset)
-        return zset.order.slice(start, stop, self.reverse) if start < stop else []
+        start, stop = (0, 0) if zset is None else self._ranks(keyspace, zset)
+        if zset is None or start >= stop:
+            return zset_of([], [])
+        if zset.is_paged() and stop - start > zset.part_items():
+            return copy_of_ranks(keyspace, zset, start, stop, self.reverse)
+        entries = zset.order.slice(start, stop, self.reverse)
+        return zset_of([member for _, member in entries], [score for score, _ in entries])
 
     def reply(self, keyspace: Keyspace, key: bytes) -> Reply:
         """Return the members in the range as a reply, with their scores if requested."""

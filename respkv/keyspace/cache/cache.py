@@ -122,6 +122,7 @@ class CacheBudget:
         # `on_pinned` is called once the pinned values have grown by `pinnable_bytes`.
         self.pinnable_bytes: int = UNLIMITED
         self.on_pinned: Callable[[], None] | None = None
+        self.postponed: dict[CachedKey, KeyList] = {}  # see `paging.postpone`
         self.caches: list[Cache] = []
         self._copied_bytes = 0
         self._hand = 0

@@ -6,7 +6,7 @@ as keys with string values. Its cache shares the node's budget, and is saved lik
 
 from collections.abc import Iterable
 from contextlib import suppress
-from typing import Final
+from typing import Any, Final
 
 from respkv.errors import InvariantViolation
 from respkv.keyspace.cache.cache import BYPASSING, CLEAN, UNLIMITED, Cache, CacheBudget, CachedKey
@@ -41,6 +41,7 @@ class Subtable(Cache):
         self.number = number  # 0: a view
         self.last_page: int = 0
         self.owner: bytes | None = None  # the key
+        self.reader: Any = None  # a weak reference to a `DeferredView` of its fields
         self.hold: FileHold | None = None  # for a view
         self._recent: dict[bytes, CachedKey] = {}
         self._last: CachedKey | None = None  # has bypassed the cache in `get`; often written next
@@ -187,6 +188,7 @@ class Subtable(Cache):
 
     def put(self, key: bytes, value: bytes) -> Value | None:
         """Store a field, and return its former value, which may be `Unloaded` if it is long."""
+        self._detach_reader()
         cached, last, self._last = self.by_key.get(key), self._last, None
         if cached is not None:
             old, cached.is_used = cached.value, True
@@ -210,12 +212,18 @@ class Subtable(Cache):
         self._limit_dirty(cached)
         return old
 
+    def _detach_reader(self) -> None:
+        if self.reader is not None and (reader := self.reader()) is not None:
+            reader.detach()
+        self.reader = None
+
     def _limit_dirty(self, cached: CachedKey) -> None:
         if self.dirty_count > DIRTY_FIELDS_MAX and cached.dirty_in != CLEAN and self._first_number:
             self._write(cached)
 
     def append(self, keys: list[bytes], values: list[bytes]) -> None:
         """Store fields, all distinct and new."""
+        self._detach_reader()
         for at in range(len(keys)):
             self._limit_dirty(self.add(keys[at], values[at]))
         self.relieve()
@@ -240,6 +248,7 @@ class Subtable(Cache):
         return self._uncached(key, record)
 
     def _close_gap(self, cached: CachedKey) -> None:
+        self._detach_reader()
         self._last = None
         count = self.table.count
         if count > ORDERED_MAX:
@@ -339,6 +348,7 @@ class Subtable(Cache):
         self._admit(cached)
 
     def drop(self) -> None:
+        self._detach_reader()
         self.registry.by_number.pop(self.number, None)
         super().drop()
 

@@ -57,6 +57,10 @@ class ScoredNames:
         Adding them to the tree one by one would rewrite a page for each, so this is a merge sort.
         """
         self.names.append(names, scores)
+        self.load_order(names, scores)
+
+    def load_order(self, names: list[bytes], scores: list[bytes]) -> None:
+        """Like `load`, for names that have their records already."""
         self._unsorted += [scores[at] + name for at, name in enumerate(names)]
         self._unsorted_bytes += total_size(names)
         if len(self._unsorted) > SORTED_ITEMS or self._unsorted_bytes > SORTED_BYTES:

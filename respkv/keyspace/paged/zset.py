@@ -13,10 +13,11 @@ from respkv.keyspace.paged.tree import Tree
 from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.types.collection import Rows
 from respkv.keyspace.types.memory_estimate import members_bytes
+from respkv.keyspace.types.pieces import PIECE_BYTES, PIECE_ITEMS
 from respkv.keyspace.types.values import Container
 from respkv.keyspace.types.zset import ENTRY_BYTES, ZSET_BYTES, ZSet
 from respkv.keyspace.types.zset_index import Entry, ScoreOrder
-from respkv.steps import Steps
+from respkv.steps import Steps, finish
 from respkv.storage.damage import RecordDamaged
 from respkv.storage.prefetch import Probe
 
@@ -94,6 +95,22 @@ class PagedZSet(ZSet):
             self.peak_entries = max(self.peak_entries, self._tree.count)
             self.peak_item_bytes = max(self.peak_item_bytes, len(member))
         return is_new
+
+    def put_unsorted(self, scores: dict[bytes, float]) -> None:
+        """Set scores in a new object, of which only `score` is usable until `sort` has run."""
+        for member, score in scores.items():
+            if self._names.put(member, sortable(score)) is None:
+                self.payload_bytes += len(member)
+                self.peak_item_bytes = max(self.peak_item_bytes, len(member))
+
+    def sort(self) -> None:
+        """Complete the calls of `put_unsorted`."""
+        count = self.peak_entries = self._names.table.count
+        step = min(PIECE_BYTES * count // (self.payload_bytes + 1) + 1, PIECE_ITEMS)
+        for start in range(0, count, step):
+            members, scores = self._names.rows(start, start + step)
+            self._scored.load_order(members, scores)
+        finish(self._scored.sorting())
 
     def remove(self, member: bytes) -> bool:
         was_there = self._scored.remove(member)

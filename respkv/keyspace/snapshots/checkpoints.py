@@ -43,6 +43,10 @@ class KeyspaceCheckpoint:
         assert store is not None
         databases = keyspace.databases.items()
         indexes = {db: database.expiring_hashes() for db, database in databases}  # counts changes
+        for _, database in databases:
+            for cached in database.cache.pinned.whole.keys:
+                if registry.budget.postponed.pop(cached, None) is not None:
+                    database.misplaced[cached.key] = None
         keyspace.rearrange()
         subtables = list(registry.by_number.values())
         is_portable = is_portable and not any([each.table.rows.number for each in subtables])

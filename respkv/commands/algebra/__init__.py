@@ -1,0 +1,1 @@
+"""What the unions, intersections and differences of sets and sorted sets share."""
