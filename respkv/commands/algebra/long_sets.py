@@ -20,6 +20,10 @@ Compute = Callable[[Keyspace, list[Operand], Add, Held], Steps[None]]
 
 def union(keyspace: Keyspace, sets: list[Operand], add: Add, held: Held) -> Steps[None]:
     """Find the members of all sets, in the order of their first occurrence."""
+    sets = [set_ for set_ in sets if set_.size]
+    if len(sets) == 1:
+        yield from scanning(sets[0], lambda members, _: add(members))
+        return
     seen = seen_members(keyspace, sets[:-1], held)
     for set_ in sets[:-1]:
         yield from scanning(set_, lambda members, _: add(seen.add(members)))
