@@ -1,5 +1,6 @@
 """Unions, intersections and differences in parts: their results, what they read, and their memory."""
 
+import sys
 import tracemalloc
 from collections import deque
 from collections.abc import Iterable
@@ -15,6 +16,7 @@ from respkv.wire.reply import SteppedReply, encode
 from respkv.wire.streamed_reply import StreamedReply
 from tests.commands.reference import split
 from tests.harness.long_threshold import lowered_threshold
+from tests.node.host.test_memory_limit import Limited
 from tests.storage.stored_keyspace import StoredKeyspace, check_sizes
 
 READS = """SUNION a b c; SUNION none a; SINTER b a; SDIFF a b; SDIFF a c d e none; SINTERCARD 2 a b;
@@ -146,3 +148,21 @@ def test_a_result_that_fits_is_paged_only_by_a_checkpoint() -> None:
     keyspace.rearrange()
     stored.save_all()
     assert keyspace.lookup(b"to").is_paged()
+
+
+@pytest.mark.system
+@pytest.mark.skipif(sys.platform != "linux", reason="needs Linux")
+def test_results_beyond_the_memory_limit_are_stored_and_replayed(tmp_path) -> None:
+    count, limit = 24_000, 128
+    with Limited(tmp_path / "data", limit) as server:
+        client = server.client
+        for first in range(0, count, 100):
+            client.sadd("a", *[b"%08d" % at * 500 for at in range(first, first + 100)])
+        assert client.pipeline().sunionstore("a", "a", "none").execute() == [count]
+        assert client.eval("return redis.call('ZUNIONSTORE', 'a', 1, 'a')", 0) == count
+        assert client.zrangestore("a", "a", 1, -1) == count - 1
+        assert server.peak_mebibytes() < limit
+        server.kill()
+        server.start()
+        assert client.zcard("a") == count - 1
+        assert server.peak_mebibytes() < limit
