@@ -68,11 +68,11 @@ class ScoredNames:
             self._sorted[-1].insert(0, sorted(self._unsorted))
             self._unsorted, self._unsorted_bytes = [], 0
 
-    def sorting(self) -> Steps[None]:
+    def sorting(self, step: int = MERGED_AT_ONCE) -> Steps[None]:
         """Complete the calls of `load`."""
         merged = merge(sorted(self._unsorted), *map(_draining, self._sorted))
         self._unsorted, self._sorted = [], []
-        while items := list(islice(merged, MERGED_AT_ONCE)):
+        while items := list(islice(merged, step)):
             self.tree.insert(self.tree.count, items)
             yield 0
 

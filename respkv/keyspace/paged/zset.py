@@ -110,7 +110,7 @@ class PagedZSet(ZSet):
         for start in range(0, count, step):
             members, scores = self._names.rows(start, start + step)
             self._scored.load_order(members, scores)
-        finish(self._scored.sorting())
+        finish(self._scored.sorting(step))
 
     def remove(self, member: bytes) -> bool:
         was_there = self._scored.remove(member)

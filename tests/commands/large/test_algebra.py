@@ -153,11 +153,11 @@ def test_a_result_that_fits_is_paged_only_by_a_checkpoint() -> None:
 @pytest.mark.system
 @pytest.mark.skipif(sys.platform != "linux", reason="needs Linux")
 def test_results_beyond_the_memory_limit_are_stored_and_replayed(tmp_path) -> None:
-    count, limit = 24_000, 128
+    count, limit = 2_400, 128
     with Limited(tmp_path / "data", limit) as server:
         client = server.client
-        for first in range(0, count, 100):
-            client.sadd("a", *[b"%08d" % at * 500 for at in range(first, first + 100)])
+        for first in range(0, count, 10):
+            client.sadd("a", *[b"%08d" % at * 5_000 for at in range(first, first + 10)])
         assert client.pipeline().sunionstore("a", "a", "none").execute() == [count]
         assert client.eval("return redis.call('ZUNIONSTORE', 'a', 1, 'a')", 0) == count
         assert client.zrangestore("a", "a", 1, -1) == count - 1
