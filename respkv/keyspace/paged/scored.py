@@ -66,6 +66,7 @@ class ScoredNames:
         if len(self._unsorted) > SORTED_ITEMS or self._unsorted_bytes > SORTED_BYTES:
             self._sorted.append(Tree(self.tree.pages, WHOLE))
             self._sorted[-1].insert(0, sorted(self._unsorted))
+            self.tree.pages.relieve()
             self._unsorted, self._unsorted_bytes = [], 0
 
     def sorting(self, step: int = MERGED_AT_ONCE) -> Steps[None]:
