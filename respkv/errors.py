@@ -247,6 +247,16 @@ class HugeCommand(CommandError):
     )
 
 
+class DoesNotFit(CommandError):
+    """A command would take the node over its memory limit; `advice` says what to do instead."""
+
+    def __init__(self, name: bytes, need_bytes: int, room_bytes: int, advice: bytes) -> None:
+        super().__init__(
+            b"OOM %b needs about %d MiB, and the memory limit of the server leaves %d MiB. %b, or "
+            b"raise that limit." % (name, (need_bytes >> 20) + 1, room_bytes >> 20, advice)
+        )
+
+
 class Discarded(CommandError):
     """EXEC is refused; `reason` is the error that caused it."""
 

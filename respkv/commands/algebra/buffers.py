@@ -6,6 +6,8 @@ from heapq import merge
 from itertools import islice
 from typing import Any, Final
 
+from respkv.errors import DoesNotFit
+from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.pieces import PIECE_BYTES
 
 FORMAT: Final = 2  # of `marshal`; later ones search for repeated objects
@@ -13,8 +15,24 @@ RUN_ROWS: Final = 4_096  # sorting and packing them takes a few milliseconds
 RUN_BYTES: Final = 2 << 20
 RUN_BLOCKS: Final = 128  # a merge has one block of each run unpacked
 MERGED_AT_ONCE: Final = 512
+CHECKED_BYTES: Final = 1 << 20
+ADVICE: Final = b"Use its STORE variant and read the result in parts"
 
 Row = tuple[Any, ...]
+
+
+class Room:
+    """Ends a read whose growing result approaches the memory limit. A logged call must not fail so."""
+
+    def __init__(self, keyspace: Keyspace) -> None:
+        self._free_bytes = None if keyspace.context.applying else keyspace.node.memory_room
+
+    def check(self, before_bytes: int, held_bytes: int) -> None:
+        """Raise `DoesNotFit` unless a result that has grown could grow by another half."""
+        if self._free_bytes and held_bytes // CHECKED_BYTES > before_bytes // CHECKED_BYTES:
+            more = held_bytes // 2
+            if more > (free := self._free_bytes(more)):
+                raise DoesNotFit(b"the command", held_bytes + more, held_bytes + free, ADVICE)
 
 
 class Blocks:
@@ -50,9 +68,11 @@ class Blocks:
 class SortedRows:
     """A merge sort of tuples, each with a member at `member_at`."""
 
-    def __init__(self, member_at: int) -> None:
+    def __init__(self, member_at: int, room: Room) -> None:
         self.count = 0
         self._member_at = member_at
+        self._room = room
+        self._runs_bytes = 0
         self._runs: list[Blocks] = []
         self._rows: list[Row] = []
         self._rows_bytes = 0
@@ -72,6 +92,8 @@ class SortedRows:
             for start in range(0, len(self._rows), step):
                 run.add(self._rows[start : start + step])
             self._runs.append(run)
+            self._room.check(self._runs_bytes, self._runs_bytes + run.size)
+            self._runs_bytes += run.size
             self._rows, self._rows_bytes = [], 0
 
     def parts(self) -> Iterator[list[Row]]:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from respkv.commands.algebra.buffers import Blocks
+from respkv.commands.algebra.buffers import Blocks, Room
 from respkv.commands.algebra.results import SetResult
 from respkv.commands.algebra.scans import in_steps, scanning, subtracting
 from respkv.commands.algebra.seen import seen_members
@@ -53,10 +53,15 @@ def reply_of(
 ) -> Reply:
     """Return the result as a reply, which `short` builds unless it is long."""
     held: Held = []
+    blocks, room = Blocks(), Room(keyspace)
+
+    def add(members: list[bytes]) -> None:
+        size = blocks.size
+        blocks.add(members)
+        room.check(size, blocks.size)
 
     def replying() -> Steps[Reply]:
-        blocks = Blocks()
-        yield from compute(keyspace, sets, blocks.add, held)
+        yield from compute(keyspace, sets, add, held)
         if blocks.count < LONG_ITEMS and blocks.size < LARGE_BYTES:
             return short(list(blocks.draining()))
         return ArrayInParts(blocks.count, blocks.take, is_set=True)

@@ -142,12 +142,26 @@ def test_a_result_that_fits_is_paged_only_by_a_checkpoint() -> None:
     stored = on_disk(48 << 20, 16_384)
     keyspace = stored.keyspace
     fill(keyspace, "a", range(5), 1 << 20)
-    for line in "SUNIONSTORE gone a", "DEL gone", "SUNIONSTORE to a", "SUNIONSTORE more a", "TYPE a":
+    for line in (
+        "SUNIONSTORE gone a",
+        "DEL gone",
+        "SUNIONSTORE to a",
+        "SUNIONSTORE more a",
+        "TYPE a",
+    ):
         begin(keyspace, line)
     assert [keyspace.lookup(key).is_paged() for key in (b"to", b"more")] == [False, True]
     keyspace.rearrange()
     stored.save_all()
     assert keyspace.lookup(b"to").is_paged()
+
+
+@pytest.mark.parametrize("line", ["SUNION a", "ZINTER 1 a"])
+def test_a_read_without_memory_for_its_reply_gets_an_error(line: str) -> None:
+    keyspace, argv = Keyspace(), split(line)
+    fill(keyspace, "a", range(9), 1 << 20)
+    keyspace.context.applying, keyspace.node.memory_room = False, lambda _: 2 << 20
+    assert encode(resolve(argv).handler(keyspace, argv), 2).startswith(b"-OOM ")
 
 
 @pytest.mark.system
