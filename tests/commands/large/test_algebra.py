@@ -55,7 +55,7 @@ def on_disk(cache_bytes: int, paged_elements: int) -> StoredKeyspace:
 
 
 def filled(keyspace: Keyspace) -> Keyspace:
-    for key, count in dict(a=90, b=70, c=40, d=9, e=3, y=80, z=60).items():
+    for key, count in {"a": 90, "b": 70, "c": 40, "d": 9, "e": 3, "y": 80, "z": 60}.items():
         fill(keyspace, key, Random(count).sample(range(120), count))
     return keyspace
 
@@ -129,7 +129,7 @@ def test_the_cost_does_not_follow_the_larger_operand(cache_bytes: int) -> None:
     costs = []
     for count in 200, 2_000:
         stored = on_disk(cache_bytes, 10)
-        for key, size in dict(a=count, y=count, c=20).items():
+        for key, size in {"a": count, "y": count, "c": 20}.items():
             fill(stored.keyspace, key, range(size))
         with lowered_threshold(True):
             costs.append([cost_of(stored, line) for line in lines])
