@@ -84,6 +84,7 @@ class NodeEnvironment:
         self.memory_room: Callable[[int], int] | None = None
         self.semantics: int = SEMANTICS  # those that the node's cluster uses
         self.eviction_tracker: AccessTracker | None = None  # None without an LRU or LFU policy
+        self.on_progress: Callable[[], None] | None = None  # of a long command, for the watchdog
         # Receives each command that a script calls; None if there is no MONITOR.
         self.on_script_call: Callable[[int, list[bytes]], None] | None = None
 

@@ -33,7 +33,7 @@ from respkv.node.host.memory_limit import HostMemory, unevictable_bytes
 from respkv.node.host.open_files import fit_clients, record_files_max
 from respkv.node.host.preparation import Preparation, run_preparation
 from respkv.node.host.systemd import ServiceManager
-from respkv.node.host.watchdog import rearm, watch
+from respkv.node.host.watchdog import note_progress, rearm, watch
 from respkv.node.life_cycle import TICKS_PER_SECOND, Environment, LifeCycle
 from respkv.node.process_service import SavedFile
 from respkv.node.rdb_file.saver import RdbSaver
@@ -186,6 +186,7 @@ class Process(LifeCycle):
         self._syncer.lock_descriptor = self._fs.lock_descriptor(self._directory)
         self._rdb_saver.load()
         watch(self._loop)
+        self.node.environment.on_progress = note_progress
         self.node.progress = LoadingProgress(self._directory)
         for number in (signal.SIGTERM, signal.SIGINT):
             system.on_signal(self._loop, number, self.stop)

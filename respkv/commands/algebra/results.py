@@ -107,6 +107,8 @@ def copy_of_ranks(
         for first in reversed(firsts) if reverse else firsts:
             entries = zset.order.slice(first, min(first + firsts.step, stop), reverse)
             result.extend({member: score for score, member in entries})
+            if keyspace.node.on_progress is not None:
+                keyspace.node.on_progress()
         return result.finish()
 
 

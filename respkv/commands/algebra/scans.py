@@ -81,6 +81,8 @@ def scanning(
                 yield Prefetch(_probed(other, members))
         if visit(members, scores) is True:
             return
+        if end < operand.size:
+            operand.note_progress()
         start, count = end, min(2 * count, most)
         yield 0
 

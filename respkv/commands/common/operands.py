@@ -41,6 +41,11 @@ class Operand:
         """Return the members in their order, as a new list."""
         return self.load().rows(0, self.size)[0]
 
+    def note_progress(self) -> None:
+        """Tell the node that a part of it was processed, and more follow."""
+        if self._keyspace.node.on_progress is not None:
+            self._keyspace.node.on_progress()
+
 
 def are_long(operands: list[Operand]) -> bool:
     """Return whether reading all their members at once takes too much time or memory."""

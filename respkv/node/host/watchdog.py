@@ -11,12 +11,18 @@ from typing import Final
 from respkv.system import system
 
 TURN_SECONDS_MAX: Final = 60.0
+_PROGRESS_FACTOR: Final = 4
 _PAUSE_SECONDS: Final = 1.0
 
 
 def rearm(factor: int) -> None:
     """Allow this many times the usual CPU time, until the loop runs again."""
     system.set_cpu_watchdog(factor * TURN_SECONDS_MAX)
+
+
+def note_progress() -> None:
+    """Allow more time to a command that has completed a part of its finite work."""
+    rearm(_PROGRESS_FACTOR)
 
 
 def watch(loop: asyncio.AbstractEventLoop) -> None:
