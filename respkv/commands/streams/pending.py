@@ -165,7 +165,6 @@ def xautoclaim(keyspace: Keyspace, argv: Argv) -> Reply:
         start = ids[-1] + 1
 
 
-
 class Claimant:
     """The consumer argv[3], to which one call of XCLAIM or XAUTOCLAIM gives entries."""
 

@@ -61,18 +61,23 @@ class ScoredNames:
         Adding them to the tree one by one would rewrite a page for each, so this is a merge sort.
         """
         self.names.append(names, scores)
+        self.load_order(names, scores)
+
+    def load_order(self, names: list[bytes], scores: list[bytes]) -> None:
+        """Like `load`, for names that have their records already."""
         self._unsorted += [scores[at] + name for at, name in enumerate(names)]
         self._unsorted_bytes += total_size(names)
         if len(self._unsorted) > SORTED_ITEMS or self._unsorted_bytes > SORTED_BYTES:
             self._sorted.append(Tree(self.tree.pages, WHOLE))
             self._sorted[-1].insert(0, sorted(self._unsorted))
+            self.tree.pages.relieve()
             self._unsorted, self._unsorted_bytes = [], 0
 
-    def sorting(self) -> Steps[None]:
+    def sorting(self, step: int = MERGED_AT_ONCE) -> Steps[None]:
         """Complete the calls of `load`."""
         merged = merge(sorted(self._unsorted), *map(_draining, self._sorted))
         self._unsorted, self._sorted = [], []
-        while items := list(islice(merged, MERGED_AT_ONCE)):
+        while items := list(islice(merged, step)):
             self.tree.insert(self.tree.count, items)
             yield 0
 
