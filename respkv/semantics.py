@@ -82,4 +82,6 @@ WORD_TABLE_SEMANTICS: Final = 8  # peers compress the frames of forwarded script
 SCRIPT_READS_SEMANTICS: Final = 8  # forwarded results list the keys that a tracked script has read
 DEADLINE_SEMANTICS: Final = 8  # writes between nodes have deadlines, by the recipient's clock
 SHARD_RELAY_SEMANTICS: Final = 8  # all replicas of a slot get the messages of its shard channels
-PARTS_SEMANTICS: Final = 8  # pops and group reads produce long replies while they are sent
+# Pops and group reads produce long replies while they are sent, and only the content of a reply
+# decides whether RESPKV.ONCE stores it.
+PARTS_SEMANTICS: Final = 8

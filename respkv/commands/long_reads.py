@@ -75,6 +75,18 @@ def pops_in_parts(keyspace: Keyspace, value: Collection, count: int, has_blocked
     return (is_large or count >= LONG_ITEMS) and may_reply_in_parts(keyspace)
 
 
+def replays_older(keyspace: Keyspace) -> bool:
+    """Return whether a reply must be in steps just where it is in release 0.5, for RESPKV.ONCE."""
+    return keyspace.context.applying and keyspace.context.semantics < PARTS_SEMANTICS
+
+
+def having(count: int, reply: Reply) -> Reply:
+    """Note that a reply has this many items, so that RESPKV.ONCE need not run its steps."""
+    if isinstance(reply, SteppedReply):
+        reply.items_min = count
+    return reply
+
+
 def reply_of(
     value: Container, start: int, end: int, build: Build, read: Read = by_position
 ) -> Reply:

@@ -13,7 +13,7 @@ from respkv.commands.common.random_picks import parse_picks, pick, pick_one, pic
 from respkv.commands.common.scan_options import scan_options
 from respkv.commands.common.semantics import semantics_in_use
 from respkv.commands.key_specs import KeySpec
-from respkv.commands.long_reads import is_long_read, reply_of
+from respkv.commands.long_reads import having, is_long_read, reply_of
 from respkv.commands.table import (
     DENYOOM,
     EXPANDS,
@@ -115,9 +115,10 @@ def smembers(keyspace: Keyspace, argv: Argv) -> Reply:
     if set_ is None:
         return SetReply([])
     if is_long_read(set_, len(set_)) and set_.encoding(keyspace.node.limits) != b"intset":
-        return reply_of(
+        whole = reply_of(
             set_, 0, len(set_), lambda members, _: stepped_if_large(SetReply(members), LARGE_BYTES)
         )
+        return having(len(set_), whole)
     reply = SetReply(set_.in_order(keyspace.node.limits))
     return stepped_if_large(reply, set_.payload_bytes) if isinstance(set_, Set) else reply
 
@@ -242,8 +243,8 @@ def _long_reply(
 ) -> Reply:
     """A result from very many members keeps their order, even if it has only a few integers."""
     if examined >= LONG_ITEMS:
-        return long_sets.reply_of(keyspace, sets, compute, SetReply)
-    return long_sets.reply_of(keyspace, sets, compute, partial(_reply, keyspace))
+        return long_sets.reply_of(keyspace, sets, compute, examined, SetReply)
+    return long_sets.reply_of(keyspace, sets, compute, examined, partial(_reply, keyspace))
 
 
 def _intersection(sets: list[Operand]) -> list[bytes]:

@@ -99,12 +99,17 @@ class SteppedReply:
         self.steps = steps
         self.held = held
         self.looks_up = looks_up
+        self.items_min: int = 0  # that the result is known to have
 
     def finish(self) -> Reply:
         """Run all remaining steps without yielding, and return the reply."""
+        reply = self.result()
+        return reply.finish() if isinstance(reply, SteppedReply) else reply
+
+    def result(self) -> Reply:
+        """Like `finish`, but the reply may have steps of its own."""
         try:
-            reply: Reply = finish(self.steps)
-            return reply.finish() if isinstance(reply, SteppedReply) else reply
+            return finish(self.steps)
         except CommandError as error:
             return error.without_frames()
 
@@ -123,7 +128,8 @@ class ArrayInParts(SteppedReply):
         is_pairs: bool = False,
     ) -> None:
         super().__init__(_all_taken(count, take, is_set, is_pairs), [])
-        self.count = count
+        self.count: int = count
+        self.items_min = count
         self.take = take
         self.is_set = is_set
         self.is_pairs = is_pairs

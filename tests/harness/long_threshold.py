@@ -13,12 +13,12 @@ _NAMES = {"LONG_ITEMS": streamed_reply.LONG_ITEMS, "LONG_CANDIDATES": query.LONG
 
 
 @contextlib.contextmanager
-def lowered_threshold(lowered: bool) -> Iterator[None]:
-    """If `lowered`, make replies incremental from two items on, within the `with` block."""
+def lowered_threshold(lowered: bool, items: int = 2) -> Iterator[None]:
+    """If `lowered`, make replies incremental from this many items on, within the `with` block."""
     if not lowered:
         yield
         return
-    _set_threshold(2)
+    _set_threshold(items)
     try:
         yield
     finally:

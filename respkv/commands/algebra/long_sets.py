@@ -49,7 +49,11 @@ def members_of(keyspace: Keyspace, sets: list[Operand], compute: Compute) -> lis
 
 
 def reply_of(
-    keyspace: Keyspace, sets: list[Operand], compute: Compute, short: Callable[[list[bytes]], Reply]
+    keyspace: Keyspace,
+    sets: list[Operand],
+    compute: Compute,
+    examined: int,
+    short: Callable[[list[bytes]], Reply],
 ) -> Reply:
     """Return the result as a reply, which `short` builds unless it is long."""
     held: Held = []
@@ -66,7 +70,7 @@ def reply_of(
             return short(list(blocks.draining()))
         return ArrayInParts(blocks.count, blocks.take, is_set=True)
 
-    return in_steps(replying(), sets, held)
+    return in_steps(replying(), sets, examined, held)
 
 
 def set_of(keyspace: Keyspace, sets: list[Operand], compute: Compute) -> Set:

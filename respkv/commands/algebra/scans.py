@@ -6,7 +6,7 @@ from typing import Any, Final, cast
 
 from respkv.commands.algebra.seen import seen_members
 from respkv.commands.common.operands import Operand, filtered
-from respkv.commands.long_reads import Held
+from respkv.commands.long_reads import Held, replays_older
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.collection import IndexedContainer
 from respkv.steps import Prefetch, Steps, finish
@@ -36,12 +36,15 @@ class DeferredView:
         self.value = cast(IndexedContainer, self.value.view())
 
 
-def in_steps(steps: Steps[Any], operands: list[Operand], held: Held) -> Reply:
+def in_steps(steps: Steps[Any], operands: list[Operand], examined: int, held: Held) -> Reply:
     """Return the reply that `steps` compute from the present content of the operands.
 
     Operands that do not fit into the cache together cannot be kept, so their steps run at once.
     """
-    if any([operand.is_on_disk() for operand in operands]):
+    is_on_disk = any([operand.is_on_disk() for operand in operands])
+    if (is_on_disk or examined < LONG_ITEMS) and replays_older(operands[0].keyspace):
+        return SteppedReply(steps, held).finish()
+    if is_on_disk:
         return cast(Reply, finish(steps))
     for operand in dict.fromkeys(operands):
         value = operand.load()
@@ -124,7 +127,7 @@ def common_count(operands: list[Operand], limit: int) -> Reply:
     """Count the members of the first operand that all have, up to `limit` unless that is 0."""
     first, others = operands[0], operands[1:]
     limit = min(limit or first.size, first.size)
-    if not others:
+    if not others and not replays_older(first.keyspace):
         return limit
     found = examined = 0
 
@@ -142,4 +145,4 @@ def common_count(operands: list[Operand], limit: int) -> Reply:
     while max(limit, examined) < LONG_ITEMS:
         if next(steps, None) is None:
             return min(found, limit)
-    return in_steps(steps, operands, [])
+    return in_steps(steps, operands, limit, [])

@@ -23,7 +23,7 @@ class Operand:
         self.value: Value | None = None  # unpacked, unless it is absent or stays on disk
         self.memory_bytes: int = 0  # as objects
         self.deferred: Any = None  # a `DeferredView`, which takes the place of `value`
-        self._keyspace = keyspace
+        self.keyspace = keyspace
         self._key = key
 
     def is_on_disk(self) -> bool:
@@ -34,7 +34,7 @@ class Operand:
         """Return the unpacked value. A handler holds one result at a time, before any change."""
         if self.deferred is not None:
             return cast(IndexedContainer, self.deferred.value)
-        value = self._keyspace.database.peek(self._key) if self.is_on_disk() else self.value
+        value = self.keyspace.database.peek(self._key) if self.is_on_disk() else self.value
         value = value.unpacked() if isinstance(value, Packed) else value
         if self.is_on_disk() and isinstance(value, Container) and may_thaw(value):
             value = value.copy()  # or all operands could thaw in the cache
@@ -46,8 +46,8 @@ class Operand:
 
     def note_progress(self) -> None:
         """Tell the node that a part of it was processed, and more follow."""
-        if self._keyspace.node.on_progress is not None:
-            self._keyspace.node.on_progress()
+        if self.keyspace.node.on_progress is not None:
+            self.keyspace.node.on_progress()
 
 
 def are_long(operands: list[Operand]) -> bool:

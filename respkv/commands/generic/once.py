@@ -7,6 +7,7 @@ from zlib import crc32
 
 from respkv.commands.common.effects import run_logged
 from respkv.commands.common.lost_values import lost_error, spread_loss
+from respkv.commands.generic.once_replies import settled
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import (
     FAST,
@@ -24,6 +25,7 @@ from respkv.commands.table import (
 from respkv.errors import CommandError, InvariantViolation, NoScript
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.requests import ONCE_WORDS, Kept, deserialize, serialize, size_of
+from respkv.semantics import PARTS_SEMANTICS
 from respkv.storage.damage import RecordLost
 from respkv.wire.reply import EncodedReply, Reply, encode, is_error
 from respkv.wire.streamed_reply import is_long
@@ -61,6 +63,8 @@ def once(keyspace: Keyspace, argv: Argv) -> Reply:
     position = keyspace.context.position
     try:
         reply = called.handler(keyspace, call)
+        if is_logged and keyspace.context.semantics >= PARTS_SEMANTICS:
+            reply = settled(reply)
     except CommandError as error:
         reply = error.without_frames()
     except RecordLost as loss:

@@ -10,7 +10,7 @@ from respkv.commands.generic.keys import in_cluster
 from respkv.commands.generic.sort_incremental import incremental_sort, sort_without_yielding
 from respkv.commands.generic.sort_keys import Options, as_c_string, elements_of, needed_range
 from respkv.commands.key_specs import KeySpec
-from respkv.commands.long_reads import is_long_read
+from respkv.commands.long_reads import is_long_read, replays_older
 from respkv.commands.table import (
     DENYOOM,
     EXPANDS,
@@ -123,7 +123,9 @@ def _sort(keyspace: Keyspace, key: bytes, options: Options) -> Reply:
         isinstance(value, Container)
         and len(value) >= LONG_ITEMS
         and options.store is None
-        and (end - start >= LONG_ITEMS or is_long_read(value, end - start))
+        and (
+            end - start >= LONG_ITEMS or is_long_read(value, end - start) or replays_older(keyspace)
+        )
     ):
         held: list[list[Any]] = []
         looks_up = bool(options.gets) or (options.sorts and options.by is not None)

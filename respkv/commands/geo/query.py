@@ -14,7 +14,7 @@ from respkv.commands.geo.area import Area, Match
 from respkv.commands.geo.basic import distance_reply, parse_point, parse_unit, point_reply
 from respkv.commands.geo.geohash import Point, decode
 from respkv.commands.geo.polygon import Polygon
-from respkv.commands.long_reads import by_rank, is_long_read, view_by_rank
+from respkv.commands.long_reads import by_rank, is_long_read, replays_older, view_by_rank
 from respkv.commands.memory.needs import SCRIPT_COPIES, check_room
 from respkv.commands.table import Argv
 from respkv.errors import BadSyntax, CommandError, HugeCommand, NotAFloat, quoted
@@ -168,7 +168,7 @@ class Search:
         if keyspace.node.memory_room is not None and keyspace.context.effects is not None:
             self._check_memory(keyspace, area)
         held: list[list[Any]] = []
-        count, candidates = self._candidates(area, held)
+        count, candidates = self._candidates(keyspace, area, held)
         if self.target is None:
             steps = self._replies(area, candidates, held)
             is_long = count * self._candidate_cost() >= LONG_CANDIDATES
@@ -184,7 +184,9 @@ class Search:
         self._store(keyspace, self.target, [member for _, member, _ in found], scores)
         return len(found)
 
-    def _candidates(self, area: Area | Polygon, held: list[list[Any]]) -> tuple[int, Candidates]:
+    def _candidates(
+        self, keyspace: Keyspace, area: Area | Polygon, held: list[list[Any]]
+    ) -> tuple[int, Candidates]:
         """Return how many members must be tested at most, and those as they are now."""
         zset = self.zset
         if zset is None:
@@ -195,7 +197,8 @@ class Search:
         candidates = self._reading(zset, cells)
         if count * self._candidate_cost() < LONG_CANDIDATES:
             return count, candidates
-        if self.any:  # the first few usually suffice, and then the others need no copy
+        # With ANY, the first few usually suffice, and then the others need no copy.
+        if self.any and not replays_older(keyspace):
             found: list[Match] = []
             finish(self._collect(area, islice(self._reading(zset, cells), FIRST_STEPS), found))
             if len(found) == self.count:

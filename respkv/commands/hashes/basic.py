@@ -9,7 +9,7 @@ from respkv.commands.common.random_picks import parse_picks, pick_one, picks_fro
 from respkv.commands.common.scan_options import scan_options
 from respkv.commands.common.semantics import accepts_newer_option
 from respkv.commands.hashes.live import live_picks, live_reply
-from respkv.commands.long_reads import Build, reply_of
+from respkv.commands.long_reads import Build, having, reply_of
 from respkv.commands.table import (
     DENYOOM,
     FAST,
@@ -235,7 +235,7 @@ def _reply_of_rows(keyspace: Keyspace, hash_: Hash, build: Build) -> Reply:
     if hash_.count_expired(keyspace.now_ms):
         reply = live_reply(hash_, keyspace.now_ms, build)
     else:
-        reply = reply_of(hash_, 0, len(hash_), build)
+        reply = having(len(hash_), reply_of(hash_, 0, len(hash_), build))
     return reply if isinstance(reply, SteppedReply) else _reply(hash_, reply)
 
 

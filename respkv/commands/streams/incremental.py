@@ -45,11 +45,14 @@ class RangeSnapshot:
         self._view = cast(Stream, stream.view())
         self._start, self._end, self._count = start, end, count
         self._backwards = backwards
+        self._items_min = stream.count_between(start, end, min(count, LONG_ITEMS))
 
     def reply(self) -> SteppedReply:
         """Return an incremental reply with all entries."""
         held: list[list[Any]] = []
-        return SteppedReply(self._steps(held), held)
+        reply = SteppedReply(self._steps(held), held)
+        reply.items_min = self._items_min
+        return reply
 
     def _steps(self, held: list[list[Any]]) -> Steps[list[EntryReply]]:
         entries = yield from self.entries(held)

@@ -9,7 +9,7 @@ from respkv.commands.common.random_picks import parse_picks, pick_one, picks_fro
 from respkv.commands.common.scan_options import scan_options
 from respkv.commands.common.scores import LexRange, Range, ScoreRange, parse_score, parse_scores
 from respkv.commands.common.semantics import accepts_newer_option
-from respkv.commands.long_reads import by_rank, is_long_read, members_by_rank, reply_of
+from respkv.commands.long_reads import by_rank, having, is_long_read, members_by_rank, reply_of
 from respkv.commands.table import DENYOOM, FAST, KEY_ONLY, READONLY, VARIES, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, WrongArity, WrongType
 from respkv.keyspace.event_classes import GENERIC, SORTED_SET
@@ -140,7 +140,8 @@ def range_reply(zset: ZSet, start: int, stop: int, reverse: bool, with_scores: b
     """Return the members with start <= rank < stop as a reply."""
     if is_long_read(zset, stop - start):
         read = by_rank if with_scores else members_by_rank
-        return reply_of(zset, start, stop, partial(_in_direction, reverse, with_scores), read)
+        build = partial(_in_direction, reverse, with_scores)
+        return having(stop - start, reply_of(zset, start, stop, build, read))
     members = zset.order.members(start, stop, reverse)
     return Pairs(members, zset.order.scores(start, stop, reverse)) if with_scores else members
 

@@ -19,7 +19,8 @@ UNION_BYTES_MAX: Final = 12 << 20  # of objects; resizing a larger dict would pa
 def long_reply(operation: Operation, compute: Compute, scanned: list[Operand]) -> Reply:
     """Return the result in the order of its scores."""
     rows, with_scores = SortedRows(1, operation.room), operation.with_scores
-    operation.merges_repeats = sum([operand.size for operand in scanned]) >= LONG_ITEMS
+    examined = sum([operand.size for operand in scanned])
+    operation.merges_repeats = examined >= LONG_ITEMS
 
     def replying() -> Steps[Reply]:
         yield from compute(lambda scores: rows.add(list(zip(scores.values(), scores, strict=True))))
@@ -31,7 +32,7 @@ def long_reply(operation: Operation, compute: Compute, scanned: list[Operand]) -
         return [member for _, member in next(parts)]
 
     parts = rows.parts()
-    return in_steps(replying(), operation.operands(), operation.held)
+    return in_steps(replying(), operation.operands(), examined, operation.held)
 
 
 def long_union(operation: Operation, add: Add) -> Steps[None]:

@@ -8,6 +8,7 @@ from typing import Any, Final
 from respkv.clock import TimeSlice
 from respkv.commands.common.lost_values import lost_error, spread_loss
 from respkv.commands.generic.once import bounded, kept, remember, revived
+from respkv.commands.generic.once_replies import settled
 from respkv.commands.memory.needs import check_fits
 from respkv.commands.table import (
     PUBSUB,
@@ -37,6 +38,7 @@ from respkv.replica.batch import select_in_transaction
 from respkv.replica.client import Client
 from respkv.replica.principal import NODE, NOT_CURRENT, Principal
 from respkv.scripts.queued import CachingScript
+from respkv.semantics import PARTS_SEMANTICS
 from respkv.storage.damage import RecordDamaged, RecordLost, RecordUnreadable
 from respkv.wire.reply import NULL_ARRAY, Replies, Reply, frozen, is_error
 from respkv.wire.streamed_reply import joined
@@ -225,6 +227,8 @@ class Transaction:
                 reply = self._run(keyspace, handler, command_argv)
                 # A read-only transaction is not logged, so it must not advance the position.
                 if keyspace.context.applying:
+                    if self.ticket is not None and keyspace.context.semantics >= PARTS_SEMANTICS:
+                        reply = _settled(reply)
                     keyspace.context.position += 1
             replies.append(reply if keeps_replies else None)
             if self.client is not None:  # as outside a transaction, replay is not timed
@@ -383,6 +387,13 @@ class Transaction:
         if broken and self.client is not None:
             self.uncount(keyspace.node.command_stats)
         return broken
+
+
+def _settled(reply: Reply) -> Reply:
+    try:
+        return settled(reply)
+    except RecordLost as loss:
+        return lost_error(drop_frames(loss))
 
 
 def _counted_as(handler: Handler, argv: list[bytes]) -> Handler:
