@@ -36,6 +36,7 @@ from respkv.node.commands.cluster_replies import nodes_text
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER, LATER_UNTIMED
 from respkv.node.rdb_transfer import USE_EXPORT, send_rdb
+from respkv.replica.apply.transaction import DeferredReply
 from respkv.replica.replica import Replica
 from respkv.wire.reply import OK, Reply
 
@@ -133,14 +134,21 @@ def _open_export(session: Connection, keyspace: Keyspace, argv: Argv) -> Reply:
     value = keyspace.peek(argv[1])
     if not isinstance(value, Collection | Stream):
         return None
-    session.export = opened = KeyExport(value, argv[2], keyspace.now_ms, keyspace.clock_offset_ms)
-    _close_when_unused(session, weakref.ref(opened))
+    opened = KeyExport(value, argv[2], keyspace.now_ms, keyspace.clock_offset_ms)
     deadline_ms = keyspace.deadline(argv[1])
-    return [
+    reply = [
         value.type_name.encode(),
         -1 if isinstance(value, Hash) and value.deadlines is not None else len(value),
         0 if deadline_ms is None else keyspace.to_unix_ms(deadline_ms),
     ]
+
+    def adopt() -> Reply:
+        session.export = opened
+        _close_when_unused(session, weakref.ref(opened))
+        return reply
+
+    # In a speculation, the view may have writes that are never committed.
+    return adopt() if keyspace.context.effects is None else DeferredReply(adopt)
 
 
 def _close_when_unused(session: Connection, reference: Callable[[], KeyExport | None]) -> None:
