@@ -35,6 +35,7 @@ FIRST_CANDIDATES: Final = 16  # with ANY; the steps then double
 FIRST_STEPS: Final = 12  # with ANY, these run without yielding
 EDGES_PER_DISTANCE: Final = 10  # testing this many takes about as long as computing a distance
 STEP_SORTED: Final = 5_000
+SMALLER_AREA: Final = b"Search a smaller area"
 
 Candidates = Iterable[Rows]  # members with their scores, as many at a time as one step tests
 
@@ -160,13 +161,9 @@ class Search:
         """
         if self.count and not self.order and not self.any:
             self.order = ASCENDING
-        area = (
-            Polygon(self.vertices)
-            if self.vertices
-            else Area(self.center, self.is_box, self.width, self.height, self.unit_m)
-        )
+        area = self._area()
         if keyspace.node.memory_room is not None and keyspace.context.effects is not None:
-            self._check_memory(keyspace, area)
+            self._check_memory(keyspace)
         held: list[list[Any]] = []
         count, candidates = self._candidates(keyspace, area, held)
         if self.target is None:
@@ -183,6 +180,13 @@ class Search:
             scores = [score for _, _, score in found]
         self._store(keyspace, self.target, [member for _, member, _ in found], scores)
         return len(found)
+
+    def _area(self) -> Area | Polygon:
+        return (
+            Polygon(self.vertices)
+            if self.vertices
+            else Area(self.center, self.is_box, self.width, self.height, self.unit_m)
+        )
 
     def _candidates(
         self, keyspace: Keyspace, area: Area | Polygon, held: list[list[Any]]
@@ -231,17 +235,21 @@ class Search:
         """Return the work to test one candidate, relative to that for a circle."""
         return 1 + len(self.vertices) // EDGES_PER_DISTANCE
 
-    def _check_memory(self, keyspace: Keyspace, area: Area | Polygon) -> None:
+    def _check_memory(self, keyspace: Keyspace) -> None:
         """Refuse a search that the leader runs before it logs the result, if that may not fit."""
+        if not keyspace.context.applying:
+            check_room(keyspace, self.argv[0].upper(), self.need_bytes(SCRIPT_COPIES), SMALLER_AREA)
+
+    def need_bytes(self, reply_copies: int) -> int:
+        """Estimate the memory for the matches and the reply."""
         zset = self.zset
-        if zset is None or keyspace.context.applying:
-            return
-        rank = zset.order.rank_of_score
-        count = sum([rank(high, False) - rank(low, False) for low, high in area.score_ranges()])
+        if zset is None:
+            return 0
+        rank, ranges = zset.order.rank_of_score, self._area().score_ranges()
+        count = sum([rank(high, False) - rank(low, False) for low, high in ranges])
         kept = min(self.count or count, count)
-        copies = (kept if self.any else count) + SCRIPT_COPIES * kept
-        need_bytes = copies * zset.memory_bytes() // len(zset)
-        check_room(keyspace, self.argv[0].upper(), need_bytes, b"Search a smaller area")
+        copies = (kept if self.any else count) + reply_copies * kept
+        return copies * zset.memory_bytes() // len(zset)
 
     @staticmethod
     def _store(keyspace: Keyspace, key: bytes, members: list[bytes], scores: list[float]) -> None:

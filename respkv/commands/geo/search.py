@@ -1,10 +1,13 @@
 """Geo search commands: GEOSEARCH, GEOSEARCHSTORE and the older GEORADIUS family."""
 
-from respkv.commands.geo.query import Search
+from respkv.commands.geo.query import SMALLER_AREA, Search
 from respkv.commands.key_specs import KeySpec
+from respkv.commands.memory.needs import BUILDS, RULES, Rule
+from respkv.commands.memory.sizes import Size, Sizes
 from respkv.commands.table import DENYOOM, HOST_DEPENDENT, READONLY, WRITE, Argv, command
 from respkv.commands.zsets.basic import lookup_zset
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.zset import ZSet
 from respkv.wire.reply import Reply
 
 
@@ -79,3 +82,24 @@ def _around_member(keyspace: Keyspace, argv: Argv, may_store: bool) -> Reply:
         search.read_radius(3)
     search.read_options(5, may_store)
     return search.run(keyspace)
+
+
+def _searched(sizes: Sizes, keys: list[bytes], argv: Argv) -> Size:
+    """Return the memory of a logged search. One with STORE raises here, and is checked as it runs."""
+    size, name = sizes.of(keys[0]), argv[0].upper()
+    if not isinstance(size.value, ZSet):
+        return size
+    search = Search(size.value, argv)
+    if name == b"GEOSEARCH":
+        search.read_clauses(sizes.keyspace, 2, False)
+    else:
+        radius_at = 3 if b"MEMBER" in name else 4
+        (search.read_point if radius_at == 4 else search.read_member)(2)
+        search.read_radius(radius_at)
+        search.read_options(radius_at + 2, False)
+    return Size(size.count, search.need_bytes(2))
+
+
+# `needs` cannot declare these, because the search imports it.
+for _name in b"GEOSEARCH GEORADIUS GEORADIUS_RO GEORADIUSBYMEMBER GEORADIUSBYMEMBER_RO".split():
+    RULES[_name] = Rule(_searched, BUILDS, SMALLER_AREA, 0, 1)

@@ -76,13 +76,15 @@ def _declare(
         RULES[name] = Rule(select, use, advice, words_min, copies)
 
 
-_declare(b"LPOP RPOP ZPOPMIN ZPOPMAX", selections.counted, STREAMS, LOWER_COUNT, 3)
-_declare(b"LMPOP BLMPOP ZMPOP BZMPOP", selections.by_count_option, STREAMS, LOWER_COUNT, 6)
+_declare(b"LPOP RPOP ZPOPMIN ZPOPMAX", selections.popped, STREAMS, LOWER_COUNT, 3)
+_declare(b"LMPOP BLMPOP ZMPOP BZMPOP", selections.popped, STREAMS, LOWER_COUNT, 6)
 _declare(b"SPOP", selections.counted, REPLIES, LOWER_COUNT, 3, 1)
 _declare(b"XREADGROUP", selections.stream_read, STREAMS, LOWER_COUNT)
 _declare(b"XAUTOCLAIM", selections.claimed, STREAMS, LOWER_COUNT)
 _declare(b"XCLAIM", selections.named, STREAMS, SMALLER_RANGE, 16)
 _declare(b"LRANGE", selections.by_index, STREAMS, SMALLER_RANGE)
+_declare(b"LPOS", selections.positions, REPLIES, LOWER_COUNT, 5)
+_declare(b"KEYS", selections.matching_keys, REPLIES, b"List the keys with SCAN")
 _declare(b"XREAD", selections.stream_read, REPLIES, LOWER_COUNT)
 _declare(b"XRANGE XREVRANGE", selections.stream_range, REPLIES, LOWER_COUNT)
 _declare(b"XPENDING", selections.pending_rows, REPLIES, LOWER_COUNT, 6)
@@ -119,7 +121,7 @@ _WITHOUT_PARSING: Final = (b"JSON.DEL", b"JSON.FORGET", b"JSON.SET", b"JSON.GET"
 _STEPPED: Final = tuple(b"HGETALL HKEYS HVALS SMEMBERS XRANGE XREVRANGE ZRANGE ZREVRANGE".split())
 # These can make much of a small key.
 _MULTIPLYING: Final = frozenset(
-    b"SORT SORT_RO RESTORE RESTORE-ASKING HRANDFIELD SRANDMEMBER ZRANDMEMBER".split()
+    b"KEYS SORT SORT_RO RESTORE RESTORE-ASKING HRANDFIELD SRANDMEMBER ZRANDMEMBER".split()
 )
 
 
@@ -215,7 +217,12 @@ class Need:
             return SCRIPT_COPIES * size.total_bytes
         is_long = size.count >= LONG_ITEMS
         may_stream = use == STREAMS and self.sizes.keyspace.node.semantics >= PARTS_SEMANTICS
-        if may_stream and size.total_bytes > (LARGE_BYTES if is_long else 2 * LARGE_BYTES):
+        # Handlers choose their parts by the mean size.
+        if (
+            may_stream
+            and not size.is_uneven
+            and size.total_bytes > (LARGE_BYTES if is_long else 2 * LARGE_BYTES)
+        ):
             self.has_reply_in_parts = True
             has_ids = name.startswith(b"X") and argv[-1] != b">"
             return LARGE_BYTES + (ID_BYTES * size.count if has_ids else 0)

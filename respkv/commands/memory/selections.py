@@ -3,12 +3,14 @@
 from typing import Final
 
 from respkv.commands.arguments import INT64_MAX, int64_or_none, parse_int64
+from respkv.commands.common.glob import matcher
 from respkv.commands.generic.sort_keys import Pattern
-from respkv.commands.memory.sizes import Size, Sizes, total_of
+from respkv.commands.memory.sizes import STRING_BYTES, Size, Sizes, total_of
 from respkv.commands.streams.ids import parse_end, parse_id, parse_start
 from respkv.commands.streams.reads import ReadOptions
 from respkv.commands.table import Argv
 from respkv.commands.zsets.ranges import ANY, LEX, RANK, SCORE, RangeOptions
+from respkv.keyspace.paged.zset import PagedZSet
 from respkv.keyspace.rdb.streams import STREAM_TYPES
 from respkv.keyspace.type_table.table import estimate_payload_memory
 from respkv.keyspace.types.collection import IndexedContainer
@@ -17,13 +19,16 @@ from respkv.keyspace.types.streams.groups import Group
 from respkv.keyspace.types.streams.stream import MAX_ID, Stream
 from respkv.keyspace.types.values import Container
 from respkv.keyspace.types.zset import ZSet
+from respkv.wire.streamed_reply import LONG_ITEMS
 
 Keys = list[bytes]
 
 EXACT_BYTES: Final = 256 << 10  # a smaller selection is not worth a search for its bounds
 ELEMENT_BYTES: Final = 100
 PENDING_ROW_BYTES: Final = 250
+POSITION_BYTES: Final = 40
 SAMPLES: Final = 16
+MATCH_SAMPLES: Final = 64
 
 
 def option(argv: Argv, name: bytes, default: int, distance: int = 1) -> int:
@@ -61,6 +66,22 @@ def counted(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
     return sizes.of(keys[0]).part(parse_int64(argv[2]))
 
 
+def popped(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
+    """Select as the pops of lists and sorted sets do."""
+    if len(argv) == 3:
+        count, is_last = parse_int64(argv[2]), argv[0].upper() in (b"RPOP", b"ZPOPMAX")
+    else:
+        count, is_last = option(argv, b"COUNT", 1), argv[-3].upper() in (b"RIGHT", b"MAX")
+    found = [_range(sizes.of(key), 0, count, is_last) for key in keys]
+    return max(found, key=lambda size: size.total_bytes)
+
+
+def _range(size: Size, start: int, end: int, is_reversed: bool) -> Size:
+    if is_reversed:
+        return size.between(size.count - end, size.count - start)
+    return size.between(start, end)
+
+
 def picked(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
     """Like `counted`, but a negative count repeats elements."""
     size, count = sizes.of(keys[0]), parse_int64(argv[2])
@@ -81,25 +102,60 @@ def by_index(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
     """Select as LRANGE and GETRANGE do."""
     size = sizes.of(keys[0])
     start, end = bounds(size.count, parse_int64(argv[2]), parse_int64(argv[3]))
-    return size.part(end - start)
+    return size.between(start, end)
 
 
 def sorted_range(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
     """Select as ZRANGE and its relatives do."""
     size = sizes.of(keys[0])
     limited = size.part(option(argv, b"LIMIT", INT64_MAX, 2))
-    if limited.total_bytes < EXACT_BYTES:
+    if limited.total_bytes < EXACT_BYTES and not isinstance(size.value, PagedZSet):
         return limited
     name, zset = argv[0].upper(), size.value
     source, is_reversed = 2 if name == b"ZRANGESTORE" else 1, name.startswith(b"ZREV")
     kind = SCORE if b"BYSCORE" in name else LEX if b"BYLEX" in name else ANY
     options = RangeOptions(argv, source, RANK if name == b"ZREVRANGE" else kind, is_reversed)
     if options.kind == RANK:
-        return by_index(sizes, keys, argv[source - 1 :])
+        start, end = bounds(
+            size.count, parse_int64(argv[source + 1]), parse_int64(argv[source + 2])
+        )
+        return _range(size, start, end, options.reverse)
     if not isinstance(zset, ZSet):
         return limited
     start, stop = options.range.ranks(zset)
-    return limited.part(stop - start - options.offset)
+    skipped = (size.count - stop if options.reverse else start) + options.offset
+    count = min(limited.count, stop - start - options.offset)
+    return _range(size, skipped, skipped + count, options.reverse)
+
+
+def positions(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
+    """Select the matches of LPOS, judging by a sample."""
+    size = sizes.of(keys[0])
+    within = min(option(argv[2:], b"MAXLEN", 0) or INT64_MAX, size.count)
+    count, list_ = min(option(argv[2:], b"COUNT", 1) or INT64_MAX, within), size.value
+    if count >= LONG_ITEMS and isinstance(list_, List):
+        hits = [at for at in _sampled(size.count) if list_.get(at) == argv[2]]
+        count = min(count, _extrapolated(len(hits), size.count))
+    return Size(count, count * POSITION_BYTES)
+
+
+def matching_keys(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
+    """Select as KEYS does, judging by a sample."""
+    database, matches = sizes.keyspace.databases[sizes.db], matcher(argv[1])
+    names = [database.key_at(at) or b"" for at in _sampled(database.size())]
+    lengths = [len(name) for name in names if matches is None or matches(name)]
+    hits = Size(len(lengths), sum(lengths) + STRING_BYTES * len(lengths))
+    return hits.repeated(_extrapolated(hits.count, database.size()))
+
+
+def _sampled(count: int) -> list[int]:
+    """Return positions. A prime stride avoids the period of keys that are created in turn."""
+    return [sample * 2_654_435_761 % count for sample in range(min(count, MATCH_SAMPLES))]
+
+
+def _extrapolated(hits: int, count: int) -> int:
+    """Ignore a single hit, which may be the only match."""
+    return hits * count // min(count, MATCH_SAMPLES) if hits > 1 else hits
 
 
 def sorted_elements(sizes: Sizes, keys: Keys, argv: Argv) -> Size:

@@ -3,6 +3,8 @@
 from typing import Final
 
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.paged.list import PagedList
+from respkv.keyspace.paged.zset import PagedZSet
 from respkv.keyspace.types.collection import IndexedContainer
 from respkv.keyspace.types.hash import Hash
 from respkv.keyspace.types.streams.stream import Stream
@@ -11,6 +13,7 @@ from respkv.keyspace.types.values import Container, Unloaded, Value
 ENTRY_BYTES: Final = 350  # the objects of a stream entry in a reply
 STRING_BYTES: Final = 64
 SMALL_BYTES: Final = 16 << 10  # commands on less data are not estimated
+UNEVEN_BYTES: Final = 1 << 20  # a range may exceed its estimate by this much
 
 
 class Size:
@@ -20,6 +23,17 @@ class Size:
         self.count = count
         self.total_bytes = total_bytes
         self.value = value
+        self.is_uneven: bool = False  # its elements are far larger than the mean of their value
+
+    def between(self, start: int, end: int) -> "Size":
+        """Like `part`, for a range of indexes or ranks, whose exact size a tree knows."""
+        size, value = self.part(end - start), self.value
+        if size.count > 1 and isinstance(value, (PagedList, PagedZSet)):
+            exact = value.size_below(end) - value.size_below(start)
+            if exact > size.total_bytes + UNEVEN_BYTES:
+                size.is_uneven = exact > 2 * size.total_bytes
+                size.total_bytes = exact + STRING_BYTES * size.count
+        return size
 
     def part(self, count: int) -> "Size":
         """Return the size of at most `count` elements of mean size."""

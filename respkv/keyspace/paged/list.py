@@ -108,6 +108,10 @@ class PagedList(List):
             items += self._right[max(start - past, 0) : end - past]
         return items
 
+    def size_below(self, index: int) -> int:
+        """Return the size of the items before an index, without those at the loose ends."""
+        return self._tree.size_below(index - len(self._left))
+
     def _positions_of(self, item: bytes, left: bool, within: int, passed: int = 0) -> Iterator[int]:
         step, step_max = KEPT_ITEMS, self.part_items()
         while passed < within:

@@ -83,6 +83,15 @@ class Tree:
                 rank += counts[slot]
         return rank
 
+    def size_below(self, rank: int) -> int:
+        """Return the size of the items below any rank."""
+        if not 0 < rank < self.count:
+            return self.size if rank > 0 else 0
+        size = total_size(_page(self._descend_to_rank(rank)).items[: self._offset])
+        for level, cached in enumerate(self._path):
+            size += sum(_page(cached).sizes[: self._slots[level]])
+        return size
+
     def find(self, key: bytes) -> bytes | None:
         """Return the item with this key; None if there is none."""
         if not self.count:

@@ -148,6 +148,10 @@ class PagedZSet(ZSet):
         left._recount()
         return left
 
+    def size_below(self, rank: int) -> int:
+        """Return the size of the members and scores below a rank."""
+        return self._tree.size_below(rank)
+
     def probe_member(self, member: bytes, probe: Probe) -> None:
         """Probe a member's record and, unless that is cold, its leaf."""
         cold = len(probe.cold)

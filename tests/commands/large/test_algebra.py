@@ -180,3 +180,13 @@ def test_results_beyond_the_memory_limit_are_stored_and_replayed(tmp_path) -> No
         server.start()
         assert client.zcard("a") == count - 1
         assert server.peak_mebibytes() < limit
+
+
+def test_a_long_read_outlives_its_store_under_a_memory_limit() -> None:
+    keyspace = filled(on_disk(1 << 30, 2).keyspace)
+    keyspace.rearrange()
+    keyspace.backing.budget.is_tight = True
+    with lowered_threshold(True):
+        expected, reply = sent(begin(keyspace, "ZUNION 2 a y")), begin(keyspace, "ZUNION 2 a y")
+        keyspace.backing.close()
+        assert sent(reply) == expected

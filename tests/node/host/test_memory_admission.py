@@ -55,6 +55,36 @@ def test_what_cannot_fit_is_refused_without_an_effect_and_the_advice_works():
         assert len(client.spop("s", 90)) == 90
 
 
+@pytest.mark.slow
+def test_large_elements_among_small_ones_and_searches_are_estimated():
+    with SimulatedServer(*LIMITED) as server:
+        server.use_default_page_limits()
+        client = raw(server.nodes[0])
+        client.rpush("l", *["s"] * 25_000)
+        client.zadd("z", dict.fromkeys(map(str, range(1_000)), 0))
+        for item in ITEMS:
+            client.pipeline().rpush("l", item).geoadd("z", (1, 1, item)).set(item, 1).execute()
+        for refused, admitted in (
+            ("RPOP l 100", "LPOP l 100"),
+            ("LMPOP 1 l RIGHT COUNT 100", "LMPOP 1 l LEFT COUNT 100"),
+            ("ZPOPMAX z 100", "ZPOPMIN z 40"),
+            ("ZREVRANGE z 0 99", "ZRANGE z 0 39"),
+            ("ZREVRANGEBYSCORE z inf 0 LIMIT 0 100", "ZRANGEBYSCORE z 0 inf LIMIT 0 40"),
+            ("KEYS *", "KEYS z*"),
+            ("LPOS l s COUNT 0", "LPOS l t COUNT 0"),
+            ("GEORADIUS_RO z 1 1 30000 km", "GEORADIUS_RO z 9 9 1 km"),
+            (
+                "GEOSEARCH z FROMLONLAT 1 1 BYRADIUS 30000 km",
+                "GEORADIUSBYMEMBER_RO z 999 1 km COUNT 1 ANY",
+            ),
+        ):
+            times = 15 if refused.startswith("LPOS") else 2
+            reply = run(client, f"MULTI, {f'{refused}, ' * times}DEL k, EXEC")
+            assert "raise that limit" in str(reply)[:300], refused
+            reply = run(client, f"MULTI, {admitted}, {admitted}, DEL k, EXEC")
+            assert isinstance(reply, list), (admitted, reply)
+
+
 def test_writes_that_fit_only_one_after_another_all_run():
     with SimulatedServer(*LIMITED, "--maxmemory-clients", "0") as server:
         clients = [raw(server.nodes[0]) for _ in range(5)]
