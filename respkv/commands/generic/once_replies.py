@@ -4,6 +4,7 @@ A reply in steps is never stored, but whether a handler returns one depends on t
 and on the cache. Those differ between replicas, whose records of requests must be equal.
 """
 
+from functools import partial
 from typing import Any, Final
 
 from respkv.wire.reply import (
@@ -49,11 +50,12 @@ def _read_ahead(array: ArrayInParts) -> tuple[ArrayInParts, bool]:
         left -= len(parts[-1])
         size += _bytes_in(parts[-1])
     parts.reverse()
-
-    def take() -> list[Any]:
-        return parts.pop() if parts else array.take()
-
+    take = partial(_next_part, parts, array)
     return ArrayInParts(array.count, take, array.is_set, array.is_pairs), size > ARRAY_BYTES_MAX
+
+
+def _next_part(read: list[list[Any]], rest: ArrayInParts) -> list[Any]:
+    return read.pop() if read else rest.take()
 
 
 def _bytes_in(reply: Reply) -> int:
