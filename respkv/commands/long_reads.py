@@ -1,7 +1,6 @@
 """Reads many elements of a paged collection in steps, from a view of the present moment."""
 
 from collections.abc import Callable
-from functools import partial
 from typing import Any, Final, cast
 
 from respkv.keyspace.keyspace import Keyspace
@@ -95,8 +94,7 @@ def reply_of(
         members, others = read(value, start, end)
         return build(members, others)
     held: Held = []
-    steps = [reading(value, start, end, held, read)]
-    return SteppedReply(_built(steps, held, partial(_of_first, build)), held)
+    return SteppedReply(_built(reading(value, start, end, held, read), held, build), held)
 
 
 def reading(value: Container, start: int, end: int, held: Held, read: Read) -> Steps[Rows]:
@@ -147,18 +145,10 @@ def _collecting(view: Container, start: int, end: int, held: Held, read: Read) -
     return members, others
 
 
-def _of_first(build: Build, found: list[Rows]) -> Reply:
-    return build(found[0][0], found[0][1])
-
-
-def _built(
-    readings: list[Steps[Rows]], held: Held, build: Callable[[list[Rows]], Reply]
-) -> Steps[Reply]:
-    found: list[Rows] = []
-    for steps in readings:
-        found.append((yield from steps))
+def _built(rows: Steps[Rows], held: Held, build: Build) -> Steps[Reply]:
+    found = yield from rows
     held.clear()
-    reply = build(found)
+    reply = build(found[0], found[1])
     if not isinstance(reply, SteppedReply):
         return reply
     try:

@@ -49,9 +49,7 @@ class Database:
         self._expiring_hashes = ExpiringHashes(self.registry)  # stale for the `uncounted` keys
         self.cache = KeyCache(table, self.deadlines, backing.budget, self._expiring_hashes.update)
         self.origins: Origins | None = None  # from an entry's first removal to its end
-        self.misplaced: dict[
-            bytes, None
-        ] = {}  # keys whose values may need another form: `paging.py`
+        self.misplaced: dict[bytes, None] = {}  # their values may need another form: `paging.py`
         # Node-local estimates, not replicated: see `memory_estimate.py` and `lru_lfu.py`.
         self.uncounted: dict[bytes, None] = {}  # keys whose memory estimate is stale
         self.accesses = AccessHistory()

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 
+from respkv.keyspace.cache.cache import Cache, CachedKey
 from respkv.keyspace.flat.columns import Columns
 from respkv.keyspace.flat.forms import columns_of, flattened
 from respkv.keyspace.keyspace import Keyspace
@@ -15,7 +16,7 @@ def change_forms(keyspace: Keyspace, wants_packed: Callable[[], bool]) -> tuple[
     """Ask `wants_packed` for each container; return how many were packed, and how many unpacked."""
     packed = unpacked = 0
     for database in keyspace.databases.values():
-        for key in [cached.key for cached in database.cache.by_key.values()]:
+        for key in [cached.key for cached in cached_keys(database.cache)]:
             value = database.get(key)
             if not isinstance(value, Container):
                 continue
@@ -32,7 +33,7 @@ def flatten_some(keyspace: Keyspace, wants_flat: Callable[[], bool]) -> list[Col
     """Ask `wants_flat` for each value that may be flat, however small; return the new columns."""
     found = []
     for database in keyspace.databases.values():
-        for cached in list(database.cache.by_key.values()):
+        for cached in cached_keys(database.cache):
             if cached.is_pinned or cached.spared or not isinstance(cached.value, Container):
                 continue
             value = cached.value.unpacked()
@@ -40,3 +41,9 @@ def flatten_some(keyspace: Keyspace, wants_flat: Callable[[], bool]) -> list[Col
                 database.change_form(cached.key, flattened(value))
                 found.append(columns_of(cached.value))
     return [columns for columns in found if columns is not None]
+
+
+def cached_keys(cache: Cache) -> list[CachedKey]:
+    """Return all keys in `by_key`, in an order that differs between processes."""
+    parts = [cache.by_key._first, *cache.by_key._shards]
+    return [cached for part in parts for cached in part.values()]

@@ -7,6 +7,7 @@ from respkv.keyspace.iteration import scan_keys
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from tests.keyspace.boxes import Box
+from tests.keyspace.forms import cached_keys
 
 KEYS = [b"key%d" % number for number in range(12)]
 DATABASES = 3
@@ -62,7 +63,7 @@ def check(keyspace: Keyspace) -> None:
     """Check that the three views of a database agree."""
     for database in keyspace.databases.values():
         assert database.size() == len(database.cache.by_position)
-        assert set(database.copy_keys()) == {each.key for each in database.cache.by_key.values()}
+        assert set(database.copy_keys()) == {each.key for each in cached_keys(database.cache)}
         assert all(
             database.cache.position_of(key) == at for at, key in enumerate(database.copy_keys())
         )

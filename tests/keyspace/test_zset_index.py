@@ -21,7 +21,7 @@ def score_of(rng: Random, distinct: int) -> float:
 def check(order: ScoreIndex, entries: SortedList, rng: Random) -> None:
     """Check every query at some random positions and at both ends."""
     count = len(entries)
-    assert len(order) == count
+    assert order._count == count
     assert order.slice(0, count) == list(entries)
     for _ in range(20):
         start, stop = sorted((rng.randrange(count + 1), rng.randrange(count + 1)))
@@ -83,7 +83,7 @@ def test_index_behaves_like_a_sorted_list(distinct: int) -> None:
             del entries[start : start + width]
         check(order, entries, rng)
     assert order.remove_slice(0, len(entries)) == [member for _, member in entries]
-    assert len(order) == 0
+    assert order._count == 0
     assert order.slice(0, 10) == []
     assert order.rank_of_score(1.0, past=True) == order.rank_of_member(1.0, b"m", past=True) == 0
     order.add(2.0, b"again")
@@ -96,10 +96,10 @@ def test_blocks_that_are_emptied_one_by_one() -> None:
     for number in range(3 * BLOCK_MAX):
         assert (
             order.rank_of_member(3.0 * BLOCK_MAX - 1, b"%d" % (3 * BLOCK_MAX - 1), False)
-            == len(order) - 1
+            == order._count - 1
         )
         assert order.pop(0) == (float(number), b"%d" % number)
-    assert len(order) == 0
+    assert order._count == 0
 
 
 def test_freeing_in_slices_drops_everything() -> None:

@@ -49,10 +49,6 @@ class ShardedDict(Generic[K, V]):
         """Free the slots of removed items, which a dict keeps until it grows."""
         self._first, self._shards = self._first.copy(), self._shards if self._sharded else []
 
-    def values(self) -> list[V]:
-        """Return all values, in an order that differs between processes."""
-        return [value for part in [self._first, *self._shards] for value in part.values()]
-
     def __getitem__(self, key: K) -> V:
         value = self.get(key)
         if value is None:

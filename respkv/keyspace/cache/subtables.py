@@ -20,7 +20,8 @@ from respkv.storage.records import SMALL_BYTES_MAX, Fetched, Records
 from respkv.storage.store import FileHold, Store
 from respkv.storage.table import Table, key_in, payload_in
 
-RECENT_BYTES_MAX: Final = 256 << 10  # of records that a subtable without a budget keeps, beside 8
+RECENT_PAGES_MIN: Final = 8  # that a subtable without a budget keeps, whatever their size
+RECENT_BYTES_MAX: Final = 256 << 10  # of the records that it keeps beside those
 DIRTY_FIELDS_MAX: Final = 400_000  # more are written through, as a view copies them in one step
 SLACK_BYTES_MAX: Final = 16 << 20  # the slack is evicted in one step
 COPIED_RECORDS_MAX: Final = 64  # that are dirty, under a memory limit
@@ -93,9 +94,8 @@ class Subtable(Cache):
     def _recent_page(self, name: bytes) -> CachedKey:
         cached = self._recent.get(name)
         if cached is None:
-            if (
-                len(self._recent) - 8
-            ) * self.table.live_bytes > RECENT_BYTES_MAX * self.table.count:
+            mean_bytes = self.table.live_bytes // max(self.table.count, 1)
+            if (len(self._recent) - RECENT_PAGES_MIN) * mean_bytes > RECENT_BYTES_MAX:
                 self._recent.clear()
             self.budget.misses += 1
             position = self.known_position(name)

@@ -111,5 +111,4 @@ class Libraries(VersionedState):
         self.bytes = sum([len(library.code) for library in libraries.values()])
 
     def pack(self) -> list[bytes]:
-        """Return all libraries packed."""
         return [library.pack() for library in self.by_name.values()]

@@ -36,7 +36,6 @@ class IndexDefinitions(VersionedState):
                 self.by_name[strings[0]] = strings[1:]
 
     def pack(self) -> list[bytes]:
-        """Return all definitions packed."""
         return [pack_definition([name, *rest]) for name, rest in self.by_name.items()]
 
 

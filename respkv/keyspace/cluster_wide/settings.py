@@ -43,7 +43,6 @@ class Settings(VersionedState):
                 self.values.pop(name, None)
 
     def pack(self) -> list[bytes]:
-        """Return all options packed."""
         return [
             setting_item(name, version, self.values.get(name))
             for name, version in self.changed_at.items()

@@ -45,7 +45,6 @@ class Users(VersionedState):
                 self.loads = int(loads)
 
     def pack(self) -> list[bytes]:
-        """Return all users packed."""
         items = [name + b" " + rules for name, rules in self.rules.items()]
         return [*items, _files_item(self.loads, self.files)] if self.files else items
 

@@ -14,7 +14,6 @@ from respkv.keyspace.types.hash import Hash
 from respkv.keyspace.types.set import DUMP_HEADER, Set
 from respkv.keyspace.types.values import Container
 from respkv.keyspace.types.zset import ZSet
-from respkv.keyspace.types.zset_index import Entry
 
 
 class FlatHash(Hash):
@@ -111,11 +110,6 @@ class FlatSet(Set):
             for member in members:
                 self.columns.names = self.columns.names.put(-1, member)
 
-    def pop(self, position: int) -> bytes:
-        member = self.rows(position, position + 1)[0][0]
-        self.remove(member)
-        return member
-
 
 class FlatZSet(ZSet):
     """Has no index of its scores."""
@@ -160,17 +154,6 @@ class FlatZSet(ZSet):
         else:
             columns.names, columns.scores = columns.names.put(-1, member), columns.scores + packed
         return columns.recount(self, len(member)) > count
-
-    def pop_some(self, count: int, lowest: bool) -> list[Entry]:
-        start = 0 if lowest else max(len(self) - count, 0)
-        popped = self.order.slice(start, start + count, not lowest)
-        for _, member in popped:
-            self.remove(member)
-        return popped
-
-    def remove_slice(self, start: int, stop: int) -> None:
-        for member in self.order.members(start, stop):
-            self.remove(member)
 
     def without(self, start: int, stop: int) -> ZSet:
         return cast(ZSet, self.unpacked()).without(start, stop)

@@ -175,9 +175,6 @@ class Document(Container):
             self._text = print_json(self._tree[0])
         return self._text
 
-    def free_some(self, items: int) -> int:
-        return 0
-
 
 class _ParsedDocuments:
     """Bounds the trees in memory, which take about five times as much as their text."""

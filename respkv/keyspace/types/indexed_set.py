@@ -21,13 +21,10 @@ class IndexedSet:
     def __len__(self) -> int:
         return len(self.items)
 
-    def add(self, item: bytes) -> bool:
-        """Append `item` unless it is there already; return whether it was appended."""
-        if item in self.positions:
-            return False
+    def add(self, item: bytes) -> None:
+        """Append a new item."""
         self.positions[item] = len(self.items)
         self.items.append(item)
-        return True
 
     def extend(self, items: list[bytes]) -> None:
         """Append items, all distinct and new."""

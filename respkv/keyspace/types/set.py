@@ -46,9 +46,11 @@ class Set(IndexedContainer):
     def _append(self, members: list[bytes]) -> None:
         """Like `extend`, without counting their bytes or updating the high-water marks."""
 
-    @abstractmethod
     def pop(self, position: int) -> bytes:
         """Remove and return the member at a position."""
+        member = self.rows(position, position + 1)[0][0]
+        self.remove(member)
+        return member
 
     def add(self, member: bytes) -> bool:
         """Add `member`; return whether it is new."""

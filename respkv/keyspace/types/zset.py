@@ -63,20 +63,25 @@ class ZSet(IndexedContainer):
         """Give `member` this score; return whether the member is new."""
 
     @abstractmethod
-    def pop_some(self, count: int, lowest: bool) -> list[Entry]:
-        """Remove and return at most `count` entries of one end, the outermost first."""
-
-    @abstractmethod
-    def remove_slice(self, start: int, stop: int) -> None:
-        """Remove the members of ranks start <= rank < stop."""
-
-    @abstractmethod
     def without(self, start: int, stop: int) -> "ZSet":
         """Return a new sorted set without the ranks start <= rank < stop, in log order."""
 
     def add_new(self, members: list[bytes], scores: list[float]) -> bool:
         """Add all members at once if they are new and that is faster; return whether it did."""
         return False
+
+    def pop_some(self, count: int, lowest: bool) -> list[Entry]:
+        """Remove and return at most `count` entries of one end, the outermost first."""
+        start = 0 if lowest else max(len(self) - count, 0)
+        popped = self.order.slice(start, start + count, not lowest)
+        for _, member in popped:
+            self.remove(member)
+        return popped
+
+    def remove_slice(self, start: int, stop: int) -> None:
+        """Remove the members of ranks start <= rank < stop."""
+        for member in self.order.members(start, stop):
+            self.remove(member)
 
     def contains(self, member: bytes) -> bool:
         return self.score(member) is not None

@@ -61,9 +61,6 @@ class ScoreIndex(ScoreOrder):
         self._first_members: list[bytes] = []
         self._sums: list[int] = []  # total length of each group; empty until a rank is asked for
 
-    def __len__(self) -> int:
-        return self._count
-
     def first_score(self) -> float:
         """Return the lowest score; there must be an entry."""
         return self._first_scores[0]

@@ -6,6 +6,7 @@ from respkv.keyspace.flat.forms import columns_of
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.values import Container
 from respkv.simulation.violation import Violation
+from tests.keyspace.forms import cached_keys
 
 
 def check_cache_counters(keyspace: Keyspace) -> None:
@@ -28,14 +29,14 @@ def _check_cache(cache: Cache, lists: list[KeyList]) -> None:
     _expect("keys", len(cache.by_key), sum([len(each.keys) for each in lists]))
     for each in lists:
         _expect("cached bytes", each.size, sum([cached.size for cached in each.keys]))
-    epochs = [cached.dirty_in for cached in cache.by_key.values() if cached.dirty_in != CLEAN]
+    epochs = [cached.dirty_in for cached in cached_keys(cache) if cached.dirty_in != CLEAN]
     _expect("dirty keys", cache.dirty_count, len(epochs))
     if cache.pending_count:
         _expect("pending keys", cache.pending_count, len(epochs) - epochs.count(cache.epoch))
 
 
 def _check_key_cache(cache: KeyCache) -> None:
-    pinned, keys = cache.pinned, list(cache.by_key.values())
+    pinned, keys = cache.pinned, cached_keys(cache)
     _check_cache(cache, [cache._evictable, pinned.paged, pinned.whole])
     stored = sum([cached.stored_size for cached in keys])
     _expect("stored bytes", cache.stored_bytes, cache._cold_bytes + stored)

@@ -149,7 +149,6 @@ class Node(Container):
         self._copy_entries_of(self)
 
     def copy(self) -> "Node":
-        """Return an independent copy."""
         other = Node(self.first, self.fields)
         other._copy_entries_of(self)
         other.last, other.deleted, other.live = self.last, self.deleted, self.live
@@ -214,7 +213,6 @@ class Node(Container):
         return items
 
     def memory_bytes(self) -> int:
-        """Return the node's estimated memory."""
         return NODE_BYTES + len(self.data) + ENTRY_BYTES * len(self.ends)
 
     def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
