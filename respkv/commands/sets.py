@@ -6,9 +6,15 @@ from typing import Final, cast
 
 from respkv.commands.algebra import long_sets
 from respkv.commands.algebra.results import store
-from respkv.commands.algebra.scans import FIRST_CANDIDATES, SEPARATE_MAX, common_count
+from respkv.commands.algebra.scans import SEPARATE_MAX, common_count
 from respkv.commands.arguments import glance_at, parse_natural, parse_positive
-from respkv.commands.common.operands import Operand, are_long, filtered, operands_at
+from respkv.commands.common.operands import (
+    FIRST_CANDIDATES,
+    Operand,
+    are_long,
+    filtered,
+    operands_at,
+)
 from respkv.commands.common.random_picks import parse_picks, pick, pick_one, picks_from
 from respkv.commands.common.scan_options import scan_options
 from respkv.commands.common.semantics import semantics_in_use

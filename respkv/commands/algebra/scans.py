@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final, cast
 
 from respkv.commands.algebra.seen import seen_members
-from respkv.commands.common.operands import Operand, filtered
+from respkv.commands.common.operands import FIRST_CANDIDATES, Operand, count_at_once, filtered
 from respkv.commands.long_reads import Held, replays_older
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.collection import IndexedContainer
@@ -15,7 +15,6 @@ from respkv.wire.reply import Reply, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS
 
 STEP_LOOKUPS: Final = 1_024
-FIRST_CANDIDATES: Final = 64  # beyond a LIMIT
 PARTS_PER_LOAD: Final = 16  # together they are larger than an operand that stays on disk
 SAMPLED_LOOKUPS: Final = 16
 SEPARATE_MAX: Final = 2  # more small subtrahends are merged
@@ -57,9 +56,13 @@ def in_steps(steps: Steps[Any], operands: list[Operand], examined: int, held: He
 
 
 def scanning(
-    operand: Operand, visit: Visit, searched: Sequence[Operand] = (), wanted: int = 0
+    operand: Operand,
+    visit: Visit,
+    searched: Sequence[Operand] = (),
+    wanted: int = 0,
+    start: int = 0,
 ) -> Steps[None]:
-    """Pass the rows of an operand to `visit`, which looks them up in the `searched` operands.
+    """Pass the rows from `start` on to `visit`, which looks them up in the `searched` operands.
 
     If about `wanted` rows may be enough, the first part is that small.
     """
@@ -71,7 +74,7 @@ def scanning(
             most *= PARTS_PER_LOAD
         else:
             most = min(most, max(STEP_LOOKUPS // (len(searched) + 1), FIRST_CANDIDATES))
-    start, count = 0, min(wanted + FIRST_CANDIDATES, most) if wanted else most
+    count = min(wanted + FIRST_CANDIDATES, most) if wanted else most
     while start < operand.size:
         end = min(start + count, operand.size)
         if operand.deferred is not None:
@@ -129,20 +132,17 @@ def common_count(operands: list[Operand], limit: int) -> Reply:
     limit = min(limit or first.size, first.size)
     if not others and not replays_older(first.keyspace):
         return limit
-    found = examined = 0
+    found, examined = count_at_once(first, others, limit)
+    if found >= limit or examined == first.size:
+        return min(found, limit)
 
     def count(members: list[bytes], _: Any) -> bool:
-        nonlocal found, examined
+        nonlocal found
         found += len(filtered(members, others, True))
-        examined += len(members)
         return found >= limit
 
     def counting() -> Steps[int]:
-        yield from scanning(first, count, others, limit)
+        yield from scanning(first, count, others, limit, examined)
         return min(found, limit)
 
-    steps = counting()
-    while max(limit, examined) < LONG_ITEMS:
-        if next(steps, None) is None:
-            return min(found, limit)
-    return in_steps(steps, operands, limit, [])
+    return in_steps(counting(), operands, limit, [])

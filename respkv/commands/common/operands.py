@@ -13,6 +13,7 @@ from respkv.wire.streamed_reply import LONG_ITEMS
 
 CACHE_SHARE: Final = 4  # one command brings about this fraction of the cache into it
 LONG_BYTES: Final = 8 << 20
+FIRST_CANDIDATES: Final = 64  # beyond a LIMIT
 
 
 class Operand:
@@ -65,6 +66,24 @@ def filtered(members: list[bytes], operands: list[Operand], is_present: bool) ->
         if members:
             members = operand.load().keeping(members, is_present)
     return members
+
+
+def count_at_once(first: Operand, others: list[Operand], limit: int) -> tuple[int, int]:
+    """Count common members up to about `limit`, as far as that needs no long read.
+
+    Return the count, and how many members of `first` were examined.
+    """
+    if limit >= LONG_ITEMS or any([operand.is_on_disk() for operand in [first, *others]]):
+        return 0, 0
+    value, found, examined = first.load(), 0, 0
+    step = min(limit + FIRST_CANDIDATES, value.part_items())
+    while found < limit and examined < min(first.size, LONG_ITEMS):
+        if examined:
+            first.note_progress()
+        end = min(examined + step, first.size, LONG_ITEMS)
+        found += len(filtered(value.rows(examined, end)[0], others, True))
+        examined = end
+    return found, examined
 
 
 def operands_at(keyspace: Keyspace, keys: list[bytes], types: tuple[str, ...]) -> list[Operand]:

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable
 from functools import partial
 from math import copysign, isnan
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from respkv.commands.algebra.buffers import Room
 from respkv.commands.algebra.results import ZSetResult
@@ -197,7 +197,7 @@ class Source:
         if self.ignores_scores or not scores:
             return [weight] * len(members)
         if weight == 1.0:
-            return list(scores)
+            return cast("Iterable[float]", scores)
         weighted = [weight * score for score in scores]
         return [0.0 if isnan(at) else at for at in weighted] if zero_for_nan else weighted
 

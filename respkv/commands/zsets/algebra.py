@@ -4,8 +4,8 @@ from functools import partial
 from operator import attrgetter
 
 from respkv.commands.algebra.results import ZSetResult, store
-from respkv.commands.algebra.scans import common_count
-from respkv.commands.common.operands import are_long
+from respkv.commands.algebra.scans import SEPARATE_MAX, common_count
+from respkv.commands.common.operands import are_long, filtered
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import DENYOOM, EXPANDS, READONLY, WRITE, Argv, command
 from respkv.commands.zsets.aggregate import Compute, Operation
@@ -38,9 +38,15 @@ def zinter(keyspace: Keyspace, argv: Argv) -> Reply:
          specs=(KeySpec("RO access", (1, 0, 1), counted=True),))  # fmt: skip
 def zdiff(keyspace: Keyspace, argv: Argv) -> Reply:
     operation = Operation(keyspace, argv, 1)
-    if are_long(scanned := operation.operands()[:1]):
-        return long_reply(operation, operation.difference, scanned)
-    return _reply(operation, _collected(operation.difference))
+    first, *others = operation.operands()
+    if are_long([first]):
+        return long_reply(operation, operation.difference, [first])
+    if len(others) > SEPARATE_MAX:
+        return _reply(operation, _collected(operation.difference))
+    members, scores = first.load().rows(0, first.size)
+    by_member = dict(zip(members, scores or [1.0] * first.size, strict=True))
+    left = filtered(members, others, False)
+    return _reply(operation, {member: by_member[member] for member in left})
 
 
 @command(arity=-4, flags=WRITE | DENYOOM | EXPANDS, group="sorted-set",
@@ -83,7 +89,7 @@ def _collected(compute: Compute) -> dict[bytes, float]:
 
 
 def _reply(operation: Operation, result: dict[bytes, float]) -> Reply:
-    entries = sorted([(score, member) for member, score in result.items()])
+    entries = sorted(zip(result.values(), result, strict=True))
     members = [member for _, member in entries]
     return Pairs(members, [score for score, _ in entries]) if operation.with_scores else members
 

@@ -124,8 +124,8 @@ class RangeOptions:
             return zset_of([], [])
         if zset.is_paged() and stop - start > zset.part_items():
             return copy_of_ranks(keyspace, zset, start, stop, self.reverse)
-        entries = zset.order.slice(start, stop, self.reverse)
-        return zset_of([member for _, member in entries], [score for score, _ in entries])
+        members = zset.order.members(start, stop, self.reverse)
+        return zset_of(members, zset.order.scores(start, stop, self.reverse).tolist())
 
     def reply(self, keyspace: Keyspace, key: bytes) -> Reply:
         """Return the members in the range as a reply, with their scores if requested."""

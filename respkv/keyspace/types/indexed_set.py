@@ -104,9 +104,10 @@ class IndexedSet:
             freed = min(count, len(self.items))
             del self.items[-freed:]
             return freed
-        for freed in range(count):
-            if not self.positions:
-                return freed
+        if (freed := len(self.positions)) <= count:
+            self.positions.clear()
+            return freed
+        for _ in range(count):
             self.positions.popitem()
         return count
 

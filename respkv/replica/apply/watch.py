@@ -48,11 +48,12 @@ class Watch:
 
     def run(self, keyspace: Keyspace, argv: list[bytes]) -> Reply:
         """Watch the keys in argv[1:]."""
-        for key in argv[1:]:
+        keys = argv[1:] if len(argv) == 2 else list(dict.fromkeys(argv[1:]))
+        for key in keys:
             keyspace.holds(key)  # raises LogTimeBehind if log time must advance to decide expiry
         if self._added is None:
             known = self._watches.positions
-            self._added = [key for key in dict.fromkeys(argv[1:]) if (self._db, key) not in known]
+            self._added = [key for key in keys if (self._db, key) not in known]
         for key in self._added:
             self._watches.record(keyspace, self._db, key)
         return "OK"
