@@ -22,7 +22,8 @@ PIPELINE_SECONDS = 0.01
 PIPELINE_CALLS_MAX = 100
 FILL_BYTES = 20_000  # in one pipeline
 SLOW_SECONDS = 0.25  # a call that takes longer is not repeated
-SETTLED_SECONDS = 0.002  # of CPU time in a tick
+SETTLED_SECONDS = 0.002  # a cheaper call leaves little to the background
+IDLE_SECONDS = 0.005  # of CPU time in a tick; the timers of an idle server take 1 to 4 ms
 SETTLING_TICKS_MAX = 50
 _LUA = "EVAL return(redis.call(unpack(ARGV))) 1 k "
 
@@ -111,8 +112,11 @@ def _mean_cost(sessions: list[Session], calls: Iterator[str], number: int) -> Co
 
 def _usual_cost(sessions: list[Session], calls: Iterator[str], is_once: bool) -> Costs:
     """A single call counts with the work that it leaves to the background."""
-    costs = _send(sessions, [next(calls)])
-    if is_once or max(costs) > SLOW_SECONDS:
+    first = [next(calls)]
+    if is_once:  # one at a time, or a build's background work would pass during the next one's call
+        return [sum(_send([each], first) + _settle([each])) for each in sessions]
+    costs = _send(sessions, first)
+    if max(costs) > SLOW_SECONDS:
         return _total([costs, _settle(sessions)], 1)
     samples = []
     for _ in range(PIPELINES):
@@ -140,11 +144,11 @@ def _save(sessions: list[Session]) -> None:
 
 
 def _settle(sessions: list[Session]) -> Costs:
-    """Wait for work in the background, such as freeing a value, and return its CPU time."""
+    """Wait for background work, such as freeing a value; return its CPU time above idleness."""
     ticks: list[Costs] = []
     while not ticks or (any(ticks[-1]) and len(ticks) < SETTLING_TICKS_MAX):
         before = {each.server: each.server.cpu_seconds() for each in sessions}
         time.sleep(TICK_SECONDS)
         used = [server.cpu_seconds() - seconds for server, seconds in before.items()]
-        ticks.append([seconds if seconds > SETTLED_SECONDS else 0 for seconds in used])
+        ticks.append([max(seconds - IDLE_SECONDS, 0) for seconds in used])
     return _total(ticks, 1)

@@ -43,6 +43,12 @@ _FREQUENT = (
 )
 # Without writes beside them, these need ReadIndex rounds.
 _READS = ("GET @", "MGET @ @n @m", "HGETALL @j", "TTL @e", "LRANGE @l 0 9", "ZRANGE @z 0 9")
+# So short that an unoptimized function shows in their cost.
+_SHORT = (
+    *("WATCH a", "UNWATCH", "RENAME l m", "RENAME m l", "LPOS l 5", "LPUSH l a", "BRPOP l 1"),
+    *("XADD x %-1 f v", "XCLAIM x g c 0 %-1 FORCE", "XACK x g %-1", "XTRIM x MINID %"),
+    "SINTERCARD 2 s t LIMIT 1",
+)
 # The groups that `bench.cliffs` has no cases for.
 _OTHER_GROUPS = (
     *("WATCH a", "MULTI", "INCR a", "EXEC", "SUBSCRIBE news", "UNSUBSCRIBE news", "INFO"),
@@ -112,6 +118,15 @@ def run_every_command(client: Client, size: int, repeats: int) -> None:
             unit[-1][-1] = client.call("DUMP", unit[-1][-1][6:-1])
         _exchange([(client, unit)])
     send(client, _OTHER_GROUPS * repeats)
+
+
+def run_short_commands(client: Client, repeats: int) -> None:
+    """Repeat some commands that the workloads lack."""
+    items = " ".join(map(str, range(200)))
+    send(client, [f"{head} {items}" for head in ("RPUSH l", "SADD s", "SADD t")])
+    send(client, ["XGROUP CREATE x g 0 MKSTREAM"])
+    for number in range(repeats):
+        _exchange([(client, [line.replace("%", str(number)).encode().split() for line in _SHORT])])
 
 
 def _cases(size: int, repeats: int) -> Iterator[Unit]:
