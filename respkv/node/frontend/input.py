@@ -150,7 +150,8 @@ class ConnectionInput(Dispatcher):
 
     def _read_ahead(self) -> None:
         node = self.node
-        if node.cluster is not None and self._waiting is None and not self._read_pause_reasons:
+        # After `self._waiting is None`, compiled code would insist on None despite `wait`.
+        if node.cluster is not None and not self.is_waiting and not self._read_pause_reasons:
             self.wait()
             self._reading_ahead = self._waiting
             end = partial(self._end_read_ahead, self._waiting)
