@@ -295,6 +295,32 @@ def test_planted_bugs_that_are_out_of_date_are_refused() -> None:
     assert bug.coding_error("E   TypeError: None\nE   NameError: old\n") == "NameError: old"
 
 
+def attributes_known_to_be_none(test: ast.expr) -> list[str]:
+    match test:
+        case ast.BoolOp(ast.And(), values):
+            return [name for value in values for name in attributes_known_to_be_none(value)]
+        case ast.Compare(ast.Attribute() as left, [ast.Is()], [ast.Constant(None)]):
+            return [ast.unparse(left)]
+    return []
+
+
+def test_compiled_code_reads_no_attribute_that_it_found_to_be_none() -> None:
+    """mypy keeps that type across calls. If one sets the attribute, mypyc raises a TypeError."""
+    found = []
+    for path in compiled_modules():
+        for branch in (node for node in nodes_of(path) if isinstance(node, ast.If)):
+            for name in attributes_known_to_be_none(branch.test):
+                uses = {
+                    type(node.ctx)
+                    for statement in branch.body
+                    for node in ast.walk(statement)
+                    if isinstance(node, ast.Attribute) and ast.unparse(node) == name
+                }
+                if uses == {ast.Load}:
+                    found.append(f"{name_of(path)}:{branch.lineno}: {name}")
+    assert found == []
+
+
 def test_compiled_code_consumes_each_generator_expression_at_once() -> None:
     """mypyc evaluates one like a list, so the two builds would differ in when its items are made."""
     consumers = {"all", "any", "max", "min", "next", "sum", "tuple"}
