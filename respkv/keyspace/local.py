@@ -88,6 +88,11 @@ class NodeEnvironment:
         # Receives each command that a script calls; None if there is no MONITOR.
         self.on_script_call: Callable[[int, list[bytes]], None] | None = None
 
+    def note_progress(self) -> None:
+        """Tell the watchdog that a long command has completed a part of its work."""
+        if self.on_progress is not None:
+            self.on_progress()
+
     def count_cross_slot(self, name: str) -> None:
         """Count a call for `respkv cluster shard --dry-run`."""
         if self.cross_slot:

@@ -107,8 +107,7 @@ def copy_of_ranks(
         for first in reversed(firsts) if reverse else firsts:
             entries = zset.order.slice(first, min(first + firsts.step, stop), reverse)
             result.extend({member: score for score, member in entries})
-            if keyspace.node.on_progress is not None:
-                keyspace.node.on_progress()
+            keyspace.node.note_progress()
         return result.finish()
 
 

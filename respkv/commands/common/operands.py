@@ -47,8 +47,7 @@ class Operand:
 
     def note_progress(self) -> None:
         """Tell the node that a part of it was processed, and more follow."""
-        if self.keyspace.node.on_progress is not None:
-            self.keyspace.node.on_progress()
+        self.keyspace.node.note_progress()
 
 
 def are_long(operands: list[Operand]) -> bool:

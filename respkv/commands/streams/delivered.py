@@ -18,6 +18,7 @@ from respkv.wire.reply import LARGE_BYTES, NULL_ARRAY, ArrayInParts, Reply
 from respkv.wire.streamed_reply import LONG_ITEMS
 
 READ_BYTES: Final = 32 << 10  # at a time
+PROGRESS_ENTRIES: Final = 1_024
 FRAME_BYTES: Final = 6  # the least that RESP adds to a string
 _PENDING: Final = Struct("<16sqq")  # ID, idle time, deliveries
 
@@ -48,7 +49,7 @@ class Delivered:
         self, entry_id: int, items: list[bytes] | None, idle_ms: int = 0, deliveries: int = 0
     ) -> None:
         """Add a pending entry; a deleted one has no `items`."""
-        self.count += 1
+        self._count_one()
         if self._pending is not None:
             self._pending += _PENDING.pack(entry_id.to_bytes(16, "big"), idle_ms, deliveries)
             return
@@ -57,7 +58,7 @@ class Delivered:
 
     def add_id(self, entry_id: int) -> None:
         """Add to a reply that has only IDs."""
-        self.count += 1
+        self._count_one()
         self._entries.append(format_id(entry_id))
 
     def add_new(self, start: int, entries: list[Entry]) -> None:
@@ -78,6 +79,11 @@ class Delivered:
             return self._entries
         parts = self._parts(shared_view(self._keyspace, self._stream), self._pending)
         return ArrayInParts(self.count, lambda: next(parts))
+
+    def _count_one(self) -> None:
+        self.count += 1
+        if not self.count % PROGRESS_ENTRIES:
+            self._keyspace.node.note_progress()
 
     def _formatted(
         self, entry_id: int, items: list[bytes] | None, idle_ms: int, deliveries: int

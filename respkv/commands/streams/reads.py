@@ -339,6 +339,7 @@ def _read_new(
             break
         group = page_group(stream, group.name)
         consumer = group.consumers[consumer.name]
+        keyspace.node.note_progress()
     keyspace.record_change(b"xreadgroup", key)
 
 
