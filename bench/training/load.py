@@ -129,6 +129,17 @@ def run_short_commands(client: Client, repeats: int) -> None:
         _exchange([(client, [line.replace("%", str(number)).encode().split() for line in _SHORT])])
 
 
+def run_medium_collections(client: Client) -> None:
+    """Use more collections than a cache of 1 MiB holds as objects, so that they are flat."""
+    pairs = " ".join([f"{number} m{number}" for number in range(60)])
+    fills = (f"ZADD z@ {pairs}", f"HSET h@ {pairs}", f"SADD s@ {pairs}")
+    calls = ("ZADD z@ 99 new", "ZREMRANGEBYRANK z@ -1 -1", "ZRANGE z@ 50 inf BYSCORE")
+    calls_by_name = ("HSET h@ 5 v", "HGET h@ 7", "SADD s@ new", "SREM s@ new")
+    for lines in [fills, *[calls + calls_by_name] * 7]:
+        for key in range(300):
+            _exchange([(client, [line.replace("@", str(key)).encode().split() for line in lines])])
+
+
 def _cases(size: int, repeats: int) -> Iterator[Unit]:
     cases = [case for case in (*COMMANDS, *LIBRARIES) if case.sizes]
     for name in sorted({name for case in cases for name in fixtures_of(case)}):

@@ -39,6 +39,7 @@ def train(repeats: int) -> None:
             load.run_every_command(client, size=600, repeats=1)  # too large for packed forms
             load.send(client, ["CONFIG SET cache-memory 1mb"])
             load.run_beyond_cache(client, keys=2_000 * repeats)
+            load.run_medium_collections(client)
             load.send(client, ["DEBUG PAGE-LIMITS 256 4096"])
             load.run_backlogs(client, jobs=2_500 * repeats)
         _with_feed_and_eviction(Path(scratch, "always_standalone"), UNITS * repeats // 2)
