@@ -110,6 +110,7 @@ class AdmissionQueue:
     def note_behind(self) -> None:
         """Handle a write that has waited for much work of this node's clients."""
         self.activate()
+        self._needed_ms = self._runtime.fast_monotonic_ms()
         self._rounds.use_up()  # its commands may cost more than those of the last round
 
     def activate(self) -> None:
