@@ -145,8 +145,8 @@ class Connection(ConnectionOutput):
 
     def _note_queued_input(self) -> None:
         self.node.admission.note_input(self)
-        is_tight = self.node.client_memory.is_tight
-        if self._backlog.size > (CHUNK_BYTES if is_tight else QUEUED_BYTES_MAX):
+        bytes_max = CHUNK_BYTES if self.node.client_memory.is_tight else QUEUED_BYTES_MAX
+        if self._backlog.size > bytes_max or self._is_backlog_high():
             self._pause_reading(ADMISSION)
 
     def _check_input(self) -> None:
