@@ -9,7 +9,7 @@ from respkv.keyspace.snapshots.checkpoints import KeyspaceCheckpoint, opening_ch
 from respkv.keyspace.snapshots.state import state_digest
 from respkv.steps import Work, finish
 from respkv.storage.table import Table
-from tests.simulation.checkers.cache_counters import check_cache_counters
+from tests.storage.cache_counters import check_cache_counters
 from tests.storage.driver import Driver
 
 

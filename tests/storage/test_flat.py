@@ -4,7 +4,7 @@ import pytest
 
 from respkv.keyspace.flat.columns import SCANS_MAX
 from respkv.keyspace.flat.forms import columns_of, may_thaw
-from tests.simulation.checkers.cache_counters import check_cache_counters
+from tests.storage.cache_counters import check_cache_counters
 from tests.storage.pair import Pair
 
 KEYS = 10

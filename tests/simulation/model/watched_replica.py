@@ -30,8 +30,8 @@ from respkv.replica.replica import Replica
 from respkv.simulation.violation import Violation
 from respkv.wire.run import Run
 from tests.keyspace.forms import change_forms, flatten_some
-from tests.simulation.checkers.cache_counters import check_cache_counters
 from tests.simulation.model.connection import ObservedConnection
+from tests.storage.cache_counters import check_cache_counters
 
 if TYPE_CHECKING:
     from tests.simulation.model.invariants import PartitionInvariants
