@@ -58,8 +58,8 @@ class BoxType(DataType):
         _, content, _ = reader.length(), reader.string(), reader.length()
         return content
 
-    def dump_rdb(self, content, version):
-        return b"\7%b\5%b\0" % (pack_length(self.rdb_kinds[0]), pack_string(content))
+    def rdb_parts(self, content, version):
+        yield b"\7%b\5%b\0" % (pack_length(self.rdb_kinds[0]), pack_string(content))
 
     def value_of(self, content):
         return Box(content.split(b","))

@@ -3,9 +3,10 @@
 Each type of the format adds to the one before it.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
+from dataclasses import dataclass
 from itertools import groupby
-from typing import Final, NamedTuple
+from typing import Final
 
 from respkv.clock import shifted_ms
 from respkv.errors import BadDataFormat
@@ -17,8 +18,17 @@ from respkv.keyspace.rdb.stream_entries import (
     pack_entries,
     read_entries,
 )
-from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_2, REDIS_8_6, REDIS_8_8, is_valkey
-from respkv.keyspace.types.streams.groups import NEVER, PIECE_ENTRIES, Group, hashed_id
+from respkv.keyspace.rdb.versions import REDIS_7_2, REDIS_8_6, REDIS_8_8, is_valkey
+from respkv.keyspace.types.streams.groups import (
+    NEVER,
+    PIECE_ENTRIES,
+    UNKNOWN,
+    Consumer,
+    Delivery,
+    Group,
+    hashed_id,
+)
+from respkv.keyspace.types.streams.node import signed_difference
 from respkv.keyspace.types.streams.producers import (
     DURATION_MAX_S,
     MAXSIZE_MAX,
@@ -39,96 +49,24 @@ _TRAILER: Final = b"respkv:active-times"
 _U64: Final = (1 << 64) - 1
 _I64_END: Final = 1 << 63
 
-Listpack = tuple[int, bytes]  # with its base id
 
-
-class Pending:
-    """An entry that was delivered and not acknowledged; a released one has no consumer."""
-
-    def __init__(
-        self, entry_id: int, time_ms: int, deliveries: int, consumer: bytes | None = None
-    ) -> None:
-        self.entry_id = entry_id
-        self.time_ms = time_ms
-        self.deliveries = deliveries
-        self.consumer = consumer
-
-
-class StoredPending:
-    """The pending entries of a group that does not change, which are read on demand."""
-
-    def __init__(self, group: Group) -> None:
-        self.group, self.shift_ms = group, 0
-
-    def __len__(self) -> int:
-        return len(self.group.pending)
-
-    def __iter__(self) -> Iterator[Pending]:
-        start = 0
-        while ids := self.group.pending.not_below(start, PIECE_ENTRIES):
-            yield from map(self.entry, ids)
-            start = ids[-1] + 1
-
-    def entry(self, entry_id: int) -> Pending:
-        """Return one of them."""
-        at = self.group.deliveries[hashed_id(entry_id)]
-        if at.consumer is self.group.released:
-            return Pending(entry_id, at.time_ms, at.count)
-        return Pending(entry_id, shifted_ms(at.time_ms, self.shift_ms), at.count, at.consumer.name)
-
-
-class NeutralConsumer(NamedTuple):
-    """A consumer, with its last attempt and its last success."""
-
-    name: bytes
-    seen_ms: int
-    active_ms: int
-
-
-class NeutralGroup:
-    """A consumer group; `entries_read` is None if the format lacks it, -1 if it is unknown."""
-
-    def __init__(self, name: bytes, last_id: int, entries_read: int | None) -> None:
-        self.name = name
-        self.last_id = last_id
-        self.entries_read = entries_read
-        self.pending: list[Pending] | StoredPending = []
-        self.consumers: list[NeutralConsumer] = []
-        self.released: list[int] = []  # the pending ids without a consumer, in the order of release
-
-
+@dataclass
 class NeutralStream:
-    """A stream. Only the live entries of `entries` count, not its counters and groups."""
+    """A stream from RDB, or that of a key, which must not change while this is in use."""
 
-    def __init__(self) -> None:
-        self.entries: Stream = Stream()
-        self.last_id: int = 0
-        self.max_deleted_id: int = 0
-        self.entries_added: int = 0
-        self.groups: list[NeutralGroup] = []
-        self.producers: Producers | None = None
+    stream: Stream
+    shift_ms: int = 0  # still to be added to all its times
+    has_entries_read: bool = True  # the oldest type lacks that counter of the groups
 
-    def needed_version(self) -> int:
-        """Return the oldest RDB version that holds all state except the active times."""
-        if any(group.released for group in self.groups):
-            return REDIS_8_8
-        return REDIS_7_0 if self.producers is None else REDIS_8_6
+    def delivered_ms(self, group: Group, delivery: Delivery) -> int:
+        """Return the shifted time of a pending entry; that of a released one is no timestamp."""
+        is_released = delivery.consumer is group.released
+        return delivery.time_ms if is_released else shifted_ms(delivery.time_ms, self.shift_ms)
 
-    def shift_times(self, by_ms: int) -> None:
-        """Add to all timestamps."""
-        for group in self.groups:
-            for at, (name, seen_ms, active_ms) in enumerate(group.consumers):
-                shifted = NEVER if active_ms == NEVER else shifted_ms(active_ms, by_ms)
-                group.consumers[at] = NeutralConsumer(name, shifted_ms(seen_ms, by_ms), shifted)
-            if isinstance(group.pending, StoredPending):
-                group.pending.shift_ms += by_ms
-            for pending in group.pending if isinstance(group.pending, list) else ():
-                if pending.consumer is not None:
-                    pending.time_ms = shifted_ms(pending.time_ms, by_ms)
-        if self.producers is not None:  # may belong to a stream in a keyspace
-            records, self.producers = self.producers.records(), self.producers.emptied()
-            for record in records:
-                self.producers.store(record._replace(since_ms=shifted_ms(record.since_ms, by_ms)))
+    def times_of(self, consumer: Consumer) -> tuple[int, int]:
+        """Return the shifted `seen_ms` and `active_ms`."""
+        seen_ms, active_ms = shifted_ms(consumer.seen_ms, self.shift_ms), consumer.active_ms
+        return seen_ms, NEVER if active_ms == NEVER else shifted_ms(active_ms, self.shift_ms)
 
 
 def stream_type(version: int) -> int:
@@ -146,154 +84,132 @@ def load_stream(reader: Reader, kind: int) -> NeutralStream:
     Raises:
         BadDataFormat: this is not a stream, or its parts contradict each other.
     """
-    stream = NeutralStream()
+    stream = Stream()
     for _ in range(reader.count(least=0)):
-        read_entries(_read_id(reader.string()), reader.listpack(), stream.entries)
+        read_entries(_read_id(reader.string()), reader.listpack(), stream)
     length = reader.length()
-    stream.last_id = _length_id(reader)
+    highest_id, stream.last_id = stream.last_id, _length_id(reader)
     stream.entries_added = length
     if kind >= WITH_COUNTERS:
         _length_id(reader)  # of the first entry: known from the entries
         stream.max_deleted_id = _length_id(reader)
         stream.entries_added = reader.length()
-    entries = stream.entries
-    if (
-        length != len(entries)
-        or not length <= stream.entries_added < _I64_END
-        or entries.last_id > stream.last_id
-    ):
+    if not len(stream) == length <= stream.entries_added < _I64_END or highest_id > stream.last_id:
         raise BadDataFormat
-    stream.groups = [_read_group(reader, kind) for _ in range(reader.count(least=0))]
-    if len({group.name for group in stream.groups}) != len(stream.groups):
+    groups = [_read_group(reader, kind) for _ in range(reader.count(least=0))]
+    stream.groups = {group.name: group for group in groups}
+    if len(stream.groups) != len(groups):
         raise BadDataFormat
     if kind >= WITH_PRODUCERS:
         stream.producers = _read_producers(reader)
-    return stream
+    return NeutralStream(stream, has_entries_read=kind >= WITH_COUNTERS)
 
 
-def dump_stream(stream: NeutralStream, version: int, short_back_lengths: bool = False) -> bytes:
-    """Serialize a stream, type byte included, without the state that this RDB version lacks."""
-    listpacks = list(pack_entries(stream.entries))
-    return b"".join(_parts(stream, version, short_back_lengths, len(listpacks), listpacks))
+def stream_parts(neutral: NeutralStream, version: int, is_short: bool = False) -> Iterator[bytes]:
+    """Serialize a stream, type byte included, without the state that this RDB version lacks.
 
-
-def stream_parts(stream: NeutralStream, version: int, is_short: bool = False) -> Iterator[bytes]:
-    """Like `dump_stream`, in parts. Only a huge stream takes a first pass to count its listpacks."""
-    count = -(-len(stream.entries) // ENTRIES_PER_LISTPACK)
-    if stream.entries.memory_bytes() > LISTPACK_BYTES_FULL >> 2:  # one may be full with fewer
-        count = sum(1 for _ in pack_entries(stream.entries))
-    return _parts(stream, version, is_short, count, pack_entries(stream.entries))
-
-
-def _parts(
-    stream: NeutralStream, version: int, is_short: bool, count: int, listpacks: Iterable[Listpack]
-) -> Iterator[bytes]:
-    kind, first_id = stream_type(version), 0
+    `is_short` selects the back-lengths. Only a huge stream takes a first pass to count its listpacks.
+    """
+    stream, kind, first_id = neutral.stream, stream_type(version), 0
+    count = -(-len(stream) // ENTRIES_PER_LISTPACK)
+    if stream.memory_bytes() > LISTPACK_BYTES_FULL >> 2:  # one may be full with fewer
+        count = sum(1 for _ in pack_entries(stream))
     yield b"%c%b" % (kind, pack_length(count))
-    for number, (base, listpack) in enumerate(listpacks):
+    for number, (base, listpack) in enumerate(pack_entries(stream)):
         first_id = first_id if number else base
         yield pack_string(base.to_bytes(16, "big"))
         yield pack_string(with_short_back_lengths(listpack) if is_short else listpack)
-    parts = [pack_length(len(stream.entries))]
+    parts = [pack_length(len(stream))]
     for entry_id in (stream.last_id, first_id, stream.max_deleted_id):
         parts.append(_pack_length_id(entry_id))
     parts += (pack_length(stream.entries_added), pack_length(len(stream.groups)))
-    for group in stream.groups:
-        yield from _packing_group(group, kind, parts)
+    for group in stream.groups.values():
+        yield from _packing_group(neutral, group, kind, parts)
     if kind >= WITH_PRODUCERS:
         _pack_producers(stream.producers or Producers(), parts)
     yield from parts
 
 
-def dump_trailer(stream: NeutralStream) -> bytes:
+def dump_trailer(neutral: NeutralStream) -> bytes:
     """Return the active times, to follow a stream of Redis 7.0's type in a DUMP payload.
 
     Nearly every consumer has one, so a newer type would keep Redis 7.0 from restoring any stream in
     use. Redis and Valkey ignore the bytes after a payload's value.
     """
-    consumers = [consumer for group in stream.groups for consumer in group.consumers]
-    if all(consumer.active_ms == consumer.seen_ms for consumer in consumers):
+    groups = neutral.stream.groups.values()
+    times = [neutral.times_of(consumer) for group in groups for consumer in group.in_order()]
+    if all(active_ms == seen_ms for seen_ms, active_ms in times):
         return b""
-    return _TRAILER + b"".join([_pack_time(consumer.active_ms) for consumer in consumers])
+    return _TRAILER + b"".join([_pack_time(active_ms) for _, active_ms in times])
 
 
-def load_trailer(reader: Reader, stream: NeutralStream) -> None:
+def load_trailer(reader: Reader, stream: Stream) -> None:
     """Apply the bytes after a payload's stream, if `dump_trailer` wrote them."""
     if reader.left() >= len(_TRAILER) and reader.take(len(_TRAILER)) == _TRAILER:
-        for group in stream.groups:
-            group.consumers = [
-                consumer._replace(active_ms=_read_time(reader)) for consumer in group.consumers
-            ]
-
-
-def _signed(difference: int) -> int:
-    """Return the difference of two u64 as C's i64 holds it."""
-    return (difference + _I64_END & _U64) - _I64_END
+        for group in stream.groups.values():
+            for consumer in group.consumers.values():
+                consumer.active_ms = _read_time(reader)
 
 
 # --- groups ---------------------------------------------------------------------------------------
 
 
-def _read_group(reader: Reader, kind: int) -> NeutralGroup:
-    name = reader.string()
-    last_id = _length_id(reader)
-    entries_read = _signed(reader.length()) if kind >= WITH_COUNTERS else None
-    if entries_read is not None and entries_read < -1:
-        raise BadDataFormat
-    group = NeutralGroup(name, last_id, entries_read)
-    by_id: dict[bytes, Pending] = {}  # not by number: see `hashed_id`
-    previous = -1
+def _read_group(reader: Reader, kind: int) -> Group:
+    group = Group(reader.string(), _length_id(reader), UNKNOWN)
+    if kind >= WITH_COUNTERS:
+        group.entries_read = signed_difference(reader.length(), 0)
+    pending: dict[bytes, Delivery] = {}  # not by number: see `hashed_id`
+    previous = b""
     for _ in range(reader.count(least=0)):
-        raw = reader.take(16)
-        entry_id = _read_id(raw)
-        pending = Pending(entry_id, _read_time(reader), reader.length())
-        if entry_id <= previous or pending.deliveries >= _I64_END:
+        key = reader.take(16)
+        delivery = pending[key] = Delivery(group.released, _read_time(reader), reader.length())
+        if key <= previous or delivery.count >= _I64_END:
             raise BadDataFormat
-        previous = entry_id
-        by_id[raw] = pending
-    group.pending = list(by_id.values())
-    names: dict[bytes, None] = {}
-    for _ in range(reader.count(least=0)):
-        consumer = reader.string()
-        names[consumer] = None
-        seen_ms = _read_time(reader)
-        active_ms = _read_time(reader) if kind >= WITH_ACTIVE_TIMES else seen_ms
-        group.consumers.append(NeutralConsumer(consumer, seen_ms, active_ms))
-        for owned in _take_pending(reader, by_id):
-            owned.consumer = consumer
-    if kind >= WITH_RELEASED:
-        group.released = [pending.entry_id for pending in _take_pending(reader, by_id)]
-    if by_id or len(names) != len(group.consumers):  # unowned entries, or a duplicate name
+        previous = key
+    unowned, consumers = set(pending), reader.count(least=0)
+    for _ in range(consumers):
+        consumer = group.consumer(reader.string(), _read_time(reader))
+        consumer.active_ms = _read_time(reader) if kind >= WITH_ACTIVE_TIMES else consumer.seen_ms
+        for key in _take_ids(reader, unowned):
+            pending[key].consumer = consumer
+    released = _take_ids(reader, unowned) if kind >= WITH_RELEASED else []
+    if unowned or len(group.consumers) != consumers or group.entries_read < UNKNOWN:
         raise BadDataFormat
+    for key, delivery in pending.items():
+        group.add(_read_id(key), delivery)
+    for key in released:
+        group.release(_read_id(key), pending[key], pending[key].count)
     return group
 
 
-def _take_pending(reader: Reader, by_id: dict[bytes, Pending]) -> list[Pending]:
-    """Read a list of ids, and remove their entries from `by_id`."""
-    try:
-        return [by_id.pop(reader.take(16)) for _ in range(reader.count(least=0))]
-    except KeyError:
-        raise BadDataFormat from None
+def _take_ids(reader: Reader, unowned: set[bytes]) -> list[bytes]:
+    """Read a list of distinct ids, and remove them from `unowned`, which must have them."""
+    keys = [reader.take(16) for _ in range(reader.count(least=0))]
+    if len(unowned.intersection(keys)) != len(keys):
+        raise BadDataFormat
+    unowned.difference_update(keys)
+    return keys
 
 
-def _packing_group(group: NeutralGroup, kind: int, parts: list[bytes]) -> Iterator[bytes]:
-    entries_read = -1 if group.entries_read is None else group.entries_read
+def _packing_group(
+    neutral: NeutralStream, group: Group, kind: int, parts: list[bytes]
+) -> Iterator[bytes]:
     parts += (pack_string(group.name), _pack_length_id(group.last_id))
-    parts += (pack_length(entries_read & _U64), pack_length(len(group.pending)))
+    parts += (pack_length(group.entries_read & _U64), pack_length(len(group.pending)))
     owned: dict[bytes | None, bytearray] = {}
     # In a type without released entries, they stay pending under a consumer with an empty name.
     nobody = None if kind >= WITH_RELEASED else b""
-    for pending in group.pending:
-        entry_id = pending.entry_id.to_bytes(16, "big")
-        parts += (entry_id, _pack_time(pending.time_ms), pack_length(pending.deliveries))
-        owner = nobody if pending.consumer is None else pending.consumer
-        owned.setdefault(owner, bytearray()).extend(entry_id)
+    for key, delivery in group.pending_items():
+        time_ms = neutral.delivered_ms(group, delivery)
+        parts += (key, _pack_time(time_ms), pack_length(delivery.count))
+        owner = nobody if delivery.consumer is group.released else delivery.consumer.name
+        owned.setdefault(owner, bytearray()).extend(key)
         if len(parts) > PIECE_ENTRIES:
             yield b"".join(parts)
             parts.clear()
-    consumers = group.consumers
-    if b"" in owned and all(consumer.name for consumer in consumers):
-        consumers = [NeutralConsumer(b"", 0, NEVER), *consumers]
+    consumers = [(each.name, *neutral.times_of(each)) for each in group.in_order()]
+    if b"" in owned and b"" not in group.consumers:
+        consumers.insert(0, (b"", 0, NEVER))
     parts.append(pack_length(len(consumers)))
     for name, seen_ms, active_ms in consumers:
         parts += (pack_string(name), _pack_time(seen_ms))
@@ -302,8 +218,8 @@ def _packing_group(group: NeutralGroup, kind: int, parts: list[bytes]) -> Iterat
         ids = bytes(owned.pop(name, b""))
         parts += (pack_length(len(ids) // 16), ids)
     if kind >= WITH_RELEASED:
-        parts.append(pack_length(len(group.released)))
-        parts += [released.to_bytes(16, "big") for released in group.released]
+        parts.append(pack_length(len(group.released.pending)))
+        parts += map(hashed_id, group.released_in_order())
 
 
 def _read_time(reader: Reader) -> int:

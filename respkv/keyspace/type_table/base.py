@@ -43,13 +43,9 @@ class DataType:
         """Read the content that follows one of `rdb_kinds`, or raise BadDataFormat."""
         raise NotImplementedError
 
-    def dump_rdb(self, content: Any, version: int) -> bytes:
-        """Return the type byte and the content, without the state that this RDB version lacks."""
-        raise NotImplementedError
-
     def rdb_parts(self, content: Any, version: int) -> Iterator[bytes]:
-        """Yield the result of `dump_rdb` in parts."""
-        yield self.dump_rdb(content, version)
+        """Yield the type byte and the content, without the state that this RDB version lacks."""
+        raise NotImplementedError
 
     def value_of(self, content: Any, /) -> Value:
         """Return the value to store, or raise BadDataFormat."""
@@ -58,8 +54,8 @@ class DataType:
     def content_of(self, value: Any, now_ms: int, /) -> Any:
         """Return the content of an unpacked value, without the parts that have expired.
 
-        That of a paged value is read on demand, so the value must not change. It serves only to
-        write RDB and `building_commands`.
+        That of a stream or a paged value is read on demand, so the value must not change. It serves
+        only to write RDB and `building_commands`.
         """
         raise NotImplementedError
 

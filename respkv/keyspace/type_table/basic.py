@@ -70,8 +70,8 @@ class StringType(DataType):
     def read_rdb(self, reader: Reader, kind: int, version: int) -> bytes:
         return reader.string()
 
-    def dump_rdb(self, content: bytes, version: int) -> bytes:
-        return b"\0" + pack_string(content)
+    def rdb_parts(self, content: bytes, version: int) -> Iterator[bytes]:
+        yield b"\0" + pack_string(content)
 
     def value_of(self, content: bytes) -> bytes:
         return content
@@ -110,9 +110,6 @@ class _Collection(DataType):
 
     def _as_parts(self, content: Any) -> Parts:
         return content if isinstance(content, Parts) else Parts(len(content), lambda: [content])
-
-    def dump_rdb(self, content: Any, version: int) -> bytes:
-        return b"".join(self.rdb_parts(content, version))
 
     def rdb_parts(self, content: Any, version: int) -> Iterator[bytes]:
         parts = self._as_parts(content)

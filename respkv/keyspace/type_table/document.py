@@ -2,6 +2,7 @@
 
 import json
 from base64 import urlsafe_b64decode
+from collections.abc import Iterator
 from typing import Any, Final
 
 from respkv.errors import BadDataFormat, CommandError
@@ -35,8 +36,8 @@ class DocumentType(DataType):
             raise BadDataFormat
         return text
 
-    def dump_rdb(self, content: bytes, version: int) -> bytes:
-        return b"%c%b%c%b%c" % (MODULE, pack_length(MODULE_ID), _STRING, pack_string(content), _END)
+    def rdb_parts(self, content: bytes, version: int) -> Iterator[bytes]:
+        yield b"%c%b%c%b%c" % (MODULE, pack_length(MODULE_ID), _STRING, pack_string(content), _END)
 
     def value_of(self, content: bytes) -> Document:
         try:

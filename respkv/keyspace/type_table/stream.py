@@ -3,13 +3,14 @@
 from collections.abc import Iterator
 from typing import Any
 
+from respkv.clock import shifted_ms
 from respkv.keyspace.rdb import streams
 from respkv.keyspace.rdb.back_lengths import AMBIGUOUS_LENGTHS
 from respkv.keyspace.rdb.primitives import Reader
-from respkv.keyspace.rdb.streams import NeutralConsumer, NeutralGroup, NeutralStream, StoredPending
+from respkv.keyspace.rdb.streams import NeutralStream
+from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_8_6, REDIS_8_8
 from respkv.keyspace.type_table.base import Command, DataType, Dump, Text, mixed
 from respkv.keyspace.type_table.basic import fields_as_json
-from respkv.keyspace.types.streams.groups import Delivery, Group, hashed_id
 from respkv.keyspace.types.streams.stream import EXTENDED_CODE, MAX_ID, Entry, Stream, loading
 
 
@@ -25,60 +26,36 @@ class StreamType(DataType):
     def read_rdb(self, reader: Reader, kind: int, version: int) -> NeutralStream:
         return streams.load_stream(reader, kind)
 
-    def dump_rdb(self, content: NeutralStream, version: int) -> bytes:
-        return streams.dump_stream(content, version)
-
     def rdb_parts(self, content: NeutralStream, version: int) -> Iterator[bytes]:
         return streams.stream_parts(content, version)
 
-    def value_of(self, neutral: NeutralStream) -> Stream:
-        stream = neutral.entries
-        stream.last_id = neutral.last_id
-        stream.max_deleted_id = neutral.max_deleted_id
-        stream.entries_added = neutral.entries_added
-        stream.producers = neutral.producers
-        for each in neutral.groups:
-            entries_read = each.entries_read
-            if entries_read is None:
-                entries_read = stream.entries_up_to(each.last_id, strict=False)
-            group = Group(each.name, each.last_id, entries_read)
-            for name, seen_ms, active_ms in each.consumers:
-                group.consumer(name, seen_ms).active_ms = active_ms
-            for pending in each.pending:
-                owner = (
-                    group.released
-                    if pending.consumer is None
-                    else group.consumers[pending.consumer]
-                )
-                group.add(pending.entry_id, Delivery(owner, pending.time_ms, pending.deliveries))
-            for entry_id in each.released:
-                delivery = group.deliveries[hashed_id(entry_id)]
-                group.release(entry_id, delivery, delivery.count)
-            stream.groups[each.name] = group
+    def value_of(self, content: NeutralStream) -> Stream:
+        """Complete the stream that `read_rdb` has built, in place."""
+        stream, by_ms = content.stream, content.shift_ms
+        for group in stream.groups.values():
+            if not content.has_entries_read:
+                group.entries_read = stream.entries_up_to(group.last_id, strict=False)
+            for consumer in group.consumers.values():
+                consumer.seen_ms, consumer.active_ms = content.times_of(consumer)
+            for delivery in group.deliveries.values() if by_ms else ():
+                delivery.time_ms = content.delivered_ms(group, delivery)
+        if by_ms and stream.producers is not None:
+            records, stream.producers = stream.producers.records(), stream.producers.emptied()
+            for record in records:
+                stream.producers.store(record._replace(since_ms=shifted_ms(record.since_ms, by_ms)))
         return stream
 
     def content_of(self, stream: Stream, now_ms: int) -> NeutralStream:
-        neutral = NeutralStream()
-        neutral.entries = stream
-        neutral.last_id = stream.last_id
-        neutral.max_deleted_id = stream.max_deleted_id
-        neutral.entries_added = stream.entries_added
-        neutral.producers = stream.producers
-        for group in stream.groups.values():
-            each = NeutralGroup(group.name, group.last_id, group.entries_read)
-            each.consumers = [
-                NeutralConsumer(one.name, one.seen_ms, one.active_ms) for one in group.in_order()
-            ]
-            each.pending = StoredPending(group) if group.subtables() else list(StoredPending(group))
-            each.released = group.released_in_order()
-            neutral.groups.append(each)
-        return neutral
+        return NeutralStream(stream)
 
     def needed_version(self, content: NeutralStream) -> int:
-        return content.needed_version()
+        """The active times do not count; see `dump_trailer`."""
+        if any(group.released.pending for group in content.stream.groups.values()):
+            return REDIS_8_8
+        return REDIS_7_0 if content.stream.producers is None else REDIS_8_6
 
     def shift_times(self, content: NeutralStream, by_ms: int) -> None:
-        content.shift_times(by_ms)
+        content.shift_ms += by_ms
 
     def digest(self, digest: int, value: Stream) -> int:
         for entry_id, items in entries_of(value):
@@ -86,40 +63,43 @@ class StreamType(DataType):
                 digest = mixed(digest, item)
         return digest
 
-    def building_commands(self, key: bytes, stream: NeutralStream, dump: Dump) -> Iterator[Command]:
+    def building_commands(
+        self, key: bytes, content: NeutralStream, dump: Dump
+    ) -> Iterator[Command]:
         """Restore the groups first: no command sets a consumer's times, or claims a deleted entry."""
-        groups = NeutralStream()
+        stream, groups = content.stream, Stream()
         groups.groups, groups.producers = stream.groups, stream.producers
-        yield b"RESTORE", key, 0, dump(("stream", groups))
-        for entry_id, items in entries_of(stream.entries):
+        yield b"RESTORE", key, 0, dump(("stream", NeutralStream(groups, content.shift_ms)))
+        for entry_id, items in entries_of(stream):
             yield b"XADD", key, _id_text(entry_id), *items
         counters = b"ENTRIESADDED", stream.entries_added, b"MAXDELETEDID"
         # An earlier XSETID may have gone below a deleted ID, but one call cannot set that state.
         max_deleted_id = min(stream.max_deleted_id, stream.last_id)
         yield b"XSETID", key, _id_text(stream.last_id), *counters, _id_text(max_deleted_id)
 
-    def comparable(self, stream: NeutralStream, now_ms: int) -> Any:
+    def comparable(self, content: NeutralStream, now_ms: int) -> Any:
         """Leave out times, counters and idle consumers, in which Redis' own replicas differ too.
 
         So do pending IDs whose entry is deleted: a claim drops them, but not before Redis 7.0.
         """
-        entries = list(stream.entries.range(0, MAX_ID, len(stream.entries)))
+        stream, groups = content.stream, content.stream.groups.values()
+        entries = stream.range(0, MAX_ID, len(stream))
         owners = {
-            (group.name, each.entry_id): each.consumer or b""
-            for group in stream.groups
-            for each in group.pending
-            if stream.entries.entry(each.entry_id) is not None
+            (group.name, key): delivery.consumer.name
+            for group in groups
+            for key, delivery in group.pending_items()
+            if stream.has_entry(int.from_bytes(key, "big"))
         }
-        return entries, stream.last_id, {one.name: one.last_id for one in stream.groups}, owners
+        return entries, stream.last_id, {group.name: group.last_id for group in groups}, owners
 
     def as_json(self, items: list[Any], text: Text) -> Any:
         return [{"id": at.decode(), "fields": fields_as_json(fields, text)} for at, fields in items]
 
 
-def has_ambiguous_item(stream: NeutralStream) -> bool:
+def has_ambiguous_item(content: NeutralStream) -> bool:
     """Return whether a field or a value has a size for which servers' listpacks differ."""
     return any(
-        len(item) in AMBIGUOUS_LENGTHS for _, items in entries_of(stream.entries) for item in items
+        len(item) in AMBIGUOUS_LENGTHS for _, items in entries_of(content.stream) for item in items
     )
 
 

@@ -8,10 +8,12 @@ from operator import itemgetter
 from typing import Any, Final
 
 from respkv.commands.streams.ids import format_id
-from respkv.keyspace.rdb.streams import NeutralGroup, NeutralStream, Pending, StoredPending
+from respkv.keyspace.rdb.streams import NeutralStream
 from respkv.keyspace.type_table.base import Command
 from respkv.keyspace.type_table.stream import entries_of
 from respkv.keyspace.type_table.table import TYPES, neutral_of, payload_of, shift_times
+from respkv.keyspace.types.streams.groups import Group
+from respkv.keyspace.types.streams.sorted_ids import MemoryIds
 from respkv.keyspace.types.streams.stream import Stream
 from respkv.keyspace.types.values import Container
 
@@ -48,19 +50,22 @@ class KeyExport:
         return part
 
 
-def _stream_commands(key: bytes, stream: NeutralStream) -> Iterator[Command]:
+def _stream_commands(key: bytes, content: NeutralStream) -> Iterator[Command]:
     """Like `building_commands`, but paged pending entries are claimed instead of restored.
 
     XCLAIM needs the entry, so a deleted one is added and deleted again. Before the first live
     entry, XTRIM does that: XSETID could not reset the highest deleted ID to 0-0.
     """
-    head = copy(stream)
-    head.entries = Stream()
-    head.groups = [_without_claims(group, stream.last_id) for group in stream.groups]
-    restore, set_counters = TYPES["stream"].building_commands(key, head, payload_of)
+    stream, head = content.stream, Stream()
+    head.last_id, head.max_deleted_id = stream.last_id, stream.max_deleted_id
+    head.entries_added, head.producers = stream.entries_added, stream.producers
+    head.groups = {name: _without_claims(at, stream.last_id) for name, at in stream.groups.items()}
+    restore, set_counters = TYPES["stream"].building_commands(
+        key, NeutralStream(head, content.shift_ms), payload_of
+    )
     yield restore
-    rows: list[Iterator[tuple[int, Any]]] = [entries_of(stream.entries)]
-    rows += [_claims_of(group, stream.last_id) for group in stream.groups]
+    rows: list[Iterator[tuple[int, Any]]] = [entries_of(stream)]
+    rows += [_claims_of(content, group) for group in stream.groups.values() if group.subtables()]
     by_id, live = groupby(heapq.merge(*rows, key=itemgetter(0)), itemgetter(0)), 0
     while True:
         claims: Claims = {}
@@ -87,19 +92,19 @@ def _stream_commands(key: bytes, stream: NeutralStream) -> Iterator[Command]:
     yield set_counters
 
 
-def _claims_of(group: NeutralGroup, last_id: int) -> Iterator[tuple[int, Any]]:
-    for each in group.pending if isinstance(group.pending, StoredPending) else ():
-        if each.consumer is not None and each.entry_id <= last_id:
-            yield each.entry_id, (group.name, each.consumer, each.time_ms, each.deliveries)
+def _claims_of(content: NeutralStream, group: Group) -> Iterator[tuple[int, Any]]:
+    for key, each in group.pending_items():
+        entry_id, time_ms = int.from_bytes(key, "big"), content.delivered_ms(group, each)
+        if each.consumer is not group.released and entry_id <= content.stream.last_id:
+            yield entry_id, (group.name, each.consumer.name, time_ms, each.count)
 
 
-def _without_claims(group: NeutralGroup, last_id: int) -> NeutralGroup:
+def _without_claims(group: Group, last_id: int) -> Group:
     """Keep what XCLAIM cannot create: released entries, and those that XSETID has gone below."""
-    stored = group.pending
-    if not isinstance(stored, StoredPending):
+    if not group.subtables():
         return group
-    ids = {*group.released, *stored.group.pending.not_below(last_id + 1, len(stored))}
-    kept: list[Pending] = [stored.entry(each) for each in sorted(ids)]
-    group = copy(group)
-    group.pending = kept
-    return group
+    ids = {*group.released.pending.all(), *group.pending.not_below(last_id + 1, len(group.pending))}
+    kept = copy(group)  # RDB is written from `pending`, which may omit some of the deliveries
+    kept.pending = MemoryIds()
+    kept.pending.add_some(sorted(ids))
+    return kept

@@ -1,7 +1,7 @@
 """Stream consumer groups: consumers and their pending entries lists (PEL)."""
 
 from collections.abc import Callable, Iterable, Iterator, MutableMapping
-from itertools import chain
+from itertools import chain, islice
 from struct import Struct, pack
 from typing import Any, Final
 
@@ -278,13 +278,19 @@ class Group:
                 idle.append(entry_id)
         return idle, ids[-1] + 1 if ids else -1
 
-    def records(self) -> Iterator[list[bytes]]:
-        """Yield the `delivery_record` of each pending entry, in order and some at a time."""
+    def pending_items(self) -> Iterator[tuple[bytes, Delivery]]:
+        """Yield the `hashed_id` and the delivery of each pending entry, in order."""
         start = 0
         while ids := self.pending.not_below(start, PIECE_ENTRIES):
-            keys = map(hashed_id, ids)
-            yield [delivery_record(key, self.deliveries[key], self.released) for key in keys]
+            for key in map(hashed_id, ids):
+                yield key, self.deliveries[key]
             start = ids[-1] + 1
+
+    def records(self) -> Iterator[list[bytes]]:
+        """Yield the `delivery_record` of each pending entry, in order and some at a time."""
+        items = self.pending_items()
+        while some := list(islice(items, PIECE_ENTRIES)):
+            yield [delivery_record(key, delivery, self.released) for key, delivery in some]
 
 
 # Takes the name, the last id, the entries read, and the number of pending entries that will be added.
