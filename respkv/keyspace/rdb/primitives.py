@@ -75,12 +75,8 @@ class Reader:
         if first < 0xC0:
             return self.take(self.length())
         self.at += 1
-        if first == 0xC0:
-            return b"%d" % int.from_bytes(self.take(1), "little", signed=True)
-        if first == 0xC1:
-            return b"%d" % int.from_bytes(self.take(2), "little", signed=True)
-        if first == 0xC2:
-            return b"%d" % int.from_bytes(self.take(4), "little", signed=True)
+        if first <= 0xC2:
+            return b"%d" % int.from_bytes(self.take(1 << (first - 0xC0)), "little", signed=True)
         if first != 0xC3:
             raise BadDataFormat
         packed_bytes = self.length()
@@ -190,6 +186,13 @@ def pack_strings(values: list[bytes]) -> bytes:
         else:
             parts.append((0xC2 | (number & 0xFFFFFFFF) << 8).to_bytes(5, "little"))
     return b"".join(parts)
+
+
+def alternating(fields: list[bytes], values: list[bytes]) -> list[bytes]:
+    """Return each field followed by its value."""
+    items = fields * 2
+    items[::2], items[1::2] = fields, values
+    return items
 
 
 def pack_double(number: float) -> bytes:

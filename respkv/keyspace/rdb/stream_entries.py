@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from respkv.errors import BadDataFormat
 from respkv.keyspace.rdb.listpack import ListpackWriter, listpack_items
+from respkv.keyspace.rdb.primitives import alternating
 from respkv.keyspace.rdb.stream_transcoder import DELETED, SAME_FIELDS, transcode
 from respkv.keyspace.strings.integers import NOT_INTEGER, integer_of
 from respkv.keyspace.types.streams.node import LONG_ITEM, SEQUENCE_MASK, signed_difference
@@ -151,17 +152,11 @@ def _read_elements(base: int, elements: list[bytes], stream: Stream, appended: i
     if not 0 < count <= len(elements):
         raise BadDataFormat
     base_ms, base_sequence = base >> 64, base & SEQUENCE_MASK
-    last_ms, last_sequence = stream.last_id >> 64, stream.last_id & SEQUENCE_MASK
-    if not stream.length:
-        last_ms = -1
-    all_ms: list[int] = []
-    sequences: list[int] = []
-    entries: list[list[bytes]] = []
     at = 4 + count
     while at < len(elements):
         flags = _number_at(elements, at)
-        ms = _wrapped(base_ms + _number_at(elements, at + 1))
-        sequence = _wrapped(base_sequence + _number_at(elements, at + 2))
+        ms = (base_ms + _number_at(elements, at + 1)) & SEQUENCE_MASK
+        sequence = (base_sequence + _number_at(elements, at + 2)) & SEQUENCE_MASK
         at += 3
         size = count
         if not flags & SAME_FIELDS:
@@ -172,21 +167,13 @@ def _read_elements(base: int, elements: list[bytes], stream: Stream, appended: i
         if appended and not flags & DELETED:
             appended -= 1
         elif not flags & DELETED:
-            if ms < last_ms or (ms == last_ms and sequence <= last_sequence):
+            entry_id, items = ms << 64 | sequence, elements[at : at + size]
+            if stream.length and entry_id <= stream.last_id:
                 raise BadDataFormat
-            last_ms, last_sequence = ms, sequence
             if flags & SAME_FIELDS:
-                items: list[bytes] = []
-                for offset in range(count):
-                    items.append(elements[3 + offset])
-                    items.append(elements[at + offset])
-            else:
-                items = elements[at : at + size]
-            all_ms.append(ms)
-            sequences.append(sequence)
-            entries.append(items)
+                items = alternating(elements[3 : 3 + count], items)
+            stream.append(entry_id, items)
         at += size + 1
-    stream.extend(all_ms, sequences, entries)
 
 
 def _number_at(elements: list[bytes], at: int) -> int:
@@ -199,7 +186,3 @@ def _number_at(elements: list[bytes], at: int) -> int:
         return int(elements[at])  # logged payloads may spell a number in any way that this accepts
     except ValueError:
         raise BadDataFormat from None
-
-
-def _wrapped(number: int) -> int:
-    return number if 0 <= number < 1 << 60 else number & SEQUENCE_MASK

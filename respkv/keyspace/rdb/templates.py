@@ -13,7 +13,7 @@ from typing import Final
 
 from respkv.errors import BadDataFormat
 from respkv.keyspace.rdb.listpack import listpack_items
-from respkv.keyspace.rdb.primitives import Reader
+from respkv.keyspace.rdb.primitives import Reader, alternating
 
 OWN_LISTPACK: Final = 29
 SHARED_LISTPACK: Final = 30
@@ -70,7 +70,4 @@ class Templates:
 def _paired(fields: list[bytes], values: list[bytes]) -> list[bytes]:
     if not fields or len(fields) != len(values):
         raise BadDataFormat
-    items = fields * 2
-    items[::2] = fields
-    items[1::2] = values
-    return items
+    return alternating(fields, values)

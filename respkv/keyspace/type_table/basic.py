@@ -14,6 +14,7 @@ from respkv.keyspace.rdb import values as rdb
 from respkv.keyspace.rdb.hashes import ExpiringHash
 from respkv.keyspace.rdb.primitives import (
     Reader,
+    alternating,
     pack_double,
     pack_length,
     pack_string,
@@ -300,10 +301,7 @@ class HashType(_Collection):
         return Parts(count, lambda: starmap(live_between, value.ranges()), earliest_ms)
 
     def content_between(self, value: Hash, start: int, end: int) -> list[bytes]:
-        fields, values = value.rows(start, end)
-        items = fields * 2
-        items[::2], items[1::2] = fields, values
-        return items
+        return alternating(*value.rows(start, end))
 
     def needed_version(self, content: Fields) -> int:
         return REDIS_7_0 if self._as_parts(content).earliest_ms == NEVER else VALKEY_9

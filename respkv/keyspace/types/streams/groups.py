@@ -174,7 +174,7 @@ class Group:
         """Yield the pending ids: released ones in the order of release, then by delivery time."""
         if self._by_age is None:
             self._by_age = MemoryIds()
-            self._by_age.extend(sorted(self._age_keys(self.pending.all())))
+            self._by_age.add_some(sorted(self._age_keys(self.pending.all())))
         start = 0
         while keys := self._by_age.not_below(start, 16):
             for key in keys:

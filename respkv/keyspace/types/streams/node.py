@@ -14,6 +14,7 @@ from struct import Struct
 from typing import Any, Final
 
 from respkv.buffers import concatenate
+from respkv.keyspace.rdb.listpack import back_length_bytes
 from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.integers import NOT_INTEGER, integer_of
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, pack_items
@@ -60,34 +61,12 @@ class Node(Container):
     def append(self, entry_id: int, items: list[bytes]) -> None:
         """Append an entry with the highest id so far; `items` alternates fields and values."""
         ms, sequence = entry_id >> 64, entry_id & SEQUENCE_MASK
-        parts: list[bytes] = []
-        self._encode(ms, sequence, items, parts)
-        self.data += concatenate(parts)
+        self.data += self._encode(ms, sequence, items)
         self.ms.append(ms)
         self.sequence.append(sequence)
         self.ends.append(len(self.data))
         self.last = entry_id
         self.live += 1
-
-    def extend(
-        self, ms: list[int], sequence: list[int], entries: list[list[bytes]], start: int
-    ) -> int:
-        """Append entries from `start` on, for as long as they fit; return where it stopped."""
-        stop = min(len(entries), start + NODE_ENTRIES_MAX - len(self.ends))
-        parts: list[bytes] = []
-        ends: list[int] = []
-        at, end = start, len(self.data)
-        while at < stop and self._has_room_for(entries[at]):
-            end += self._encode(ms[at], sequence[at], entries[at], parts)
-            ends.append(end)
-            at += 1
-        self.data += b"".join(parts)
-        self.ms.fromlist(ms[start:at])
-        self.sequence.fromlist(sequence[start:at])
-        self.ends.fromlist(ends)
-        self.last = self.id_at(-1)
-        self.live += len(ends)
-        return at
 
     def append_stored(
         self, data: bytearray, ms: bytearray, sequence: bytearray, ends: bytearray, size: int
@@ -101,8 +80,9 @@ class Node(Container):
         self.live += len(ends) // 4
         self.listpack_bytes = size
 
-    def _encode(self, ms: int, sequence: int, items: list[bytes], parts: list[bytes]) -> int:
-        """Add an entry to `parts` and to `listpack_bytes`; return its size in `data`."""
+    def _encode(self, ms: int, sequence: int, items: list[bytes]) -> bytes:
+        """Return an entry as `data` has it, and add its size to `listpack_bytes`."""
+        parts: list[bytes] = []
         size = 2 + _difference_bytes(ms, self._first_ms)
         size += _difference_bytes(sequence, self._first_sequence)
         count = len(items) // 2
@@ -114,17 +94,15 @@ class Node(Container):
             parts.append(OWN_FIELDS)
             at, step = 0, 1
             size += integer_bytes(count) + integer_bytes(2 * count + 4)
-        stored = 1
         while at < len(items):
             item = items[at]
             head = _LENGTHS[len(item)] if len(item) < LONG_ITEM else _long_length(len(item))
             parts.append(head)
             parts.append(item)
-            stored += len(head) + len(item)
             size += string_bytes(item)
             at += step
         self.listpack_bytes += size
-        return stored
+        return concatenate(parts)
 
     def _has_fields_of(self, items: list[bytes]) -> bool:
         if len(items) != 2 * len(self.fields):
@@ -136,13 +114,10 @@ class Node(Container):
 
     def fits(self, items: list[bytes]) -> bool:
         """Return whether Redis would still add an entry with these items to the node."""
-        return self._has_room_for(items) and len(self.ends) < NODE_ENTRIES_MAX
-
-    def _has_room_for(self, items: list[bytes]) -> bool:
         size = self.listpack_bytes
         for item in items:
             size += len(item)
-        return size < NODE_BYTES_MAX
+        return size < NODE_BYTES_MAX and len(self.ends) < NODE_ENTRIES_MAX
 
     def seal(self) -> None:
         """Release over-allocated memory: later entries go to other nodes."""
@@ -369,13 +344,7 @@ def string_bytes(item: bytes) -> int:
         length += 2
     else:
         length += 5
-    if length <= 127:
-        return length + 1
-    if length < 16_383:
-        return length + 2
-    if length < 2_097_151:
-        return length + 3
-    return length + (4 if length < 268_435_455 else 5)
+    return length + back_length_bytes(length)
 
 
 def _difference_bytes(number: int, base: int) -> int:

@@ -64,14 +64,6 @@ class MemoryIds(SortedIds):
     def __len__(self) -> int:
         return self._count
 
-    def extend(self, numbers: list[int]) -> None:
-        """Append ascending numbers, all greater than the existing ones."""
-        for start in range(0, len(numbers), BLOCK_MAX):
-            block = numbers[start : start + BLOCK_MAX]
-            self._blocks.append(block)
-            self._firsts.append(block[0])
-        self._count += len(numbers)
-
     def add(self, number: int) -> None:
         self._count += 1
         if not self._blocks or number > self._blocks[-1][-1]:

@@ -78,15 +78,6 @@ class Stream(Container):
         if self.length == 1:
             self.first_id = entry_id
 
-    def extend(self, ms: list[int], sequence: list[int], entries: list[list[bytes]]) -> None:
-        """Add entries as `append` does, but faster; their ids ascend from above `last_id`."""
-        at = 0
-        while at < len(entries):
-            self.append(ms[at] << 64 | sequence[at], entries[at])  # starts a node, if necessary
-            node, start = self.last_node(), at + 1
-            at = node.extend(ms, sequence, entries, start)
-            self.count_appended(at - start)
-
     def start_node(self, first: int, fields: list[bytes]) -> Node:
         """Append and return an empty node; the caller must add the entry `first` to it."""
         if self.nodes.last is not None:
