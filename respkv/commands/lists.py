@@ -252,14 +252,10 @@ def ltrim(keyspace: Keyspace, argv: Argv) -> str:
     if list_ is None:
         return OK
     start, end = bounds(len(list_), first, last)
-    remaining = end - start
     keyspace.notify(LIST, b"ltrim", key)
-    if remaining == 0:
+    if start == end:
         keyspace.delete(key)
         keyspace.notify(GENERIC, b"del", key)
-    elif 2 * remaining < len(list_) and isinstance(list_, MemoryList):
-        # Copy the smaller part, and free the old list lazily.
-        keyspace.set(key, list_.part(start, end), keeps_deadline=True)
     else:
         list_.drop(len(list_) - end, left=False)
         list_.drop(start, left=True)

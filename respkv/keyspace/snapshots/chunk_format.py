@@ -190,15 +190,11 @@ def key_chunks(
         yield _strings(db, keys, values, packer)
 
 
-def container_chunks(head: bytes, value: Container, packer: Packer) -> Iterable[bytes]:
+def container_chunks(head: bytes, value: Container, packer: Packer) -> Iterator[bytes]:
     """Return the chunk `head + value.dump(packer)`, in parts if it is large."""
-    if needs_attachment(value, value.memory_bytes()):
-        return _large_container(head, value, packer)
-    return [head + value.dump(packer)]
-
-
-def _large_container(head: bytes, value: Container, packer: Packer) -> Iterator[bytes]:
-    if isinstance(packer, SharedStrings):
+    if not needs_attachment(value, value.memory_bytes()):
+        yield head + value.dump(packer)
+    elif isinstance(packer, SharedStrings):
         yield from filter(None, as_parts(shared_pieces(head, value, packer)))
     elif isinstance(packer, StringHasher):
         size, pieces = hashed_pieces(head, value, packer)
@@ -206,7 +202,7 @@ def _large_container(head: bytes, value: Container, packer: Packer) -> Iterator[
         for piece in pieces:
             yield b"=" + piece
     else:
-        yield head + value.dump(packer)
+        yield head + value.dump()
 
 
 class Reader:

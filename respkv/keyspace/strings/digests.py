@@ -4,7 +4,7 @@ A hash depends only on the bytes, not on their representation. Zero blocks in a 
 cost nothing, so the time for a digest is proportional to the memory that the data takes.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from hashlib import blake2b
 from struct import pack
 from typing import Final
@@ -33,16 +33,6 @@ class StringHasher(Packer):
         if max(sizes, default=0) <= PLAIN_BYTES_MAX:
             return pack_items(items)
         return b"".join((pack(f"<{len(sizes)}Q", *sizes), *map(self._inline_or_hash, items)))
-
-    def pack_parts(self, parts: Iterable[list[bytes]], longest: int) -> bytes:
-        if longest <= PLAIN_BYTES_MAX:
-            return super().pack_parts(parts, longest)
-        sizes: list[bytes] = []
-        contents: list[bytes] = []
-        for part in parts:
-            sizes.append(pack(f"<{len(part)}Q", *map(len, part)))
-            contents.append(self.contents(part))
-        return b"".join(sizes + contents)
 
     def contents(self, items: list[bytes]) -> bytes:
         """Return what follows the lengths in `pack`."""

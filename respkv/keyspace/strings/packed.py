@@ -1,6 +1,6 @@
 """Serializes a sequence of byte strings for snapshots: all lengths first, then all bytes."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from io import BytesIO
 from struct import pack, unpack_from
 from typing import Final
@@ -25,19 +25,6 @@ class Packer:
     def pack(self, items: Sequence[bytes | bytearray]) -> bytes:
         """Return the items' lengths and then their bytes, or references to shared strings."""
         return pack_items(items)
-
-    def pack_parts(self, parts: Iterable[list[bytes]], longest: int) -> bytes:
-        """Like `pack` over the items of all parts, but with one part in memory at a time.
-
-        `longest` is the size of the longest item, unless all are short.
-        """
-        sizes: list[memoryview] = []
-        rest: list[memoryview] = []
-        for part in parts:
-            packed = memoryview(self.pack(part))
-            sizes.append(packed[: 4 * len(part)])
-            rest.append(packed[4 * len(part) :])
-        return b"".join(sizes + rest)
 
     def is_long(self, value: bytes | bytearray | LongString) -> bool:
         """Return whether this string gets its own chunk, written by `pack_long`."""

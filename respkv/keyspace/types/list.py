@@ -232,20 +232,6 @@ class MemoryList(List):
             items += block.read() if block.count <= missing else block.read()[:missing]
         return items
 
-    def part(self, start: int, end: int) -> "MemoryList":
-        """Return the same items as `between`, as a new list; whole blocks are not unpacked."""
-        other = MemoryList()
-        if start == end:
-            return other
-        first, before = self._locate(start)
-        last, offset = self._locate(end - 1)
-        for block in self._blocks[first : last + 1]:
-            other._blocks.append(block.copy())
-            other._count_block(block, 1)
-        other.pop_some(self._blocks[last].count - offset - 1, left=False)
-        other.pop_some(before, left=True)
-        return other
-
     # --- by value ----------------------------------------------------------------------------
 
     def _positions_of(self, item: bytes, left: bool, within: int) -> Iterator[int]:
@@ -356,16 +342,17 @@ class MemoryList(List):
         return self.memory_bytes() + LOOSE_ITEM_BYTES * self._packed_items
 
     def copy(self) -> "MemoryList":
-        return self.part(0, self.count)
+        other = MemoryList()
+        for block in self._blocks:
+            other._blocks.append(block.copy())
+            other._count_block(block, 1)
+        return other
 
     def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
         head = pack("<I", self.count)
-        if not self._packed_items:
-            return head + packer.pack(self.all())
-        longest = max([max(map(len, block.items), default=0) for block in self._blocks])
-        if longest < SHORT_BYTES and packer is VERBATIM_PACKER:
-            return head + dump_blocks(self._blocks, self.count)
-        return head + packer.pack_parts(self.parts(), longest)
+        if self._packed_items and packer is VERBATIM_PACKER:
+            return head + dump_blocks(self._blocks)
+        return head + packer.pack(self.all())
 
     def free_some(self, items: int) -> int:
         freed = min(items, self.count)

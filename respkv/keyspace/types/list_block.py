@@ -2,6 +2,7 @@
 
 from functools import lru_cache
 from io import BytesIO
+from struct import pack
 from typing import Final
 
 from respkv.keyspace.strings.shared import SHORT_BYTES
@@ -62,11 +63,18 @@ class Block:
         return other
 
 
-def dump_blocks(blocks: list[Block], count: int) -> bytes:
-    """Return the `pack_items` of `count` short items, without unpacking their blocks."""
-    sizes = bytearray(4 * count)
-    sizes[::4] = b"".join([at.packed[: at.count] or bytes(map(len, at.items)) for at in blocks])
-    return bytes(sizes) + b"".join([at.packed[at.count :] or b"".join(at.items) for at in blocks])
+def dump_blocks(blocks: list[Block]) -> bytes:
+    """Return the `pack_items` of all items, without unpacking their blocks."""
+    contents = [at.packed[at.count :] or b"".join(at.items) for at in blocks]
+    return b"".join([_dump_sizes(block) for block in blocks] + contents)
+
+
+def _dump_sizes(block: Block) -> bytes:
+    if not block.packed:
+        return pack(f"<{block.count}I", *map(len, block.items))
+    sizes = bytearray(4 * block.count)
+    sizes[::4] = block.packed[: block.count]
+    return bytes(sizes)
 
 
 def _unpacked(packed: bytes, count: int) -> list[bytes]:

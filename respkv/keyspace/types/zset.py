@@ -34,7 +34,6 @@ from respkv.steps import Steps
 
 ENTRY_BYTES: Final = 28  # a score, and an entry in the score index
 ZSET_BYTES: Final = 1_180  # an empty one
-SCANNED_SHARE: Final = 8  # looking a member up costs about as much as comparing this many
 SCORE_BYTES: Final = 8
 _SCORES: Final = [Struct(f"<{count}d") for count in range(SMALL_ELEMENTS + 1)]  # by their count
 _pack_score: Final = _SCORES[1].pack
@@ -181,10 +180,7 @@ class MemoryZSet(ZSet):
     def without(self, start: int, stop: int) -> "MemoryZSet":
         size = len(self.members.items)
         remaining = self._index.members(0, start) + self._index.members(stop, size)
-        if len(remaining) * SCANNED_SHARE < size:
-            positions = sorted([self.members.positions[member] for member in remaining])
-        else:
-            positions = self._positions_outside(start, stop)
+        positions = sorted([self.members.positions[member] for member in remaining])
         left = MemoryZSet()
         left.members.extend([self.members.items[position] for position in positions])
         left.scores.fromlist([self.scores[position] for position in positions])
@@ -194,19 +190,6 @@ class MemoryZSet(ZSet):
         left.payload_bytes = sum(map(len, left.members.items))
         left.set_high_water_marks(self.peak_entries, self.peak_item_bytes)
         return left
-
-    def _positions_outside(self, start: int, stop: int) -> list[int]:
-        """Return the positions of the members whose ranks are not in start <= rank < stop."""
-        low, low_member = self._index.slice(start, start + 1)[0]
-        high, high_member = self._index.slice(stop - 1, stop)[0]
-        members = self.members.items
-        return [
-            position
-            for position, score in enumerate(self.scores.tolist())
-            if not low <= score <= high
-            or (score == low and members[position] < low_member)
-            or (score == high and members[position] > high_member)
-        ]
 
     def is_small(self) -> bool:
         return (

@@ -19,7 +19,7 @@ ADDED_SINGLY: Final = 8  # add entries one by one if the index is already this m
 BLOCK_MAX: Final = 1_000  # entries; inserting moves half of it on average: 8 KiB
 GROUP_SHIFT: Final = 5  # 32 blocks are a group
 SORTED_AS_PAIRS: Final = 32  # entries; for more, sorting the columns pays for its setup
-REMOVED_SINGLY: Final = 32  # entries; removing more rebuilds the block metadata
+REMOVED_SINGLY: Final = 32  # entries; for more, see `BULK_REMOVAL_SEMANTICS`
 
 
 class ScoreOrder:
@@ -119,27 +119,10 @@ class ScoreIndex(ScoreOrder):
     def remove_slice(self, start: int, stop: int) -> list[bytes]:
         """Remove the entries of ranks start <= rank < stop, and return their members."""
         removed = self.members(start, stop)
-        if len(removed) <= REMOVED_SINGLY:
-            for at, offset, end in self._parts(start, stop)[::-1]:  # an emptied block is dropped
-                for _ in range(offset, end):
-                    self._delete(at, offset)
-            return removed
-        at, offset = self._find(start)
-        missing = len(removed)
-        self._count -= missing
-        while missing:
-            members = self._members[at]
-            end = min(offset + missing, len(members))
-            missing -= end - offset
+        for at, offset, end in self._parts(start, stop)[::-1]:  # an emptied block is dropped
             del self._scores[at][offset:end]
-            del members[offset:end]
-            if members:
-                at += 1
-            else:
-                del self._scores[at]
-                del self._members[at]
-            offset = 0
-        self._rebuild_firsts()
+            del self._members[at][offset:end]
+            self._note_deleted(at, offset, end - offset)
         return removed
 
     def members(self, start: int, stop: int, reverse: bool = False) -> list[bytes]:
@@ -243,10 +226,13 @@ class ScoreIndex(ScoreOrder):
 
     def _delete(self, at: int, offset: int) -> None:
         """Remove one entry."""
+        del self._scores[at][offset]
+        del self._members[at][offset]
+        self._note_deleted(at, offset, 1)
+
+    def _note_deleted(self, at: int, offset: int, count: int) -> None:
         scores, members = self._scores[at], self._members[at]
-        del scores[offset]
-        del members[offset]
-        self._count -= 1
+        self._count -= count
         if not members:
             del self._scores[at]
             del self._members[at]
@@ -258,7 +244,7 @@ class ScoreIndex(ScoreOrder):
             self._first_scores[at] = scores[0]
             self._first_members[at] = members[0]
         if self._sums:
-            self._sums[at >> GROUP_SHIFT] -= 1
+            self._sums[at >> GROUP_SHIFT] -= count
 
     def _split(self, at: int) -> None:
         """Move the upper half of this block to a new one."""
