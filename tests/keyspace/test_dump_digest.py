@@ -1,4 +1,4 @@
-"""The digest that is computed from a dump is the keyspace's digest, which other nodes compare."""
+"""A keyspace that is loaded from a dump has the same digest, which other nodes compare."""
 
 import random
 
@@ -6,8 +6,7 @@ import pytest
 
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.chunk_format import in_parts
-from respkv.keyspace.snapshots.dump_digest import DumpDigest
-from respkv.keyspace.snapshots.state import dump_state, state_digest
+from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from respkv.semantics import SEMANTICS
 from tests.keyspace.test_shared_strings import MIB, run
 
@@ -46,16 +45,10 @@ def mixed_keyspace(seed: int) -> Keyspace:
 def test_long_and_shared_strings_do_not_change_the_digest(seed: int, semantics: int) -> None:
     keyspace = mixed_keyspace(seed)
     keyspace.context.semantics = semantics
-    digest = DumpDigest(keyspace)
-    for chunk in dump_state(keyspace):
-        digest.add(chunk)
-    assert digest.value() == state_digest(keyspace)
+    assert state_digest(load_state(dump_state(keyspace))) == state_digest(keyspace)
 
 
 def test_chunks_that_are_cut_into_parts_do_not_change_the_digest() -> None:
     keyspace = run(Keyspace(), [b"SET", b"k", bytes(100_000)], [b"SADD", b"set", b"member"])
-    digest = DumpDigest(keyspace)
-    for chunk in dump_state(keyspace):
-        for part in in_parts(chunk, 50_000):
-            digest.add(part)
-    assert digest.value() == state_digest(keyspace)
+    parts = [part for chunk in dump_state(keyspace) for part in in_parts(chunk, 50_000)]
+    assert state_digest(load_state(parts)) == state_digest(keyspace)

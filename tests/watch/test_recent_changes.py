@@ -6,7 +6,6 @@ import pytest
 
 from respkv.keyspace.counters import COUNTERS
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshots.dump_digest import DumpDigest
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from respkv.keyspace.watch import recent_changes
 from respkv.keyspace.watch.recent_changes import CHANGED, UNCHANGED, UNKNOWN, RecentChanges
@@ -45,11 +44,8 @@ def test_a_ring_and_its_dump_answer_like_a_list(monkeypatch: pytest.MonkeyPatch)
 def test_snapshots_and_digests_have_the_changes() -> None:
     keyspace = changed(KEY, TWIN, KEY, TWIN)
     assert state_digest(keyspace) != state_digest(changed(KEY, TWIN, TWIN, KEY))
-    digest = DumpDigest(keyspace)
-    for chunk in dump_state(keyspace):
-        digest.add(chunk)
     loaded = load_state(dump_state(keyspace))
-    assert digest.value() == state_digest(keyspace) == state_digest(loaded)
+    assert state_digest(keyspace) == state_digest(loaded)
     assert [loaded.has_changed((0, KEY.encode(), counter, -1)) for counter in (2, 3)] == [1, 0]
 
 

@@ -66,7 +66,7 @@ _LONG: Final = Struct("<sII")
 
 
 class Digest:
-    """A hash over the chunks of `digest_chunks`: equal exactly if the states are equal."""
+    """A hash over the `state_digest_chunks`: equal exactly if the states are equal."""
 
     def __init__(self) -> None:
         self._hash = blake2b(digest_size=32)
@@ -118,18 +118,13 @@ def database_chunks(db: int, database: Database, shared: SharedStrings | None) -
     `shared` is None for semantics 3, whose nodes support neither T nor L chunks.
     """
     if shared is None:
-        for chunk in _chunks(db, database, CONTIGUOUS_PACKER):
+        for chunk in packed_chunks(db, database, CONTIGUOUS_PACKER):
             yield from in_parts(chunk, CHUNK_BYTES_MAX)
         return
-    for chunk in _chunks(db, database, shared):
+    for chunk in packed_chunks(db, database, shared):
         for string in shared.pop_new():
             yield from in_parts(b"T" + string, PART_BYTES)
         yield from in_parts(chunk, PART_BYTES)
-
-
-def digest_chunks(db: int, database: Database, hashes: StringHasher) -> Iterator[bytes]:
-    """Return the chunks for a database's digest; equal content gives equal chunks."""
-    return _chunks(db, database, hashes)
 
 
 def in_parts(chunk: bytes, part_bytes: int) -> Iterator[bytes]:
@@ -156,21 +151,12 @@ def as_parts(pieces: Iterable[bytes]) -> Iterator[bytes]:
     yield rest
 
 
-def _chunks(db: int, database: Database, packer: Packer) -> Iterator[bytes]:
-    yield from key_chunks(db, database, 0, database.size(), packer)
-    ordered = database.deadlines.in_order()
-    while positions := list(islice(ordered, CHUNK_DEADLINES)):
-        yield _deadlines(db, positions, database)
-
-
-def key_chunks(
-    db: int, database: Database, start: int, end: int, packer: Packer
-) -> Iterator[bytes]:
-    """Return the chunks of the keys and values at some positions, without deadlines."""
+def packed_chunks(db: int, database: Database, packer: Packer) -> Iterator[bytes]:
+    """Return the chunks of a database. With a `StringHasher`, equal content gives equal chunks."""
     keys: list[bytes] = []
     values: list[bytes | bytearray] = []
     size = 0
-    for position in range(start, end):
+    for position in range(database.size()):
         key, value = database.item_at(position)
         if not isinstance(value, Container) and not packer.is_long(value):
             keys.append(key)
@@ -188,6 +174,9 @@ def key_chunks(
             yield _LONG.pack(b"L", db, len(key)) + key + packer.pack_long(value)
     if keys:
         yield _strings(db, keys, values, packer)
+    ordered = database.deadlines.in_order()
+    while positions := list(islice(ordered, CHUNK_DEADLINES)):
+        yield _deadlines(db, positions, database)
 
 
 def container_chunks(head: bytes, value: Container, packer: Packer) -> Iterator[bytes]:

@@ -39,8 +39,7 @@ def state_digest_chunks(keyspace: Keyspace) -> Iterator[bytes]:
         is_feed = section.dump is _dump_feed
         yield from feed_chunks(keyspace.feed, hashes) if is_feed else section.dump(keyspace)
     for db, database in keyspace.databases.items():
-        if database.size() or database.deadlines.count:
-            yield from chunk_format.digest_chunks(db, database, hashes)
+        yield from chunk_format.packed_chunks(db, database, hashes)
 
 
 def dump_state(keyspace: Keyspace) -> Iterator[bytes]:

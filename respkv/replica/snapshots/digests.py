@@ -11,6 +11,7 @@ from typing import Final
 
 from respkv.log.snapshot import SnapshotName
 from respkv.replica.replica import Replica
+from respkv.replica.snapshots.export import WRITTEN
 from respkv.replica.snapshots.hooks import CheckpointHooks
 from respkv.replica.snapshots.saved_states import SavedStates
 
@@ -76,7 +77,7 @@ class Digests:
         self, state: SnapshotName, replaced: int, then: Callable[[str], None], digest: str
     ) -> None:
         then(digest)
-        if digest and self._replica.keyspaces_replaced == replaced:
+        if digest not in ("", WRITTEN) and self._replica.keyspaces_replaced == replaced:
             logger.info(
                 "checkpoint of partition %d at index %d is durable, digest %s",
                 state.partition,

@@ -164,7 +164,7 @@ class SavedStates:
             self.export(state, True, lambda digest: then(bool(digest)))
 
     def export(self, state: SnapshotName, writes_file: bool, then: Callable[[str], None]) -> None:
-        """Call `then` with the digest of a checkpoint, or with "" if it is gone or that fails."""
+        """Call `then` with the result of `exporting`, or "" if that fails or the state is gone."""
         if self.is_closed or not self.has_checkpoint(state):
             then("")
             return
@@ -223,7 +223,7 @@ class SavedStates:
     def _exported(self) -> None:
         state, has_written, _ = self._exports[0]
         digest = "" if self.is_closed else self._digest or ""
-        served = [each for each in self._exports if each[0] is state and each[1] <= has_written]
+        served = [each for each in self._exports if each[0] is state and each[1] == has_written]
         for request in served:
             self._exports.remove(request)
         for _, _, then in served:
