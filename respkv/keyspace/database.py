@@ -23,7 +23,7 @@ from respkv.steps import Steps
 from respkv.storage.damage import RecordLost
 from respkv.storage.prefetch import Probe
 from respkv.storage.records import SMALL_BYTES_MAX, size_at
-from respkv.storage.store import FileHold, Store
+from respkv.storage.store import FileHold
 from respkv.storage.table import Table, key_in, payload_in
 
 COLUMNS: Final = 2  # of a table: the arrays of `Deadlines`
@@ -150,10 +150,9 @@ class Database:
     def deadline(self, key: bytes) -> int | None:
         """Return the deadline of `key`, None if it has none or is not stored."""
         cached = self.cache.by_key.get(key)
-        deadline_ms = -1 if cached is None else cached.deadline_ms
-        if cached is None and self.deadlines.count and (cached := self.cache.head(key)) is not None:
-            deadline_ms = cached.deadline_ms
-        return None if deadline_ms < 0 else deadline_ms
+        if cached is None and self.deadlines.count:
+            cached = self.cache.head(key)
+        return None if cached is None or cached.deadline_ms < 0 else cached.deadline_ms
 
     def rewrite_bytes(self, key: bytes) -> int:
         """Estimate how much must be written if `key` is renamed, without reading it."""
@@ -388,23 +387,19 @@ class Database:
 
     def drop(self) -> None:
         """Leave the store; the database must not be freed while it has `walks` or `views`."""
-        for reader in self._live_walks() + self.live_views():
-            reader.before_drop()
+        readers, store = self._live_walks() + self.live_views(), self.registry.store
+        if readers and store is not None and not store.is_closed:
+            hold = FileHold(store)  # keeps the records for them, as compaction no longer will
+            for table in self.tables():
+                table.kept_files = hold.files
+            for reader in readers:
+                reader.hold = hold
         self.uncounted.clear()
         if self.registry.may_page():
             self.cache.write_pending_paged()
         for subtable in self.subtables():
             subtable.drop()
         self.cache.drop()
-
-    def keep_files(self, store: Store | None) -> FileHold | None:
-        """Keep the records readable after `drop`, for as long as the result is referenced."""
-        if store is None or store.is_closed:
-            return None
-        hold = FileHold(store)
-        for table in self.tables():
-            table.kept_files = hold.files
-        return hold
 
     def before_change(self, key: bytes) -> None:
         """Announce to the views that the container at `key` may be changed, replaced or removed."""

@@ -4,6 +4,7 @@ As in debug.c of Redis 7.0: SHA-1 throughout; ordered parts are mixed in, unorde
 combined by XOR. Our own `state_digest` covers more, the order of unordered types included.
 """
 
+from functools import partial
 from typing import Final
 
 from respkv.keyspace.key_walk import KeyWalk
@@ -26,46 +27,32 @@ def value_digest(value: Value, has_deadline: bool, digest: int = EMPTY) -> int:
     return digest
 
 
-class _KeysDigest:
-    """The digest of the keys that have one database number."""
-
-    def __init__(self) -> None:
-        self.total: int | None = None
-
-    def add(self, key: bytes, value: Value, has_deadline: bool) -> bool:
-        digest = value_digest(value, has_deadline, mixed(EMPTY, key))
-        self.total = (self.total or EMPTY) ^ hashed(digest.to_bytes(20, "big"))
-        return False
+def _add_key(totals: dict[int, int], db: int, key: bytes, value: Value, has_deadline: bool) -> bool:
+    digest = value_digest(value, has_deadline, mixed(EMPTY, key))
+    totals[db] = totals.get(db, EMPTY) ^ hashed(digest.to_bytes(20, "big"))
+    return False
 
 
 def dataset_digest(keyspaces: list[Keyspace], expired_before_ms: int = 0) -> Steps[str]:
     """Return steps that digest the keys which exist now, each with its value at that step."""
-    digests: dict[int, _KeysDigest] = {}
-    walks = []
-    for keyspace in keyspaces:
-        for db, database in keyspace.databases.items():
-            if database.size():
-                add = digests.setdefault(db, _KeysDigest()).add
-                walks.append(
-                    KeyWalk(
-                        keyspace,
-                        db,
-                        expired_before_ms=expired_before_ms,
-                        inspect=add,
-                        needs_values=True,
-                    )
-                )
-    return _digesting(walks, digests)
+    totals: dict[int, int] = {}  # by database number
+    new_walk = partial(KeyWalk, expired_before_ms=expired_before_ms, needs_values=True)
+    walks = [
+        new_walk(keyspace, db, inspect=partial(_add_key, totals, db))
+        for keyspace in keyspaces
+        for db, database in keyspace.databases.items()
+        if database.size()
+    ]
+    return _digesting(walks, totals)
 
 
-def _digesting(walks: list[KeyWalk], digests: dict[int, _KeysDigest]) -> Steps[str]:
+def _digesting(walks: list[KeyWalk], totals: dict[int, int]) -> Steps[str]:
     for walk in walks:
         while walk.has_more():
             yield from walk.step()
     total = EMPTY
-    for db, digest in sorted(digests.items()):
-        if digest.total is not None:
-            total = mixed(total, db.to_bytes(4, "big")) ^ digest.total
+    for db, digest in sorted(totals.items()):
+        total = mixed(total, db.to_bytes(4, "big")) ^ digest
     return shown(total)
 
 

@@ -16,7 +16,6 @@ from respkv.keyspace.lazyfree import LazyFreeQueue
 from respkv.keyspace.paged.forms import reloaded
 from respkv.keyspace.paging import RELOADED_ELEMENTS
 from respkv.keyspace.slots import Layout, slot_of
-from respkv.keyspace.strings.packed import VERBATIM_PACKER
 from respkv.keyspace.types.values import Container, Value
 from respkv.storage.prefetch import Probe
 from respkv.storage.records import Records, size_at
@@ -176,7 +175,7 @@ class Halves:
             if is_costly or needs_pinning(value, memory_size(value)):
                 self._large[key], value = half, b""
             else:
-                kind, payload = encode(value, VERBATIM_PACKER)
+                kind, payload = encode(value)
                 value = decode(kind, payload)
         copied = half.put(key, value, source.deadlines.at(position))
         access = source.accesses.get(position, _NO_ACCESS)

@@ -43,7 +43,7 @@ class KeyWalk:
         """Without `needs_values`, `inspect` may get `Unloaded` ones, and no lost key."""
         database = self._database = keyspace.databases[db]
         self._store = keyspace.backing.store
-        self._hold: FileHold | None = None
+        self.hold: FileHold | None = None  # set by `Database.drop`
         self._start = start
         self._end = database.size() if end is None else end
         self._expired_before_ms = expired_before_ms
@@ -137,14 +137,10 @@ class KeyWalk:
         except RecordLost as loss:
             self._loss = drop_frames(loss)
 
-    def before_drop(self) -> None:
-        """Keep the records of a database that is being flushed or split, as compaction no longer will."""
-        self._hold = self._database.keep_files(self._store)
-
     def _check_open(self) -> None:
         if self._loss is not None:
             raise self._loss
-        if self._store is not None and self._store.is_closed and self._hold is None:
+        if self._store is not None and self._store.is_closed and self.hold is None:
             raise TryAgain
 
     def _visit(self, position: int, key: bytes | None = None) -> None:

@@ -77,7 +77,7 @@ class LazyFreeQueue:
                     self._strings.pop()
                 items = 0
             elif self._blocks:
-                items -= self._free_blocks(items)
+                items -= BLOCK_ITEMS * _pop_some(self._blocks, items // BLOCK_ITEMS + 1)
             elif (
                 self._databases
                 and not self._databases[-1].walks
@@ -123,17 +123,8 @@ class LazyFreeQueue:
             freed += len(value) + 1 if isinstance(value, Page) else 1
         return freed
 
-    def _free_blocks(self, items: int) -> int:
-        blocks = self._blocks[-1]
-        for freed in range(0, items, BLOCK_ITEMS):
-            if not blocks:
-                self._blocks.pop()
-                return freed + 1
-            blocks.popitem()
-        return items
 
-
-def _pop_some(dicts: list[dict[bytes, Any]], items: int) -> int:
+def _pop_some(dicts: list[dict[Any, Any]], items: int) -> int:
     entries = dicts[-1]
     for freed in range(items):
         if not entries:

@@ -13,7 +13,6 @@ from respkv.keyspace.cache.value_records import memory_size
 from respkv.keyspace.database import Database
 from respkv.keyspace.lazyfree import LazyFreeQueue
 from respkv.keyspace.paged.forms import in_other_form, is_misplaced, may_page
-from respkv.keyspace.types.collection import UNPAGED_BYTES
 from respkv.keyspace.types.feed import Feed
 from respkv.keyspace.types.list import List
 from respkv.keyspace.types.streams.stream import Stream
@@ -21,7 +20,7 @@ from respkv.keyspace.types.values import Container
 from respkv.storage.damage import RecordDamaged
 
 RELOADED_ELEMENTS: Final = 512  # loading more takes a hundred times as long as a command
-RELOADED_LIST_BYTES: Final = 64 << 10
+RELOADED_BYTES: Final = 64 << 10  # a shorter list or flat value loads fast; twice `UNPAGED_BYTES`
 UNPAGED_BYTES_MAX: Final = 12 << 20  # a checkpoint pages them in one step
 SUBTABLES_MAX: Final = 10_000  # for `page_if_reloaded`; each adds 10 µs to a checkpoint's start
 
@@ -62,8 +61,8 @@ def page_if_reloaded(database: Database, cached: CachedKey, lazy_free: LazyFreeQ
     if (
         isinstance(value, Container)
         and value.references() > RELOADED_ELEMENTS
-        and not (cached.spared and cached.size - cached.spared < 2 * UNPAGED_BYTES)
-        and (not isinstance(value, List) or value.memory_bytes() >= RELOADED_LIST_BYTES)
+        and not (cached.spared and cached.size - cached.spared < RELOADED_BYTES)
+        and (not isinstance(value, List) or value.memory_bytes() >= RELOADED_BYTES)
         and not registry.budget.heads_exceed(2)
         and database.cache.was_missed(cached)
         and may_page(value, registry)

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from respkv.keyspace.debug_digest import value_digest
 from respkv.keyspace.flat.columns import SCANS_MAX
 from respkv.keyspace.flat.forms import columns_of, flattened
-from respkv.keyspace.paged.forms import in_memory, reloaded
+from respkv.keyspace.paged.forms import reloaded
 from respkv.keyspace.paged.pending import ID_BYTES, PagedIds
 from respkv.keyspace.paged.stream import PagedNodes
 from respkv.keyspace.paged.tree import Tree
@@ -192,7 +192,7 @@ COLLECTION = {
     "view": lambda v, c: after_change(v, v.view(), c),
     "dump": serialized,
     "dump_code": lambda v, c: v.dump_code(),
-    "pieces": lambda v, c: in_memory(v).dump(),
+    "pieces": lambda v, c: reloaded(v, None).dump(),
     "ranges": lambda v, c: [at for start, end in v.ranges() for at in range(start, end)],
     "part_items": lambda v, c: v.part_items() > 0,
     "free_some": lambda v, c: freed(v.copy()),

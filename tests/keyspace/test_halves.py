@@ -10,7 +10,7 @@ from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.key_walk import KeyWalk
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import NoNode
-from respkv.keyspace.paged.forms import in_memory
+from respkv.keyspace.paged.forms import reloaded
 from respkv.keyspace.slots import SLOTS, Layout, slot_of
 from respkv.keyspace.snapshots.checkpoints import KeyspaceCheckpoint, opening_checkpoint
 from respkv.keyspace.snapshots.state import state_digest
@@ -65,7 +65,7 @@ def digest_of(items):
     keyspace = Keyspace(1)
     for key, value, deadline_ms in sorted(items, key=lambda item: item[0]):
         is_paged = isinstance(value, Container) and value.is_paged()
-        keyspace.store(0, key, in_memory(value) if is_paged else value, deadline_ms)
+        keyspace.store(0, key, reloaded(value, None) if is_paged else value, deadline_ms)
     return state_digest(keyspace)
 
 

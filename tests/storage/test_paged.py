@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from respkv.commands.streams.pending import xpending
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.paged.forms import in_memory
+from respkv.keyspace.paged.forms import reloaded
 from respkv.keyspace.snapshots.rdb_writer import RdbWriter
 from respkv.keyspace.types.values import Container
 from respkv.wire.reply import SteppedReply
@@ -214,7 +214,7 @@ def test_an_export_holds_only_a_part_of_a_paged_value(fill: str, tmp_path) -> No
     for number in range(count):
         pair.call(fill.format(f"{number:x<3000}").encode().split())
     whole = Keyspace()
-    whole.set(b"k", in_memory(pair.stored.keyspace.lookup(b"k")))
+    whole.set(b"k", reloaded(pair.stored.keyspace.lookup(b"k"), None))
     for name, keyspace in (("whole", whole), ("paged", pair.stored.keyspace)):
         with (tmp_path / name).open("w+b") as file:
             tracemalloc.start()

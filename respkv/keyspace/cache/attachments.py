@@ -40,7 +40,7 @@ def attachment_chunks(value: Value, on_close: ExitStack) -> Iterator[bytes]:
         blocks = ([block] for block in value.freeze(thaw))
         kind, pieces = LONG, chain([shared.long_head(value)], blocks)
     else:
-        kind, payload = encode(value, shared)
+        kind, payload = encode(value)
         pieces = [payload]
     return _chunks(kind, pieces, shared, thaw)
 

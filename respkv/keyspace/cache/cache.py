@@ -28,7 +28,6 @@ from respkv.keyspace.cache.value_records import (
 )
 from respkv.keyspace.flat.columns import SCANS_MAX, Columns
 from respkv.keyspace.flat.forms import columns_of, flattened, may_thaw
-from respkv.keyspace.strings.packed import VERBATIM_PACKER
 from respkv.keyspace.strings.shared import LARGE_BYTES, is_shared
 from respkv.keyspace.types.collection import IndexedContainer
 from respkv.keyspace.types.values import SMALL_ELEMENTS, Unloaded, Value
@@ -472,7 +471,7 @@ class Cache:
 
     def _write(self, cached: CachedKey) -> None:
         """Give a dirty value a new record."""
-        kind, payload = encode(cached.value, VERBATIM_PACKER)
+        kind, payload = encode(cached.value)
         self._write_record(cached, kind, payload, False)
 
     def _write_record(self, cached: CachedKey, kind: int, payload: bytes, is_flagged: bool) -> None:

@@ -18,7 +18,6 @@ from respkv.keyspace.cache.value_records import (
     weight_of,
 )
 from respkv.keyspace.expires import Deadlines
-from respkv.keyspace.strings.packed import VERBATIM_PACKER
 from respkv.keyspace.types.field_deadlines import FieldDeadlines
 from respkv.keyspace.types.hash import EXPIRING_CODE, Hash
 from respkv.keyspace.types.values import Container, Unloaded, Value
@@ -166,7 +165,7 @@ class KeyCache(Cache):
         """Append a new key without caching it, if that is possible; return whether it was."""
         if self.budget.limit_bytes == UNLIMITED or needs_pinning(value, memory_size(value)):
             return False
-        kind, payload = encode(value, VERBATIM_PACKER)
+        kind, payload = encode(value)
         if isinstance(value, Hash) and value.deadlines is not None:
             self._index_fields(key, value.deadlines)
         self.table.write(self.table.append(), key, kind, payload, kind == EXPIRING_CODE)
@@ -244,7 +243,7 @@ class KeyCache(Cache):
         if isinstance(value, Hash) and value.deadlines is not None:
             self._index_fields(cached.key, value.deadlines)
         is_pinned = self._pin_if_needed(cached)  # now: eviction does not examine a clean value
-        kind, payload = self.pinned.save(cached) if is_pinned else encode(value, VERBATIM_PACKER)
+        kind, payload = self.pinned.save(cached) if is_pinned else encode(value)
         growth = len(cached.key) + weight_of(kind, payload) - cached.stored_size
         cached.stored_size += growth
         self.stored_bytes += growth

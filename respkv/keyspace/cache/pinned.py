@@ -11,7 +11,6 @@ from respkv.keyspace.cache.value_records import (
     encode,
     needs_attachment,
 )
-from respkv.keyspace.strings.packed import VERBATIM_PACKER
 from respkv.keyspace.types.values import Container, Value
 from respkv.storage.checkpoint import Checkpoint
 
@@ -54,7 +53,7 @@ class Pinned:
         if isinstance(value, Container) and value.is_paged() and not self.is_portable:
             return PAGED, weight + bytes([value.type_code]) + paged_head(value)
         if not needs_attachment(value, size):
-            return encode(value, VERBATIM_PACKER)
+            return encode(value)
         assert checkpoint is not None
         if id(value) in self._strings:
             name = self._strings[id(value)][1]

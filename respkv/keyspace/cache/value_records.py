@@ -21,7 +21,6 @@ from respkv.keyspace.flat.columns import HASH, SET, ZSET
 from respkv.keyspace.flat.forms import load_flat
 from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.long_string import LongString
-from respkv.keyspace.strings.packed import Packer
 from respkv.keyspace.strings.shared import unpack_long
 from respkv.keyspace.type_table.table import LOADERS, PACKED_FORMS, TYPE_NAMES
 from respkv.keyspace.types.collection import FLAT_ELEMENT_BYTES
@@ -73,8 +72,8 @@ def needs_pinning(value: Value, size: int) -> bool:
     return (isinstance(value, Container) and value.is_paged()) or needs_attachment(value, size)
 
 
-def encode(value: Value, packer: Packer) -> tuple[int, bytes]:
-    """Return the kind and the payload for a value."""
+def encode(value: Value) -> tuple[int, bytes]:
+    """Return the kind and the payload for any value but a `LongString`, which is always attached."""
     if isinstance(value, bytes):
         return STRING, value
     if isinstance(value, (Page, Node)):
@@ -83,9 +82,7 @@ def encode(value: Value, packer: Packer) -> tuple[int, bytes]:
     if isinstance(value, Packed):
         return PACKED + value.dump_code(), value.data
     if isinstance(value, Container):
-        return value.dump_code(), container_head(value) + value.dump(packer)
-    if isinstance(value, LongString):
-        return LONG, packer.pack_long(value)
+        return value.dump_code(), container_head(value) + value.dump()
     return MUTABLE, bytes(value)
 
 

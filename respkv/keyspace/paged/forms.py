@@ -79,16 +79,9 @@ def in_other_form(value: Container, registry: Subtables) -> Container:
                 value.groups[name] = group.reloaded(group_maker(registry))
                 _drop(group.subtables())
         return value
-    other = in_memory(value)
+    other = reloaded(value, None)
     _drop(value.subtables())
     return other
-
-
-def in_memory(value: Container) -> Container:
-    """Return an independent copy of a paged value, with all its elements in memory."""
-    copy = finish(load_object(value.dump_code(), DumpReader(b"", (), value.pieces())))
-    copy.set_high_water_marks(*value.high_water_marks())
-    return copy
 
 
 def _drop(subtables: list[Subtable]) -> None:
@@ -96,14 +89,14 @@ def _drop(subtables: list[Subtable]) -> None:
         subtable.drop()
 
 
-def loading_large(registry: Subtables, code: int, dump: DumpReader) -> Steps[Container]:
-    """Return the container that a dump describes; paged, if its type and the store allow that."""
-    if code in _FORMS and registry.may_page():
+def loading_large(registry: Subtables | None, code: int, dump: DumpReader) -> Steps[Container]:
+    """Return the container that a dump describes; paged, if its type and a `registry` allow that."""
+    if code in _FORMS and registry is not None and registry.may_page():
         return (yield from _FORMS[code][1](dump, registry))
     return (yield from load_object(code, dump))
 
 
-def reloaded(value: Container, registry: Subtables) -> Container:
+def reloaded(value: Container, registry: Subtables | None) -> Container:
     """Return an independent copy of a collection, in the form that `loading_large` gives it."""
     source = value.unpacked()
     copy = finish(loading_large(registry, source.dump_code(), DumpReader(b"", (), source.pieces())))

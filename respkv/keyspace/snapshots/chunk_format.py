@@ -37,7 +37,7 @@ from struct import Struct, pack, unpack_from
 from typing import Final
 
 from respkv.errors import InvariantViolation
-from respkv.keyspace.cache.value_records import load_object, needs_attachment
+from respkv.keyspace.cache.value_records import needs_attachment
 from respkv.keyspace.database import Database, Databases
 from respkv.keyspace.paged.forms import loading_large
 from respkv.keyspace.snapshots.large_dumps import hashed_pieces, shared_pieces
@@ -225,10 +225,9 @@ class Reader:
 
     def loading_value(self, code: int, chunk: bytes, dump: DumpReader) -> Steps[Container]:
         """Return the container in the rest of a result of `dump_of`."""
-        if chunk[:1] == b"+" or len(chunk) > PAGED_CHUNK_BYTES:
-            value = yield from loading_large(self._databases[0].registry, code, dump)
-        else:
-            value = yield from load_object(code, dump)
+        is_large = chunk[:1] == b"+" or len(chunk) > PAGED_CHUNK_BYTES
+        registry = self._databases[0].registry if is_large else None
+        value = yield from loading_large(registry, code, dump)
         dump.read_rest()
         return value
 

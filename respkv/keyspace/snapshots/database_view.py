@@ -40,7 +40,7 @@ class DatabaseView(Generic[Copy]):
     ) -> None:
         database = self._database = keyspace.databases[0]
         self._store = keyspace.backing.store
-        self._hold: FileHold | None = None
+        self.hold: FileHold | None = None  # set by `Database.drop`
         self._prefixes, self._copy, self._size_of = prefixes, copy, size_of
         self._copies: dict[bytes, Copy] = {}
         self._unchecked_bytes = 0
@@ -93,10 +93,6 @@ class DatabaseView(Generic[Copy]):
             self._copies[key] = found
             self._count(_ENTRY_BYTES + len(key) + self._size_of(found))
 
-    def before_drop(self) -> None:
-        """Keep the records of a database that is being flushed."""
-        self._hold = self._database.keep_files(self._store)
-
     def _read(self, key: bytes) -> Copy | None:
         value = self._database.peek(key)
         return None if value is None else self._copy(value)
@@ -116,5 +112,5 @@ class DatabaseView(Generic[Copy]):
     def _check_open(self) -> None:
         if self._error:
             raise CommandError(self._error)
-        if self._store is not None and self._store.is_closed and self._hold is None:
+        if self._store is not None and self._store.is_closed and self.hold is None:
             raise TryAgain
