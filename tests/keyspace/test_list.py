@@ -80,7 +80,9 @@ def test_list_behaves_like_a_python_list(seed: int, kinds: int) -> None:
         index = rng.randrange(-len(plain), len(plain))
         assert list_.get(index) == plain[index]
         start, end = sorted([rng.randint(0, len(plain)), rng.randint(0, len(plain))])
-        part = list_.part(start, end)
+        part = list_.copy()
+        part.drop(len(plain) - end, left=False)
+        part.drop(start, left=True)
         assert list_.between(start, end) == plain[start:end]
         assert part.payload_bytes == sum(map(len, plain[start:end]))
         assert part.all() == plain[start:end]

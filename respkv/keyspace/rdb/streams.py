@@ -3,7 +3,7 @@
 Each type of the format adds to the one before it.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import groupby
 from typing import Final
@@ -48,6 +48,8 @@ STREAM_TYPES: Final = (PLAIN, WITH_COUNTERS, WITH_ACTIVE_TIMES, WITH_PRODUCERS, 
 _TRAILER: Final = b"respkv:active-times"
 _U64: Final = (1 << 64) - 1
 _I64_END: Final = 1 << 63
+
+Listpack = tuple[int, bytes]  # with its base id
 
 
 @dataclass
@@ -105,17 +107,26 @@ def load_stream(reader: Reader, kind: int) -> NeutralStream:
     return NeutralStream(stream, has_entries_read=kind >= WITH_COUNTERS)
 
 
-def stream_parts(neutral: NeutralStream, version: int, is_short: bool = False) -> Iterator[bytes]:
-    """Serialize a stream, type byte included, without the state that this RDB version lacks.
+def dump_stream(neutral: NeutralStream, version: int, short_back_lengths: bool = False) -> bytes:
+    """Serialize a stream, type byte included, without the state that this RDB version lacks."""
+    listpacks = list(pack_entries(neutral.stream))
+    return b"".join(_parts(neutral, version, short_back_lengths, len(listpacks), listpacks))
 
-    `is_short` selects the back-lengths. Only a huge stream takes a first pass to count its listpacks.
-    """
+
+def stream_parts(neutral: NeutralStream, version: int, is_short: bool = False) -> Iterator[bytes]:
+    """Like `dump_stream`, in parts. Only a huge stream takes a first pass to count its listpacks."""
+    count = -(-len(neutral.stream) // ENTRIES_PER_LISTPACK)
+    if neutral.stream.memory_bytes() > LISTPACK_BYTES_FULL >> 2:  # one may be full with fewer
+        count = sum(1 for _ in pack_entries(neutral.stream))
+    return _parts(neutral, version, is_short, count, pack_entries(neutral.stream))
+
+
+def _parts(
+    neutral: NeutralStream, version: int, is_short: bool, count: int, listpacks: Iterable[Listpack]
+) -> Iterator[bytes]:
     stream, kind, first_id = neutral.stream, stream_type(version), 0
-    count = -(-len(stream) // ENTRIES_PER_LISTPACK)
-    if stream.memory_bytes() > LISTPACK_BYTES_FULL >> 2:  # one may be full with fewer
-        count = sum(1 for _ in pack_entries(stream))
     yield b"%c%b" % (kind, pack_length(count))
-    for number, (base, listpack) in enumerate(pack_entries(stream)):
+    for number, (base, listpack) in enumerate(listpacks):
         first_id = first_id if number else base
         yield pack_string(base.to_bytes(16, "big"))
         yield pack_string(with_short_back_lengths(listpack) if is_short else listpack)

@@ -6,7 +6,12 @@ from respkv.errors import BadDataFormat
 from respkv.keyspace.rdb.back_lengths import may_be_ambiguous
 from respkv.keyspace.rdb.payload import FOOTER_BYTES, body_bytes, seal, version_of
 from respkv.keyspace.rdb.primitives import Reader
-from respkv.keyspace.rdb.streams import STREAM_TYPES, dump_trailer, load_trailer, stream_parts
+from respkv.keyspace.rdb.streams import (
+    STREAM_TYPES,
+    dump_stream,
+    dump_trailer,
+    load_trailer,
+)
 from respkv.keyspace.rdb.values import MODULE, Neutral
 from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_8_8, VALKEY_TYPE_MAX, is_known, is_valkey
 from respkv.keyspace.type_table.base import DataType, Loader
@@ -109,7 +114,7 @@ def safe_payload_of(value: Neutral) -> bytes:
     if not is_ambiguous(value, payload):
         return payload
     del payload
-    return seal(b"".join(stream_parts(value[1], REDIS_8_8, is_short=True)), REDIS_8_8)
+    return seal(dump_stream(value[1], REDIS_8_8, short_back_lengths=True), REDIS_8_8)
 
 
 def is_ambiguous(value: Neutral, dumped: bytes) -> bool:
@@ -130,6 +135,8 @@ def ambiguous_value_in(payload: bytes) -> Neutral | None:
 
 def dump_value(value: Neutral, version: int = REDIS_7_0) -> bytes:
     """Serialize a neutral value for `load_value`; state that the version lacks is dropped."""
+    if value[0] == "stream":  # this needs no pass to count the listpacks
+        return dump_stream(value[1], version)
     return b"".join(TYPES[value[0]].rdb_parts(value[1], version))
 
 

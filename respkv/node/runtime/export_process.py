@@ -33,7 +33,7 @@ class ExportProcesses:
         self._turn = asyncio.Lock()
 
     def export(self, state: SnapshotName, target: str, then: Callable[[str], None]) -> None:
-        """Queue an export; `then` receives the digest, or "" after a failure."""
+        """Queue an export; `then` receives the result of `exporting`, or "" after a failure."""
         self._spawn(self._export(state, target, then))
 
     async def _export(self, state: SnapshotName, target: str, then: Callable[[str], None]) -> None:
