@@ -43,7 +43,7 @@ class Database:
 
     def __init__(self, backing: Backing | None = None, table: Table | None = None) -> None:
         backing = backing or Backing()
-        table = table or backing.new_table(COLUMNS)
+        table = table or backing.subtables.new_table(COLUMNS)
         self.deadlines = Deadlines(table.columns[0], table.columns[1])
         self.registry: Subtables = backing.subtables
         self._expiring_hashes = ExpiringHashes(self.registry)  # stale for the `uncounted` keys
@@ -229,10 +229,9 @@ class Database:
             bytes_max -= self.probe_position(end, probe, needs_values)
         return end
 
-    def copy_keys(self, start: int = 0, end: int | None = None) -> list[bytes]:
-        """Return a new list of the keys at `start` <= position < `end` that have a name."""
-        stop = self.size() if end is None else min(end, self.size())
-        return [key for at in range(start, stop) if (key := self.key_at(at)) is not None]
+    def copy_keys(self) -> list[bytes]:
+        """Return a new list of the keys that have a name."""
+        return [key for at in range(self.size()) if (key := self.key_at(at)) is not None]
 
     def scan_end(self) -> int:
         """Return the cursor at which a scan begins."""

@@ -162,7 +162,7 @@ class Deadlines:
         for window in self._ascending_windows():
             if len(found) >= count:
                 break
-            found += self._first_positions(self._find(window), count - len(found))
+            found += self._positions(self._find(window), count - len(found))
         return found
 
     def next_swept(self, now_ms: int, count: int) -> list[int]:
@@ -171,11 +171,7 @@ class Deadlines:
         for window in self._ascending_windows():
             if len(found) >= count or window_end_ms(window) >= now_ms:
                 break
-            position = self.last_position(window)
-            size = int(self._ends.get(self._find(window) + COUNT))
-            for _ in range(min(size, count - len(found))):
-                found.append(position)
-                position = self._records.get(RECORD_WORDS * position + BEFORE)
+            found += self._positions(self._find(window), count - len(found), newest_first=True)
         return found
 
     def _ascending_windows(self) -> Iterator[int]:
@@ -194,15 +190,16 @@ class Deadlines:
                 break
             bucket = self._find(windows.at(rng.below(int(windows.count))))
             if bucket >= 0:
-                found += self._first_positions(bucket, from_each)
+                found += self._positions(bucket, from_each)
         return found
 
-    def _first_positions(self, bucket: int, count: int) -> list[int]:
+    def _positions(self, bucket: int, count: int, newest_first: bool = False) -> list[int]:
         found: list[int] = []
-        position = int(self._ends.get(bucket + FIRST))
+        position = int(self._ends.get(bucket + (LAST if newest_first else FIRST)))
+        link = BEFORE if newest_first else AFTER
         for _ in range(min(count, int(self._ends.get(bucket + COUNT)))):
             found.append(position)
-            position = self._records.get(RECORD_WORDS * position + AFTER)
+            position = self._records.get(RECORD_WORDS * position + link)
         return found
 
     # --- the hash table of buckets -----------------------------------------------------------

@@ -106,11 +106,8 @@ class KeyWalk:
             yield Prefetch(probe)
             self._check_open()
         stop = min(stop, self._end)
-        if self._skipped or self._checks_expiry or self._inspect is not None:
-            for position in range(self._end - 1, stop - 1, -1):
-                self._visit(position)
-        else:
-            self._found += self._database.copy_keys(stop, self._end)[::-1]
+        for position in range(self._end - 1, stop - 1, -1):
+            self._visit(position)
         self._end = stop
 
     def before_removal(self, position: int) -> None:

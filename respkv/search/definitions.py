@@ -21,9 +21,9 @@ from respkv.commands.table import (
     resolve,
 )
 from respkv.errors import BadSyntax, CommandError, quoted
-from respkv.keyspace.cluster_wide.indexes import pack_definition
 from respkv.keyspace.cluster_wide.versioned import DROP, PUT
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.strings.packed import pack_counted
 from respkv.scripts.as_user import permissions_in
 from respkv.search.arguments import invalid, unsupported
 from respkv.search.documents import has_type
@@ -58,7 +58,7 @@ def create(keyspace: Keyspace, argv: Argv) -> Reply:
     if len(argv[1]) > NAME_BYTES_MAX:
         raise CommandError(b"ERR the name of an index may have at most %d bytes" % NAME_BYTES_MAX)
     _check_access(keyspace, argv, parse_schema(argv[2:]), selector.READ)
-    return _change(keyspace, PUT, pack_definition(argv[1:]))
+    return _change(keyspace, PUT, pack_counted(argv[1:]))
 
 
 @command(name="FT.ALTER", arity=-6, flags=_CHANGES | DENYOOM, group="search",
@@ -73,7 +73,7 @@ def alter(keyspace: Keyspace, argv: Argv) -> Reply:
     arguments = [*keyspace.indexes.by_name[argv[1]], *argv[4:]]
     if not parse_schema(arguments).extends(before):
         raise invalid("the first added field may not have the name of a field's option")
-    return _change(keyspace, PUT, pack_definition([argv[1], *arguments]))
+    return _change(keyspace, PUT, pack_counted([argv[1], *arguments]))
 
 
 @command(name="FT.DROPINDEX", arity=-2, flags=_CHANGES, group="search", categories=("dangerous",),

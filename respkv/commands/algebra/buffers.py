@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from respkv.errors import DoesNotFit
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.pieces import PIECE_BYTES
+from respkv.keyspace.types.values import PIECE_BYTES
 
 FORMAT: Final = 2  # of `marshal`; later ones search for repeated objects
 RUN_ROWS: Final = 4_096  # sorting and packing them takes a few milliseconds

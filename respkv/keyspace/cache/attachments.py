@@ -20,8 +20,7 @@ from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.long_string import LongString
 from respkv.keyspace.strings.packed import NUMBER_BYTES, REPLACED, unpack_items
 from respkv.keyspace.strings.shared import LARGE_BYTES, SharedStrings
-from respkv.keyspace.types.pieces import PIECE_BYTES, Piece
-from respkv.keyspace.types.values import Container, Value
+from respkv.keyspace.types.values import PIECE_BYTES, Container, Piece, Value
 from respkv.steps import Steps
 from respkv.storage.chunk_files import read_file
 from respkv.storage.volume import Volume

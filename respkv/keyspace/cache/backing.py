@@ -2,9 +2,7 @@
 
 from respkv.keyspace.cache.cache import UNLIMITED, CacheBudget
 from respkv.keyspace.cache.subtables import Subtables
-from respkv.storage.records import Records
 from respkv.storage.store import Store
-from respkv.storage.table import Table
 from respkv.storage.volume import FileSet
 
 
@@ -19,12 +17,6 @@ class Backing:
     def another(self) -> "Backing":
         """Return the backing for a keyspace that will replace this one's."""
         return Backing(None if self.store is None else self.store.file_set, self.budget)
-
-    def new_table(self, columns: int) -> Table:
-        """Return an empty table."""
-        if self.store is None:
-            return Table(Records(None), 0, columns)
-        return self.store.new_table(columns)
 
     def close(self) -> None:
         """Release the files and the share of the budget; the keyspace is unusable afterwards."""

@@ -417,7 +417,7 @@ class Subtables:
 
     def new(self) -> Subtable:
         """Return an empty subtable."""
-        return self.add(self._new_table())
+        return self.add(self.new_table(0))
 
     def add(self, table: Table) -> Subtable:
         """Return a subtable with a new number, for a table that may share records."""
@@ -433,10 +433,11 @@ class Subtables:
 
     def claim(self, number: int, last_page: int) -> Subtable:
         """Return the subtable that a head names. A checkpoint has no table for an empty one."""
-        subtable = self.by_number.get(number) or self.open(number, self._new_table())
+        subtable = self.by_number.get(number) or self.open(number, self.new_table(0))
         subtable.last_page = last_page
         self.unclaimed.discard(number)
         return subtable
 
-    def _new_table(self) -> Table:
-        return Table(self.records(), 0 if self.store is None else self.store.seed, 0)
+    def new_table(self, columns: int) -> Table:
+        """Return an empty table of the store."""
+        return Table(self.records(), 0 if self.store is None else self.store.seed, columns)

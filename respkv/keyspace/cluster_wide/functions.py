@@ -8,13 +8,11 @@ each function its name, its flags as a number, and `=` plus its description (or 
 """
 
 from hashlib import sha1
-from struct import Struct
 from typing import Final
 
 from respkv.keyspace.cluster_wide.versioned import ALL, DROP, VersionedState
-from respkv.keyspace.strings.packed import pack_items, unpack_items
+from respkv.keyspace.strings.packed import pack_counted, unpack_counted
 
-_SIZE: Final = Struct("<I")
 _STRINGS_PER_FUNCTION: Final = 3
 
 
@@ -58,13 +56,12 @@ class Library:
             description = function.description
             shown = b"" if description is None else b"=" + description
             strings += (function.name, b"%d" % function.flags, shown)
-        return _SIZE.pack(len(strings)) + pack_items(strings)
+        return pack_counted(strings)
 
 
 def unpack(packed: bytes) -> Library:
     """Return the library that `Library.pack` wrote."""
-    (count,) = _SIZE.unpack_from(packed)
-    source, name, *strings = unpack_items(packed, _SIZE.size, count)
+    source, name, *strings = unpack_counted(packed)
     code = Code(source)
     functions = []
     for at in range(0, len(strings), _STRINGS_PER_FUNCTION):

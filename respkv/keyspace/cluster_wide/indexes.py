@@ -4,13 +4,8 @@ A packed definition is a u32 count followed by that many length-prefixed strings
 FT.CREATE. They are not parsed here, so replay does not depend on the package `search`.
 """
 
-from struct import Struct
-from typing import Final
-
 from respkv.keyspace.cluster_wide.versioned import ALL, DROP, VersionedState
-from respkv.keyspace.strings.packed import pack_items, unpack_items
-
-_COUNT: Final = Struct("<I")
+from respkv.keyspace.strings.packed import pack_counted, unpack_counted
 
 
 class IndexDefinitions(VersionedState):
@@ -32,13 +27,8 @@ class IndexDefinitions(VersionedState):
             if action == DROP:
                 del self.by_name[item]
             else:
-                strings = unpack_items(item, _COUNT.size, _COUNT.unpack_from(item)[0])
+                strings = unpack_counted(item)
                 self.by_name[strings[0]] = strings[1:]
 
     def pack(self) -> list[bytes]:
-        return [pack_definition([name, *rest]) for name, rest in self.by_name.items()]
-
-
-def pack_definition(arguments: list[bytes]) -> bytes:
-    """Serialize the arguments of FT.CREATE for the log and for snapshots."""
-    return _COUNT.pack(len(arguments)) + pack_items(arguments)
+        return [pack_counted([name, *rest]) for name, rest in self.by_name.items()]

@@ -1,5 +1,6 @@
 """A stream whose nodes are pages. A tree, the *directory*, describes them in their order."""
 
+from bisect import bisect_right
 from collections.abc import Iterator
 from struct import Struct
 from typing import Any, Final, cast
@@ -70,16 +71,13 @@ class PagedNodes(Nodes):
 
     def index_of(self, entry_id: int) -> int:
         if self.is_unsorted:  # the same steps as `MemoryNodes.index_of`, so the same result
-            low, high = 0, self.count
-            while low < high:
-                middle = (low + high) // 2
-                low, high = (
-                    (low, middle) if entry_id < self.at(middle).first else (middle + 1, high)
-                )
-            return low - 1
+            return bisect_right(range(self.count), entry_id, key=self._first_at) - 1
         if self.last is None or entry_id >= self.last.first:
             return self.count - 1
         return self.directory.rank(entry_id.to_bytes(ID_BYTES, "big") + _PAST) - 1
+
+    def _first_at(self, index: int) -> int:
+        return self.at(index).first
 
     def live_at(self, index: int) -> int:
         return self.at(index).live if index == self.count - 1 else self.directory.get(index)[-1]

@@ -13,8 +13,7 @@ from respkv.keyspace.paged.tree import Tree
 from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.types.collection import Rows
 from respkv.keyspace.types.memory_estimate import members_bytes
-from respkv.keyspace.types.pieces import PIECE_BYTES, PIECE_ITEMS
-from respkv.keyspace.types.values import Container
+from respkv.keyspace.types.values import PIECE_BYTES, PIECE_ITEMS, Container
 from respkv.keyspace.types.zset import ENTRY_BYTES, ZSET_BYTES, ZSet
 from respkv.keyspace.types.zset_index import Entry, ScoreOrder
 from respkv.steps import Steps, finish

@@ -3,7 +3,7 @@
 from typing import Final
 
 from respkv.keyspace.positions.restore import TEMPORARY_PREFIX
-from respkv.keyspace.strings.packed import pack_items, unpack_items
+from respkv.keyspace.strings.packed import pack_counted, pack_items, unpack_counted, unpack_items
 
 # Appended to a position that no longer describes the data, so that no batch matches it
 FAILED: Final = b"\nfailed"  # a batch was applied only in part
@@ -61,11 +61,11 @@ class Imports:
     def dump_positions(self) -> bytes:
         """Return the part of the chunk that the tools of every release can read."""
         items = [self.outcome, *[word for pair in self.positions.items() for word in pair]]
-        return b"I" + len(items).to_bytes(4, "little") + pack_items(items)
+        return b"I" + pack_counted(items)
 
     def load(self, chunk: bytes) -> None:
         """Adopt the state that `dump` or `dump_positions` returned."""
-        self.outcome, *words = unpack_items(chunk, 5, int.from_bytes(chunk[1:5], "little"))
+        self.outcome, *words = unpack_counted(chunk, 1)
         self.positions = dict(zip(words[::2], words[1::2], strict=True))
         if (end := len(self.dump_positions())) < len(chunk):
             self.write_policy, writes, self.written_key = unpack_items(chunk, end, 3)

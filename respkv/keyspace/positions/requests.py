@@ -9,15 +9,14 @@ The limits and the size estimates decide what is evicted, so they are part of th
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+
+from mypy_extensions import i64
 
 from respkv.errors import CommandError
 from respkv.keyspace.positions.forgotten import Forgotten
-from respkv.keyspace.strings.packed import pack_items, unpack_items
+from respkv.keyspace.strings.packed import pack_counted, unpack_counted
 from respkv.semantics import USER_QUOTA_SEMANTICS
-
-if TYPE_CHECKING:
-    from mypy_extensions import i64
 
 ONCE_WORDS: Final = 3  # RESPKV.ONCE, a client and a ticket precede the command that it wraps
 KEPT_MS: Final = 3_600_000  # after the client's last command
@@ -425,7 +424,7 @@ def _dump(
             ]
             if end < count:
                 yield b""
-        yield b"RC" + _aggregate(b"*", items)
+        yield b"RC*" + pack_counted(items)
     for user, own in users.items():
         for chunk in own.dump():
             yield b"RU" + serialize([user, chunk])
@@ -468,11 +467,7 @@ def serialize(reply: Kept) -> bytes:
     if isinstance(reply, str):
         return b"+" + reply.encode("utf-8", "surrogateescape")
     items = [serialize(each) for each in reply]
-    return _aggregate(b"*" if isinstance(reply, list) else b"=", items)
-
-
-def _aggregate(kind: bytes, items: list[bytes]) -> bytes:
-    return kind + len(items).to_bytes(4, "little") + pack_items(items)
+    return (b"*" if isinstance(reply, list) else b"=") + pack_counted(items)
 
 
 def deserialize(data: bytes) -> Kept:
@@ -486,6 +481,5 @@ def deserialize(data: bytes) -> Kept:
         return int(data[1:])
     if kind == b"+":
         return data[1:].decode("utf-8", "surrogateescape")
-    count = int.from_bytes(data[1:5], "little")
-    items = [deserialize(each) for each in unpack_items(data, 5, count)]
+    items = [deserialize(each) for each in unpack_counted(data, 1)]
     return items if kind == b"*" else tuple(items)

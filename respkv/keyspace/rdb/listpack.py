@@ -1,13 +1,12 @@
 """Listpacks: Redis 7.0's encoding of small hashes, sorted sets, and list and stream nodes."""
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from mypy_extensions import i64
 
 from respkv.errors import BadDataFormat
 from respkv.keyspace.strings.integers import NOT_INTEGER, integer_in
 from respkv.keyspace.strings.packed import SHARED_AT_ONCE, share_equal
-
-if TYPE_CHECKING:
-    from mypy_extensions import i64
 
 # Up to this length, compiled code copies a string byte by byte faster than it assigns a slice.
 _COPIED_SINGLY_MAX: Final = 63
@@ -102,7 +101,7 @@ def back_length_bytes(size: int) -> int:
     return 4 if size < 268_435_455 else 5
 
 
-def copy_bytes(source: bytes, start: "i64", length: "i64", target: bytearray, at: "i64") -> None:
+def copy_bytes(source: bytes, start: i64, length: i64, target: bytearray, at: i64) -> None:
     """Overwrite `length` bytes of `target`."""
     end = start + length
     if length > _COPIED_SINGLY_MAX:
@@ -127,7 +126,7 @@ class ListpackWriter:
         """Append an element; a decimal number becomes an integer, as in Redis."""
         self.add_part(item, 0, len(item))
 
-    def add_part(self, data: bytes, start: "i64", length: "i64") -> None:
+    def add_part(self, data: bytes, start: i64, length: i64) -> None:
         """Append `length` bytes of `data` as an element, like `add`."""
         if length and data[start] <= 0x39:
             number = integer_in(data, start, start + length)
@@ -159,7 +158,7 @@ class ListpackWriter:
             self._size = at + len(back)
             packed[at : self._size] = back
 
-    def add_integer(self, number: "i64") -> None:
+    def add_integer(self, number: i64) -> None:
         """Append a 64-bit integer."""
         packed, at = self._packed, self._size
         if at + _ELEMENT_BYTES_MAX > self._capacity:
@@ -188,16 +187,16 @@ class ListpackWriter:
         packed[at + size] = size
         self._size = at + size + 1
 
-    def _grow(self, length: "i64") -> None:
+    def _grow(self, length: i64) -> None:
         """Make room, in place, for an element of this length and some more."""
         self._packed += bytes(int(length + _GROWTH_BYTES))
         self._capacity += length + _GROWTH_BYTES
 
-    def size(self) -> "i64":
+    def size(self) -> i64:
         """Return the number of bytes so far."""
         return self._size
 
-    def replace_first(self, number: "i64") -> None:
+    def replace_first(self, number: i64) -> None:
         """Replace the first element, an integer from 0 to 127, with another such integer."""
         self._packed[_HEADER_BYTES] = number
 

@@ -1,12 +1,11 @@
 """LZF decompression, for long strings in Redis' payloads; respkv writes them uncompressed."""
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from mypy_extensions import i64
 
 from respkv.errors import BadDataFormat
 from respkv.keyspace.rdb.listpack import copy_bytes
-
-if TYPE_CHECKING:
-    from mypy_extensions import i64
 
 EXPANSION_MAX: Final = 88  # 264 bytes of output for 3 of input
 
@@ -51,7 +50,7 @@ def decompress(packed: bytes, size: int) -> bytes:
     return bytes(out)
 
 
-def _repeat(out: bytearray, start: "i64", at: "i64", length: "i64") -> None:
+def _repeat(out: bytearray, start: i64, at: i64, length: i64) -> None:
     """Copy earlier output to `at`. A copy that overlaps its own output repeats a pattern."""
     end = at + length
     if length < 64:  # Compiled, this loop is faster than slices.

@@ -5,7 +5,9 @@ differences, its values (with its own fields, if they differ), and its number of
 """
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from mypy_extensions import i64
 
 from respkv.errors import BadDataFormat
 from respkv.keyspace.rdb.listpack import ListpackWriter, listpack_items
@@ -15,16 +17,13 @@ from respkv.keyspace.strings.integers import NOT_INTEGER, integer_of
 from respkv.keyspace.types.streams.node import LONG_ITEM, SEQUENCE_MASK, signed_difference
 from respkv.keyspace.types.streams.stream import Stream
 
-if TYPE_CHECKING:
-    from mypy_extensions import i64
-
 ENTRIES_PER_LISTPACK: Final = 100
 # A listpack's size has 32 bits. One of this size takes no further entry.
 LISTPACK_BYTES_FULL: Final = 2 << 30
 
 
 def pack_entries(
-    stream: Stream, bytes_full: "i64" = LISTPACK_BYTES_FULL
+    stream: Stream, bytes_full: i64 = LISTPACK_BYTES_FULL
 ) -> Iterator[tuple[int, bytes]]:
     """Yield the live entries as listpacks, each with its base id."""
     writer = ListpackWriter()
@@ -85,9 +84,7 @@ def _begin_listpack(entries: int, fields: list[bytes]) -> ListpackWriter:
 # These take the part of a node's `data` that has an entry's items.
 
 
-def _add_items(
-    writer: ListpackWriter, data: bytes, at: "i64", end: "i64", skips_fields: bool
-) -> None:
+def _add_items(writer: ListpackWriter, data: bytes, at: i64, end: i64, skips_fields: bool) -> None:
     while at < end:
         if skips_fields:
             at = _item_at(data, at)[1]
@@ -95,7 +92,7 @@ def _add_items(
         writer.add_part(data, start, at - start)
 
 
-def _add_own_pairs(writer: ListpackWriter, data: bytes, start: "i64", end: "i64") -> None:
+def _add_own_pairs(writer: ListpackWriter, data: bytes, start: i64, end: i64) -> None:
     items: i64 = 0
     at = start
     while at < end:
@@ -106,7 +103,7 @@ def _add_own_pairs(writer: ListpackWriter, data: bytes, start: "i64", end: "i64"
     writer.add_integer(items + 4)
 
 
-def _add_pairs(writer: ListpackWriter, data: bytes, at: "i64", fields: list[bytes]) -> None:
+def _add_pairs(writer: ListpackWriter, data: bytes, at: i64, fields: list[bytes]) -> None:
     writer.add_integer(len(fields))
     for field in fields:
         writer.add(field)
@@ -115,7 +112,7 @@ def _add_pairs(writer: ListpackWriter, data: bytes, at: "i64", fields: list[byte
     writer.add_integer(2 * len(fields) + 4)
 
 
-def _has_fields(data: bytes, at: "i64", end: "i64", fields: list[bytes]) -> bool:
+def _has_fields(data: bytes, at: i64, end: i64, fields: list[bytes]) -> bool:
     for field in fields:
         if at == end:
             return False
@@ -126,7 +123,7 @@ def _has_fields(data: bytes, at: "i64", end: "i64", fields: list[bytes]) -> bool
     return at == end
 
 
-def _item_at(data: bytes, at: "i64") -> tuple["i64", "i64"]:
+def _item_at(data: bytes, at: i64) -> tuple[i64, i64]:
     """Return where a field or value starts and ends, given the offset of its length."""
     length: i64 = data[at]
     if length == LONG_ITEM:

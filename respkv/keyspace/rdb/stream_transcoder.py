@@ -6,7 +6,9 @@ nodes are exactly those that `Stream.append` would build.
 """
 
 from struct import Struct
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from mypy_extensions import i64
 
 from respkv.keyspace.rdb.listpack import back_length_bytes, copy_bytes
 from respkv.keyspace.strings.integers import NOT_INTEGER, integer_in
@@ -19,9 +21,6 @@ from respkv.keyspace.types.streams.node import (
     string_bytes,
 )
 from respkv.keyspace.types.streams.stream import Stream
-
-if TYPE_CHECKING:
-    from mypy_extensions import i64
 
 DELETED: Final = 1  # the flags of an entry
 SAME_FIELDS: Final = 2
@@ -55,7 +54,7 @@ class _Transcoder:
     Reading raises IndexError or ValueError at an element that is unusual or cut off.
     """
 
-    def __init__(self, packed: bytes, stream: Stream, base_ms: "i64", base_sequence: "i64") -> None:
+    def __init__(self, packed: bytes, stream: Stream, base_ms: i64, base_sequence: i64) -> None:
         self._packed = packed
         self._at: i64 = _HEADER.size
         self._stream = stream
@@ -173,7 +172,7 @@ class _Transcoder:
         self._sequences = bytearray(first_sequence.to_bytes(8, "little") * room)
         self._ends = bytearray(4 * room)
 
-    def _collect(self, ms: "i64", sequence: "i64", counts_bytes: "i64") -> None:
+    def _collect(self, ms: i64, sequence: i64, counts_bytes: i64) -> None:
         position = self._collected
         size = counts_bytes + self._packed_bytes
         size += _write_id_part(self._ms, 8 * position, self._first_ms, ms)
@@ -185,7 +184,7 @@ class _Transcoder:
 
     # --- the last entry in `_data`, while it has its fields ----------------------------------
 
-    def _settle(self, start: "i64", pairs: "i64") -> "i64":
+    def _settle(self, start: i64, pairs: i64) -> i64:
         """Drop the fields if they are the node's; return the size of its flags and counts."""
         if pairs != len(self._node_fields) or not self._has_node_fields(start):
             self._data[start] = 1  # it has its own fields
@@ -203,7 +202,7 @@ class _Transcoder:
         self._packed_bytes -= self._node_fields_bytes
         return 2 + integer_bytes(pairs + 3)
 
-    def _has_node_fields(self, start: "i64") -> bool:
+    def _has_node_fields(self, start: i64) -> bool:
         data, at = self._data, start + 1
         for field in self._node_fields:
             at, end = self._item_at(at)
@@ -217,7 +216,7 @@ class _Transcoder:
             at = self._item_at(end)[1]
         return True
 
-    def _fields_at(self, start: "i64") -> list[bytes]:
+    def _fields_at(self, start: i64) -> list[bytes]:
         fields: list[bytes] = []
         at = start + 1
         while at < self._written:
@@ -226,7 +225,7 @@ class _Transcoder:
             at = self._item_at(end)[1]
         return fields
 
-    def _item_at(self, at: "i64") -> tuple["i64", "i64"]:
+    def _item_at(self, at: i64) -> tuple[i64, i64]:
         """Return where a field or value starts and ends, given the offset of its length."""
         length: i64 = self._data[at]
         if length == LONG_ITEM:
@@ -250,7 +249,7 @@ class _Transcoder:
         self._start = self._written
         return fields
 
-    def _sum_with(self, base: "i64") -> "i64":
+    def _sum_with(self, base: i64) -> i64:
         difference: i64 = self._packed[self._at]
         if difference < 0x80:
             self._at += 2
@@ -260,7 +259,7 @@ class _Transcoder:
             raise ValueError
         return base + difference
 
-    def _integer(self) -> "i64":
+    def _integer(self) -> i64:
         packed, at = self._packed, self._at
         first: i64 = packed[at]
         if first < 0x80:
@@ -280,7 +279,7 @@ class _Transcoder:
             number = number * 256 + packed[last]
         return number
 
-    def _copy_entry(self, items: "i64") -> None:
+    def _copy_entry(self, items: i64) -> None:
         self._data[self._written] = 0  # it has the fields of its node
         self._written += 1
         self._text_bytes = 0
@@ -308,7 +307,7 @@ class _Transcoder:
         else:
             self._copy_integer(self._integer())
 
-    def _copy_string(self, start: "i64", length: "i64") -> None:
+    def _copy_string(self, start: i64, length: i64) -> None:
         packed, end = self._packed, start + length
         size = end - self._at
         size += 1 if size < 128 else back_length_bytes(size)
@@ -320,7 +319,7 @@ class _Transcoder:
             raise ValueError  # Redis would have stored it as an integer, which has another size
         self._write(packed, start, length)
 
-    def _copy_integer(self, number: "i64") -> None:
+    def _copy_integer(self, number: i64) -> None:
         self._packed_bytes += integer_bytes(number)
         if number < 0:
             text = b"%d" % int(number)
@@ -344,7 +343,7 @@ class _Transcoder:
         self._written = start + 1 + length
         self._text_bytes += length
 
-    def _write(self, source: bytes, start: "i64", length: "i64") -> None:
+    def _write(self, source: bytes, start: i64, length: i64) -> None:
         data, at = self._data, self._written + 1
         if length < LONG_ITEM:
             data[at - 1] = length
@@ -356,7 +355,7 @@ class _Transcoder:
         self._text_bytes += length
 
 
-def _write_id_part(words: bytearray, at: "i64", first: "i64", number: "i64") -> "i64":
+def _write_id_part(words: bytearray, at: i64, first: i64, number: i64) -> i64:
     """Replace a copy of `first` by `number`; return the size of their difference in a listpack."""
     if number == first:
         return 2
@@ -364,7 +363,7 @@ def _write_id_part(words: bytearray, at: "i64", first: "i64", number: "i64") -> 
     return integer_bytes(number - first)
 
 
-def _overwrite(words: bytearray, at: "i64", old: "i64", new: "i64") -> None:
+def _overwrite(words: bytearray, at: i64, old: i64, new: i64) -> None:
     """Replace a little-endian number; the high bytes that stay the same are not written."""
     while old != new:
         words[at] = new & 0xFF

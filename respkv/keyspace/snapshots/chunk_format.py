@@ -44,7 +44,7 @@ from respkv.keyspace.snapshots.large_dumps import hashed_pieces, shared_pieces
 from respkv.keyspace.strings.digests import StringHasher
 from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.long_string import LongString
-from respkv.keyspace.strings.packed import CONTIGUOUS_PACKER, Packer, unpack_items
+from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, unpack_items
 from respkv.keyspace.strings.shared import SharedStrings, unpack_long
 from respkv.keyspace.type_table.table import LOADERS, PACKED_FORMS
 from respkv.keyspace.types.packed import Packed
@@ -118,7 +118,7 @@ def database_chunks(db: int, database: Database, shared: SharedStrings | None) -
     `shared` is None for semantics 3, whose nodes support neither T nor L chunks.
     """
     if shared is None:
-        for chunk in packed_chunks(db, database, CONTIGUOUS_PACKER):
+        for chunk in packed_chunks(db, database, VERBATIM_PACKER):
             yield from in_parts(chunk, CHUNK_BYTES_MAX)
         return
     for chunk in packed_chunks(db, database, shared):
@@ -181,17 +181,16 @@ def packed_chunks(db: int, database: Database, packer: Packer) -> Iterator[bytes
 
 def container_chunks(head: bytes, value: Container, packer: Packer) -> Iterator[bytes]:
     """Return the chunk `head + value.dump(packer)`, in parts if it is large."""
-    if not needs_attachment(value, value.memory_bytes()):
-        yield head + value.dump(packer)
-    elif isinstance(packer, SharedStrings):
+    is_large = needs_attachment(value, value.memory_bytes())
+    if is_large and isinstance(packer, SharedStrings):
         yield from filter(None, as_parts(shared_pieces(head, value, packer)))
-    elif isinstance(packer, StringHasher):
+    elif is_large and isinstance(packer, StringHasher):
         size, pieces = hashed_pieces(head, value, packer)
         yield b"#%d\n" % size
         for piece in pieces:
             yield b"=" + piece
     else:
-        yield head + value.dump()
+        yield head + value.dump(packer)
 
 
 class Reader:

@@ -12,9 +12,8 @@ from typing import Final
 
 from respkv.keyspace.strings.digests import HASH_BYTES, PLAIN_BYTES_MAX, StringHasher
 from respkv.keyspace.strings.shared import SharedStrings
-from respkv.keyspace.types.pieces import PIECE_BYTES, Piece
 from respkv.keyspace.types.streams.stream import Stream
-from respkv.keyspace.types.values import Container
+from respkv.keyspace.types.values import PIECE_BYTES, Container, Piece
 
 PACKED_BYTES_MAX: Final = 1 << 20  # of the strings that are copied at once
 

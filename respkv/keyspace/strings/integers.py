@@ -1,9 +1,8 @@
 """Recognizes the strings that Redis' compact encodings store as integers."""
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-if TYPE_CHECKING:
-    from mypy_extensions import i64
+from mypy_extensions import i64
 
 NOT_INTEGER: Final = 1 << 63
 _TEXT_BYTES_MAX: Final = 20
@@ -18,7 +17,7 @@ def integer_of(text: bytes) -> int:
     return integer_in(text, 0, size)
 
 
-def integer_in(data: bytes, start: "i64", end: "i64") -> int:
+def integer_in(data: bytes, start: i64, end: i64) -> int:
     """Like `integer_of`, for a part of `data` that is not empty."""
     size = end - start
     if size > _TEXT_BYTES_MAX:

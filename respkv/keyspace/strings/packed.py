@@ -19,6 +19,16 @@ def pack_items(items: Sequence[bytes | bytearray]) -> bytes:
     return b"".join((pack(f"<{len(items)}I", *map(len, items)), *items))
 
 
+def pack_counted(items: Sequence[bytes]) -> bytes:
+    """Return the number of items (u32), and then their `pack_items`."""
+    return pack("<I", len(items)) + pack_items(items)
+
+
+def unpack_counted(packed: bytes, at: int = 0) -> list[bytes]:
+    """Return the items of the `pack_counted` at an offset."""
+    return unpack_items(packed, at + 4, unpack_from("<I", packed, at)[0])
+
+
 class Packer:
     """Writes strings verbatim; subclasses replace some by references or hashes."""
 
@@ -28,22 +38,14 @@ class Packer:
 
     def is_long(self, value: bytes | bytearray | LongString) -> bool:
         """Return whether this string gets its own chunk, written by `pack_long`."""
-        return isinstance(value, LongString)
+        return False
 
     def pack_long(self, value: bytes | bytearray | LongString) -> bytes:
         """Serialize a string for which `is_long` is true."""
         raise NotImplementedError
 
 
-class ContiguousPacker(Packer):
-    """Writes every string contiguously, a `LongString` too, in the same chunks as short ones."""
-
-    def is_long(self, value: bytes | bytearray | LongString) -> bool:
-        return False
-
-
 VERBATIM_PACKER: Final = Packer()
-CONTIGUOUS_PACKER: Final = ContiguousPacker()
 
 
 def unpack_items(packed: bytes, at: int, count: int, shared: Sequence[bytes] = ()) -> list[bytes]:

@@ -88,6 +88,9 @@ class SharedStrings(Packer):
         """Like `pack` for one item, which counts as shared."""
         return pack("<I", REPLACED) + self.number(item).to_bytes(NUMBER_BYTES, "little")
 
+    def is_long(self, value: bytes | bytearray | LongString) -> bool:
+        return isinstance(value, LongString)
+
     def pack_long(self, value: bytes | bytearray | LongString) -> bytes:
         """Serialize the written blocks of a `LongString`; its copies may share them."""
         assert isinstance(value, LongString)

@@ -5,8 +5,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
-from respkv.keyspace.types.pieces import Piece
-from respkv.keyspace.types.values import ATTACHED_BYTES, Container, shrunk_elements
+from respkv.keyspace.types.values import ATTACHED_BYTES, Container, Piece, shrunk_elements
 
 Rows = tuple[list[bytes], Any]  # fields or members, and their values or scores if they have any
 

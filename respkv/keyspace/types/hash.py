@@ -27,8 +27,7 @@ from respkv.keyspace.types.packed import (
     split,
     total_size,
 )
-from respkv.keyspace.types.pieces import Piece
-from respkv.keyspace.types.values import SMALL_ELEMENTS, SMALL_PEAK, Value
+from respkv.keyspace.types.values import SMALL_ELEMENTS, SMALL_PEAK, Piece, Value
 from respkv.steps import Steps
 
 HASH_BYTES: Final = 420  # an empty one

@@ -24,8 +24,7 @@ from respkv.keyspace.types.packed import (
     split,
     total_size,
 )
-from respkv.keyspace.types.pieces import Piece
-from respkv.keyspace.types.values import SMALL_ELEMENTS
+from respkv.keyspace.types.values import SMALL_ELEMENTS, Piece
 from respkv.steps import Steps
 
 # Measured: an empty list, a block without its items, a bytes object with its slot in a block.

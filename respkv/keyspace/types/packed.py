@@ -7,18 +7,16 @@ Record files store these bytes, so the layout is a disk format. Compiled, the lo
 than `max`, `sum` and `map`.
 """
 
-from typing import TYPE_CHECKING, ClassVar, Final
+from typing import ClassVar, Final
 
 from librt.strings import BytesWriter
+from mypy_extensions import i64
 
 from respkv.buffers import concatenate
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.values import SMALL_ELEMENTS, Container, Value
-
-if TYPE_CHECKING:
-    from mypy_extensions import i64
 
 HEADER_BYTES: Final = 3
 ADDED_SINGLY: Final = 8  # elements; each one copies the value, so for more it is unpacked

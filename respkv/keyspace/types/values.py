@@ -6,17 +6,22 @@ does not import. `keyspace/type_table` declares each type to the rest of the cod
 """
 
 from collections.abc import Iterator
-from typing import Any, ClassVar, Final
+from typing import Any, ClassVar, Final, TypeAlias
 
 from respkv.keyspace.strings.long_string import LongString
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.types.encoding_limits import Limits
-from respkv.keyspace.types.pieces import PIECE_BYTES, PIECE_ITEMS, Piece
 
 # The bounds of a container that has a packed form (`packed.py`).
 SMALL_ELEMENTS: Final = 32
 SMALL_PEAK: Final = 255  # the most elements that it has ever had
 ATTACHED_BYTES: Final = 4 << 20  # serializing more would pause the server for several milliseconds
+
+# Of a dump: its bytes, or strings for a `Packer`. Adjacent lists of strings are packed as one.
+Piece: TypeAlias = bytes | list[bytes]
+
+PIECE_ITEMS: Final = 2_048  # packing them takes under a millisecond
+PIECE_BYTES: Final = 256 << 10
 
 
 class Container:
@@ -91,7 +96,7 @@ class Container:
         raise NotImplementedError
 
     def pieces(self) -> Iterator[Piece]:
-        """Return the dump in pieces; nothing may change the value meanwhile."""
+        """Return the dump in pieces, which bound its memory. The value must not change meanwhile."""
         return iter([self.dump()])
 
     def free_some(self, items: int) -> int:

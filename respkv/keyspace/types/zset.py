@@ -27,8 +27,7 @@ from respkv.keyspace.types.packed import (
     sizes_of,
     split,
 )
-from respkv.keyspace.types.pieces import Piece
-from respkv.keyspace.types.values import SMALL_ELEMENTS, SMALL_PEAK
+from respkv.keyspace.types.values import SMALL_ELEMENTS, SMALL_PEAK, Piece
 from respkv.keyspace.types.zset_index import Entry, ScoreIndex, ScoreOrder
 from respkv.steps import Steps
 
