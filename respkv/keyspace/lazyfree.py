@@ -77,7 +77,7 @@ class LazyFreeQueue:
                     self._strings.pop()
                 items = 0
             elif self._blocks:
-                items -= BLOCK_ITEMS * _pop_some(self._blocks, items // BLOCK_ITEMS + 1)
+                items -= BLOCK_ITEMS * _pop_some(self._blocks, max(items // BLOCK_ITEMS, 1))
             elif (
                 self._databases
                 and not self._databases[-1].walks

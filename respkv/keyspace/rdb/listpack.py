@@ -7,6 +7,7 @@ from mypy_extensions import i64
 from respkv.errors import BadDataFormat
 from respkv.keyspace.strings.integers import NOT_INTEGER, integer_in
 from respkv.keyspace.strings.packed import SHARED_AT_ONCE, share_equal
+from respkv.keyspace.types.streams.node import back_length_bytes
 
 # Up to this length, compiled code copies a string byte by byte faster than it assigns a slice.
 _COPIED_SINGLY_MAX: Final = 63
@@ -88,17 +89,6 @@ def _are_few_small(packed: bytes, at: int) -> bool:
         if packed[at + offset] != 1:
             return False
     return True
-
-
-def back_length_bytes(size: int) -> int:
-    """Return the size of the back-length field that follows an element of `size` bytes."""
-    if size < 128:
-        return 1
-    if size < 16_383:  # Redis' bounds are one below what seven bits a byte could hold
-        return 2
-    if size < 2_097_151:
-        return 3
-    return 4 if size < 268_435_455 else 5
 
 
 def copy_bytes(source: bytes, start: i64, length: i64, target: bytearray, at: i64) -> None:

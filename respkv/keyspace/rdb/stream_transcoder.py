@@ -10,13 +10,14 @@ from typing import Final
 
 from mypy_extensions import i64
 
-from respkv.keyspace.rdb.listpack import back_length_bytes, copy_bytes
+from respkv.keyspace.rdb.listpack import copy_bytes
 from respkv.keyspace.strings.integers import NOT_INTEGER, integer_in
 from respkv.keyspace.types.streams.node import (
     LONG_ITEM,
     NODE_BYTES_MAX,
     NODE_ENTRIES_MAX,
     SEQUENCE_MASK,
+    back_length_bytes,
     integer_bytes,
     string_bytes,
 )

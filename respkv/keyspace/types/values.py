@@ -6,7 +6,7 @@ does not import. `keyspace/type_table` declares each type to the rest of the cod
 """
 
 from collections.abc import Iterator
-from typing import Any, ClassVar, Final, TypeAlias
+from typing import Any, ClassVar, Final
 
 from respkv.keyspace.strings.long_string import LongString
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
@@ -18,7 +18,7 @@ SMALL_PEAK: Final = 255  # the most elements that it has ever had
 ATTACHED_BYTES: Final = 4 << 20  # serializing more would pause the server for several milliseconds
 
 # Of a dump: its bytes, or strings for a `Packer`. Adjacent lists of strings are packed as one.
-Piece: TypeAlias = bytes | list[bytes]
+Piece = bytes | list[bytes]
 
 PIECE_ITEMS: Final = 2_048  # packing them takes under a millisecond
 PIECE_BYTES: Final = 256 << 10

@@ -23,13 +23,13 @@ def directory_with_keys(tmp_path: Path) -> Path:
 
 
 def build(
-    directory: Path, server_pid: int, output: int = subprocess.PIPE
+    directory: Path, server_pid: int, output: int = subprocess.PIPE, target: str = "snapshot-target"
 ) -> "subprocess.CompletedProcess[bytes]":
     (checkpoint,) = directory.glob("checkpoint-*")
     return subprocess.run(
         [
             sys.executable, "-m", "respkv.node.export_child", str(server_pid), str(directory),
-            "snapshot", checkpoint.name, "snapshot-target",
+            "snapshot", checkpoint.name, target,
         ],
         stdout=output, stderr=subprocess.PIPE, check=False,
     )  # fmt: skip
@@ -39,7 +39,8 @@ def test_the_child_builds_a_snapshot_for_its_parent(tmp_path: Path) -> None:
     directory = directory_with_keys(tmp_path)
     done = build(directory, os.getpid())
     assert (done.returncode, done.stderr) == (0, b"")
-    assert len(bytes.fromhex(done.stdout.decode())) == 32
+    assert done.stdout == b"written"
+    assert len(bytes.fromhex(build(directory, os.getpid(), target="").stdout.decode())) == 32
     assert list(directory.glob("snapshot-*"))
 
 

@@ -14,7 +14,6 @@ from struct import Struct
 from typing import Any, Final
 
 from respkv.buffers import concatenate
-from respkv.keyspace.rdb.listpack import back_length_bytes
 from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.integers import NOT_INTEGER, integer_of
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, pack_items
@@ -345,6 +344,17 @@ def string_bytes(item: bytes) -> int:
     else:
         length += 5
     return length + back_length_bytes(length)
+
+
+def back_length_bytes(size: int) -> int:
+    """Return the size of the back-length field that follows an element of `size` bytes."""
+    if size < 128:
+        return 1
+    if size < 16_383:  # Redis' bounds are one below what seven bits a byte could hold
+        return 2
+    if size < 2_097_151:
+        return 3
+    return 4 if size < 268_435_455 else 5
 
 
 def _difference_bytes(number: int, base: int) -> int:
