@@ -60,7 +60,7 @@ def test_a_file_has_the_back_lengths_of_its_dialect(length, dialect, header, is_
     data, keys = written(keyspace, dialect)
     assert (data[:9], keys) == (header, [(0, b"s")])
     assert data.count(b"x" + FORMS[length][is_short]) == 3
-    assert entries(values_in(data)[b"s"].entries) == entries(keyspace.lookup(b"s"))
+    assert entries(values_in(data)[b"s"].stream) == entries(keyspace.lookup(b"s"))
 
 
 def test_other_values_are_written_alike_for_all_servers():
