@@ -246,7 +246,7 @@ class AdmissionQueue:
             rounds.close_if_full(now_ms)
 
     def _choose(self, now_ms: int) -> list[Session]:
-        chosen: dict[Session, float] = {}
+        chosen: dict[Session, None] = {}
         room, waited_ms = self._rounds.room, self.longest_wait_ms()
         is_patient = waited_ms > max(OVERTAKING_MS_MAX, self._timeout_ms + OVERTAKING_MS_MAX // 2)
         if not self.is_newest_first or is_patient:
@@ -265,7 +265,7 @@ class AdmissionQueue:
         self,
         clients: Iterable[Session],
         room: float,
-        chosen: dict[Session, float],
+        chosen: dict[Session, None],
         last_ms: int = 0,
     ) -> float:
         """Add clients to `chosen` until they fill `room`; return their share of a round.
@@ -282,6 +282,6 @@ class AdmissionQueue:
             if self._closes and writer.since_ms >= self._closes[0][0]:
                 continue
             if client not in chosen and not self._rounds.is_overdue(writer.replica):
-                share = chosen[client] = self._size.share_of(writer.work)
-                taken += share
+                chosen[client] = None
+                taken += self._size.share_of(writer.work)
         return taken
