@@ -16,7 +16,7 @@ MODULES = {
     "commands/geo/": ("area", "geohash"),
     "commands/hashes/": ("basic",),
     "commands/hyperloglog/": ("murmur", "sparse"),
-    "commands/memory/": ("needs", "selections", "sizes"),
+    "commands/memory/": ("elements", "needs", "selections", "sizes"),
     "commands/streams/": ("append", "delivered", "ids", "lookup"),
     "commands/zsets/": ("basic", "pops", "ranges"),
     "consensus/": (
@@ -101,7 +101,7 @@ MODULES = {
         *("as_user", "cache", "commands", "engine", "invoke"),
         *("lua_state", "lua_values", "native_json", "preemption", "redis_call"),
     ),
-    "storage/": ("prefetch", "records", "table", "volume", "word_array", "word_heap"),
+    "storage/": ("prefetch", "progress", "records", "table", "volume", "word_array", "word_heap"),
     "wire/": (
         *("digits", "frames", "inline", "reply"),
         *("request", "run", "scan", "split", "streamed_reply"),

@@ -64,12 +64,17 @@ def serves_many(keyspace: Keyspace) -> bool:
     return is_limited and len(keyspace.blocked.answered) >= SERVED_WHOLE_MAX
 
 
+def index_bytes(value: Container) -> int:
+    """Return the memory that a copy or a view of a paged value may take."""
+    records: int = sum([subtable.table.count for subtable in value.subtables()])
+    return INDEX_BYTES * records
+
+
 def pops_in_parts(keyspace: Keyspace, value: Collection, count: int, has_blocked: bool) -> bool:
     """Return whether the reply to a pop of `count` existing elements is read from a view."""
     bytes_max = LARGE_BYTES
     if has_blocked and serves_many(keyspace) and value.is_paged():
-        records: int = sum([subtable.table.count for subtable in value.subtables()])
-        bytes_max = min(INDEX_BYTES * records + PART_BYTES, bytes_max)  # what the view takes
+        bytes_max = min(index_bytes(value) + PART_BYTES, bytes_max)
     is_large = count > FEW and count * (value.payload_bytes // len(value)) > bytes_max
     return (is_large or count >= LONG_ITEMS) and may_reply_in_parts(keyspace)
 

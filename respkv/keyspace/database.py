@@ -18,6 +18,7 @@ from respkv.keyspace.paged.forms import in_other_form, is_misplaced, open_paged
 from respkv.keyspace.types.field_deadlines import NEVER
 from respkv.keyspace.types.hash import Hash, has_only_expired_fields
 from respkv.keyspace.types.memory_estimate import KEY_BYTES
+from respkv.keyspace.types.streams.stream import Stream
 from respkv.keyspace.types.values import Container, Value
 from respkv.steps import Steps
 from respkv.storage.damage import RecordLost
@@ -206,6 +207,8 @@ class Database:
         cached = cache.by_key.get(key)
         if cached is not None:
             value = cached.value
+            if isinstance(value, Stream) and len(value.groups) > 1:  # visits none of them
+                return max(cached.size, value.nodes.memory_bytes())
             return value.memory_bytes() if isinstance(value, Container) else len(value)
         address = 0 if cache.is_complete() else cache.table.likely_address(key)
         return int(size_at(address)) if address else 0
@@ -495,11 +498,13 @@ class Database:
 
     def count_changed(self) -> None:
         """Estimate the memory of the values at the `uncounted` keys again."""
-        for key in self.uncounted:
+        for key in list(self.uncounted):
             cached = self.cache.by_key.get(key)
             if cached is not None:
+                if isinstance(cached.value, Stream) and cached.value.may_count_later():
+                    continue
                 self.count(cached)
-        self.uncounted.clear()
+            del self.uncounted[key]
 
     def discount(self, cached: CachedKey) -> None:
         """Undo `track` for a value that is leaving its key."""

@@ -84,14 +84,8 @@ class NodeEnvironment:
         self.memory_room: Callable[[int], int] | None = None
         self.semantics: int = SEMANTICS  # those that the node's cluster uses
         self.eviction_tracker: AccessTracker | None = None  # None without an LRU or LFU policy
-        self.on_progress: Callable[[], None] | None = None  # of a long command, for the watchdog
         # Receives each command that a script calls; None if there is no MONITOR.
         self.on_script_call: Callable[[int, list[bytes]], None] | None = None
-
-    def note_progress(self) -> None:
-        """Tell the watchdog that a long command has completed a part of its work."""
-        if self.on_progress is not None:
-            self.on_progress()
 
     def count_cross_slot(self, name: str) -> None:
         """Count a call for `respkv cluster shard --dry-run`."""

@@ -186,7 +186,7 @@ class Process(LifeCycle):
         self._syncer.lock_descriptor = self._fs.lock_descriptor(self._directory)
         self._rdb_saver.load()
         watch(self._loop)
-        self.node.environment.on_progress = note_progress
+        self.node.runtime.storage.budget.progress.report = note_progress
         self.node.progress = LoadingProgress(self._directory)
         for number in (signal.SIGTERM, signal.SIGINT):
             system.on_signal(self._loop, number, self.stop)

@@ -46,6 +46,9 @@ FLAGGED: Final = 1 << 31  # in the word of the hash
 HASH_MASK: Final = FLAGGED - 1
 
 SPAN_BYTES_MAX: Final = 32 << 10  # of one read for the keys of neighbouring records
+LARGE_RECORD_BYTES: Final = 20 << 10  # more than a page of short items
+PART_BYTES_MAX: Final = 8 << 20  # of the large records that a loop holds at a time
+PART_RECORDS_MIN: Final = 8
 LONG_KEY: Final = 255
 HEAD_PAYLOAD_BYTES: Final = 32  # the least of the payload that a head has
 FETCHED_BYTES_MAX: Final = 4 << 20
@@ -103,6 +106,8 @@ class Table:
         self.records = records
         self.count = 0
         self.live_bytes = 0
+        self.largest_bytes: int = 0  # no record is larger
+        self._large_bytes: i64 = 0  # of all records above `LARGE_RECORD_BYTES`
         self.rows = WordArray()
         self.columns = [WordArray() for _ in range(columns)]
         # The owner sets `may_swap` from the first `remove` that a `swap` may undo.
@@ -132,6 +137,20 @@ class Table:
         """Return the address of a position's record, 0 if it has none."""
         row = ROW_WORDS * position
         return self.rows.get(row + HIGH) << WORD_BITS | self.rows.get(row + LOW)
+
+    def limit_part(self, count: int) -> int:
+        """Lower the length of a loop's parts, if its large records would not fit into one."""
+        if self._large_bytes <= PART_BYTES_MAX:
+            return count
+        return min(count, max(PART_BYTES_MAX // self.largest_bytes, PART_RECORDS_MIN))
+
+    def _count_sizes(self, added: "i64", removed: "i64") -> None:
+        if added > self.largest_bytes:
+            self.largest_bytes = added
+        if added > LARGE_RECORD_BYTES:
+            self._large_bytes += added
+        if removed > LARGE_RECORD_BYTES:
+            self._large_bytes -= removed
 
     def shares_record(self, live: "Table", position: int) -> bool:
         """Return whether a table has the same record at a position. Slots of files are reused."""
@@ -339,6 +358,7 @@ class Table:
             self.forget_loss(position)
         old, row = self.address(position), ROW_WORDS * position
         self.live_bytes += size_at(address) - size_at(old)
+        self._count_sizes(size_at(address), size_at(old))
         self._set_address(position, address)
         flag: i64 = FLAGGED if flagged else 0
         if not old:
@@ -357,6 +377,7 @@ class Table:
         """Add a position that shares the record of a position of `source`; see `Store.note_copy`."""
         own, address = self.append(), source.address(position)
         self.live_bytes += size_at(address)
+        self._count_sizes(size_at(address), 0)
         self._set_address(own, address)
         self._add_hash(own, source.rows.get(ROW_WORDS * position + HASH))
 
@@ -366,6 +387,7 @@ class Table:
         other.count, other.live_bytes, other.lost = self.count, self.live_bytes, self.lost.copy()
         other.rows, other._heads, other._seed = self.rows.copy(), self._heads.copy(), self._seed
         other._linked, other._buckets, other._mask = self._linked, self._buckets, self._mask
+        other.largest_bytes, other._large_bytes = self.largest_bytes, self._large_bytes
         return other
 
     def write_saved(
@@ -391,6 +413,7 @@ class Table:
         old = self.address(position)
         if old:
             self.live_bytes -= size_at(old)
+            self._count_sizes(0, size_at(old))
             self._linked -= 1
             self._relink(position, rows.get(ROW_WORDS * position + NEXT))
         if (position == last or not self._move(last, position)) and old:
@@ -580,6 +603,7 @@ class Table:
                 self.rows.set(ROW_WORDS * position + HASH, word)
             if word & FLAGGED:
                 flagged.append(position)
+            self._count_sizes(size_at(self.rows.get(ROW_WORDS * position + LOW)), 0)
             self._link(position, word & HASH_MASK)
         return flagged
 

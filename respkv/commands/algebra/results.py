@@ -107,7 +107,7 @@ def copy_of_ranks(
         for first in reversed(firsts) if reverse else firsts:
             entries = zset.order.slice(first, min(first + firsts.step, stop), reverse)
             result.extend({member: score for score, member in entries})
-            keyspace.node.note_progress()
+            keyspace.backing.budget.progress.note()
         return result.finish()
 
 

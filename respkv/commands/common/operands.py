@@ -47,7 +47,7 @@ class Operand:
 
     def note_progress(self) -> None:
         """Tell the node that a part of it was processed, and more follow."""
-        self.keyspace.node.note_progress()
+        self.keyspace.backing.budget.progress.note()
 
 
 def are_long(operands: list[Operand]) -> bool:

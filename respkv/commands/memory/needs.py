@@ -8,7 +8,7 @@ from typing import Final
 
 from respkv.commands.arguments import parse_int64
 from respkv.commands.common.value_keys import reads_values
-from respkv.commands.long_reads import INDEX_BYTES
+from respkv.commands.long_reads import index_bytes
 from respkv.commands.memory import selections
 from respkv.commands.memory.sizes import SMALL_BYTES, Size, Sizes
 from respkv.commands.streams.reads import ReadOptions
@@ -32,6 +32,13 @@ STORES: Final = 3  # writes it to its first key in parts
 COPIES: Final = 4
 RENAMES: Final = 5
 PADS: Final = 6
+SWAPS: Final = 7
+
+# The flags of a rule.
+COUNTED: Final = 1  # one element is never refused, so that a backlog can always be drained
+STEPPED: Final = 2  # a large reply is encoded in steps
+MULTIPLIES: Final = 4  # it can make much of a small key
+ADDS_UP: Final = 8  # in a long transaction, a call without a count is estimated too
 
 ALWAYS_FITS_BYTES: Final = 2 << 20
 ENCODED_COPIES: Final = 2  # of a reply that is encoded at once: its bytes, and the socket's buffer
@@ -45,6 +52,7 @@ SMALLER_RANGE: Final = b"Ask for fewer elements at a time"
 SCAN_INSTEAD: Final = b"Read the elements with HSCAN, SSCAN or ZSCAN"
 SMALLER_KEYS: Final = b"Use fewer or smaller keys"
 STRING_PARTS: Final = b"Read the value in parts with GETRANGE"
+WRITE_PARTS: Final = b"Write the value in parts"
 CLAIM_INSTEAD: Final = b"Use XAUTOCLAIM instead of the CLAIM option"
 
 
@@ -52,13 +60,14 @@ class Rule:
     """How to estimate a command. Calls with fewer than `words_min` words need little."""
 
     def __init__(
-        self, select: Select, use: int, advice: bytes, words_min: int, copies: int
+        self, select: Select, use: int, advice: bytes, words_min: int, copies: int, flags: int = 0
     ) -> None:
         self.select: Select = select
         self.use = use
         self.advice = advice
         self.words_min = words_min
         self.copies = copies  # of the selection, that the command holds while it runs
+        self.flags = flags
 
 
 RULES: Final[dict[bytes, Rule]] = {}
@@ -71,61 +80,70 @@ def _declare(
     advice: bytes = SMALLER_KEYS,
     words_min: int = 0,
     copies: int = 0,
+    flags: int = 0,
 ) -> None:
     for name in names.split():
-        RULES[name] = Rule(select, use, advice, words_min, copies)
+        RULES[name] = Rule(select, use, advice, words_min, copies, flags)
 
 
-_declare(b"LPOP RPOP ZPOPMIN ZPOPMAX", selections.popped, STREAMS, LOWER_COUNT, 3)
-_declare(b"LMPOP BLMPOP ZMPOP BZMPOP", selections.popped, STREAMS, LOWER_COUNT, 6)
-_declare(b"SPOP", selections.counted, REPLIES, LOWER_COUNT, 3, 1)
-_declare(b"XREADGROUP", selections.stream_read, STREAMS, LOWER_COUNT)
-_declare(b"XAUTOCLAIM", selections.claimed, STREAMS, LOWER_COUNT)
-_declare(b"XCLAIM", selections.named, STREAMS, SMALLER_RANGE, 16)
+def _declare_counted(
+    names: bytes, select: Select, use: int, words_min: int = 0, copies: int = 0, flags: int = 0
+) -> None:
+    _declare(names, select, use, LOWER_COUNT, words_min, copies, flags | COUNTED)
+
+
+_declare_counted(b"LPOP RPOP ZPOPMIN ZPOPMAX", selections.popped, STREAMS, 3, flags=ADDS_UP)
+_declare_counted(b"LMPOP BLMPOP ZMPOP BZMPOP", selections.popped, STREAMS, 6)
+_declare_counted(b"SPOP", selections.counted, REPLIES, 3, 1, ADDS_UP)
+_declare_counted(b"XREADGROUP", selections.stream_read, STREAMS)
+_declare_counted(b"XAUTOCLAIM", selections.claimed, STREAMS)
+_declare_counted(b"LPOS", selections.positions, REPLIES, 5)
+_declare_counted(b"XREAD", selections.stream_read, REPLIES)
+_declare_counted(b"XRANGE XREVRANGE", selections.stream_range, REPLIES, flags=STEPPED)
+_declare_counted(b"XPENDING", selections.pending_rows, REPLIES, 6)
+_declare_counted(b"XINFO|STREAM", selections.described, REPLIES, 6, 2)
+_declare_counted(b"HSCAN SSCAN ZSCAN", selections.scanned, REPLIES)
+_declare_counted(
+    b"HRANDFIELD SRANDMEMBER ZRANDMEMBER", selections.picked, REPLIES, 3, flags=MULTIPLIES
+)
+_declare(b"XCLAIM", selections.named_entries, STREAMS, SMALLER_RANGE, 16)
 _declare(b"LRANGE", selections.by_index, STREAMS, SMALLER_RANGE)
-_declare(b"LPOS", selections.positions, REPLIES, LOWER_COUNT, 5)
-_declare(b"KEYS", selections.matching_keys, REPLIES, b"List the keys with SCAN")
-_declare(b"XREAD", selections.stream_read, REPLIES, LOWER_COUNT)
-_declare(b"XRANGE XREVRANGE", selections.stream_range, REPLIES, LOWER_COUNT)
-_declare(b"XPENDING", selections.pending_rows, REPLIES, LOWER_COUNT, 6)
-_declare(b"XINFO|STREAM", selections.described, REPLIES, LOWER_COUNT, 6, 2)
-_declare(b"HSCAN SSCAN ZSCAN", selections.by_count_option, REPLIES, LOWER_COUNT, 5)
-_declare(b"HRANDFIELD SRANDMEMBER ZRANDMEMBER", selections.picked, REPLIES, LOWER_COUNT, 3)
-_declare(b"HMGET HGETDEL HGETEX", selections.named, REPLIES, SMALLER_RANGE, 16)
-_declare(b"HGETALL HKEYS HVALS SMEMBERS", selections.first, REPLIES, SCAN_INSTEAD)
+_declare(b"KEYS", selections.matching_keys, REPLIES, b"List the keys with SCAN", flags=MULTIPLIES)
+_declare(
+    b"HGET HMGET HGETDEL HGETEX", selections.named_fields, REPLIES, SMALLER_RANGE, flags=COUNTED
+)
+_declare(b"HGETALL HKEYS HVALS SMEMBERS", selections.first, REPLIES, SCAN_INSTEAD, flags=STEPPED)
 _declare(b"SUNION ZUNION", selections.whole, REPLIES, SCAN_INSTEAD, 0, 1)
 _declare(b"SINTER ZINTER", selections.smallest, REPLIES, SCAN_INSTEAD)
 _declare(b"SDIFF ZDIFF", selections.first, REPLIES, SCAN_INSTEAD)
-_declare(b"ZRANGE ZRANGEBYSCORE ZRANGEBYLEX", selections.sorted_range, REPLIES, SMALLER_RANGE)
 _declare(
-    b"ZREVRANGE ZREVRANGEBYSCORE ZREVRANGEBYLEX", selections.sorted_range, REPLIES, SMALLER_RANGE
+    b"ZRANGE ZRANGEBYSCORE ZRANGEBYLEX ZREVRANGE ZREVRANGEBYSCORE ZREVRANGEBYLEX",
+    selections.sorted_range,
+    REPLIES,
+    SMALLER_RANGE,
+    flags=STEPPED,
 )
 _declare(b"GET GETDEL GETEX GETSET MGET", selections.whole, REPLIES, STRING_PARTS, 0, 1)
 _declare(b"SET", selections.first, REPLIES, STRING_PARTS, 4, 1)
 _declare(b"GETRANGE SUBSTR", selections.by_index, REPLIES, SMALLER_RANGE, 0, 1)
 _declare(b"DUMP", selections.first, REPLIES, b"Read the value in parts", 0, 2)
-_declare(b"SORT SORT_RO", selections.sorted_elements, BUILDS, copies=2)
-_declare(b"RESTORE RESTORE-ASKING", selections.restored, BUILDS, b"Write the value in parts", 0, 1)
+_declare(b"SORT SORT_RO", selections.sorted_elements, BUILDS, copies=2, flags=MULTIPLIES)
+_declare(b"RESTORE RESTORE-ASKING", selections.restored, BUILDS, WRITE_PARTS, 0, 1, MULTIPLIES)
 _declare(b"SUNIONSTORE ZUNIONSTORE", selections.whole, STORES)
 _declare(b"SINTERSTORE ZINTERSTORE", selections.smallest, STORES)
 _declare(b"SDIFFSTORE ZDIFFSTORE", selections.first, STORES)
 _declare(b"ZRANGESTORE", selections.sorted_range, STORES, SMALLER_RANGE)
 _declare(b"BITOP", selections.largest, STORES)
 _declare(b"COPY", selections.first, COPIES, b"Delete other keys")
-_declare(b"RENAME RENAMENX MOVE SWAPDB", selections.first, RENAMES)
+_declare(b"RENAME RENAMENX MOVE", selections.first, RENAMES)
+_declare(b"SWAPDB", selections.first, SWAPS)
 _declare(b"SETRANGE SETBIT", selections.first, PADS)
 _DOCUMENT: Final = Rule(selections.largest, BUILDS, b"Divide the document among keys", 0, 8)
 _ROOTS: Final = (b"$", b".")
 _WITHOUT_PARSING: Final = (b"JSON.DEL", b"JSON.FORGET", b"JSON.SET", b"JSON.GET")
-# Prefixes of the reads whose large replies are encoded in steps.
-_STEPPED: Final = tuple(b"HGETALL HKEYS HVALS SMEMBERS XRANGE XREVRANGE ZRANGE ZREVRANGE".split())
-# These can make much of a small key.
-_MULTIPLYING: Final = frozenset(
-    b"KEYS SORT SORT_RO RESTORE RESTORE-ASKING HRANDFIELD SRANDMEMBER ZRANDMEMBER".split()
-)
 
 
-def rule_for(command: Command, argv: Argv) -> Rule | None:
+def rule_for(command: Command, argv: Argv, is_one_of_many: bool = False) -> Rule | None:
     """Return the rule of a call, or None if the call needs little whatever its keys hold."""
     rule = RULES.get(command.name)
     if rule is None:
@@ -134,6 +152,8 @@ def rule_for(command: Command, argv: Argv) -> Rule | None:
         if command.name in _WITHOUT_PARSING and (len(argv) < 3 or argv[2] in _ROOTS):
             return RULES[b"DUMP"] if command.name == b"JSON.GET" else None
         return _DOCUMENT
+    if is_one_of_many and rule.flags & ADDS_UP:
+        return rule
     if len(argv) < rule.words_min or (command.name == b"SET" and not reads_values(command, argv)):
         return None
     return rule
@@ -154,6 +174,7 @@ class Need:
         self.advice = b""
         self.has_reply_in_parts = False
         self._copies_replies = copies_replies
+        self._has_exempt_call = False  # see `COUNTED`
 
     def total_bytes(self) -> int:
         """Return the peak."""
@@ -175,7 +196,7 @@ class Need:
 
     def _add(self, rule: Rule, name: bytes, keys: list[bytes], argv: Argv) -> None:
         sizes, use = self.sizes, rule.use
-        if name == b"SWAPDB":
+        if use == SWAPS:
             sizes.may_be_swapped = sizes.has_swap = True
             return
         if use == PADS:
@@ -183,14 +204,15 @@ class Need:
                 name, keys[0], parse_int64(argv[2]) >> (3 if name == b"SETBIT" else 0)
             )
             return
-        if name not in _MULTIPLYING and sizes.are_small(keys):
+        if not rule.flags & MULTIPLIES and sizes.are_small(keys):
             return
         size = rule.select(sizes, keys[1:] if use == STORES else keys, argv)
         kept, working = 0, rule.copies * size.total_bytes
         if use in (REPLIES, STREAMS):
-            if size.count <= 1 and rule.advice == LOWER_COUNT:  # a backlog can always be drained
+            if size.count <= 1 and rule.flags & COUNTED and not self._has_exempt_call:
+                self._has_exempt_call = True
                 return
-            kept = self._reply_bytes(use, name, size, argv)
+            kept = self._reply_bytes(rule, name, size, argv)
         elif use == STORES:
             kept = self._bitop_bytes(size, argv) if name == b"BITOP" else STORED_BYTES * size.count
             sizes.expect(keys[0], Size(size.count, size.total_bytes))
@@ -212,11 +234,11 @@ class Need:
         if kept_bytes + working_bytes > self.largest_bytes:
             self.largest_bytes, self.name, self.advice = kept_bytes + working_bytes, name, advice
 
-    def _reply_bytes(self, use: int, name: bytes, size: Size, argv: Argv) -> int:
+    def _reply_bytes(self, rule: Rule, name: bytes, size: Size, argv: Argv) -> int:
         if self._copies_replies:
             return SCRIPT_COPIES * size.total_bytes
         is_long = size.count >= LONG_ITEMS
-        may_stream = use == STREAMS and self.sizes.keyspace.node.semantics >= PARTS_SEMANTICS
+        may_stream = rule.use == STREAMS and self.sizes.keyspace.node.semantics >= PARTS_SEMANTICS
         # Handlers choose their parts by the mean size.
         if (
             may_stream
@@ -227,7 +249,7 @@ class Need:
             has_ids = name.startswith(b"X") and argv[-1] != b">"
             return LARGE_BYTES + (ID_BYTES * size.count if has_ids else 0)
         encoded = 0 if is_long else size.total_bytes
-        if name.startswith(_STEPPED):
+        if rule.flags & STEPPED and not size.is_uneven:
             encoded = min(encoded, LARGE_BYTES)
         return size.total_bytes + ENCODED_COPIES * encoded
 
@@ -260,8 +282,7 @@ def _stored_bytes(size: Size) -> int:
 def _copy_bytes(size: Size) -> int:
     value = size.value
     if isinstance(value, Container) and value.is_paged():
-        records: int = sum([subtable.table.count for subtable in value.subtables()])
-        return INDEX_BYTES * records
+        return index_bytes(value)
     return _stored_bytes(size)
 
 

@@ -1,19 +1,40 @@
 """How much of its keys a call selects. These functions may raise the errors of the command."""
 
+from collections.abc import Callable
+from functools import partial
+from itertools import islice
 from typing import Final
 
 from respkv.commands.arguments import INT64_MAX, int64_or_none, parse_int64
 from respkv.commands.common.glob import matcher
+from respkv.commands.common.scan_options import scan_options
 from respkv.commands.generic.sort_keys import Pattern
-from respkv.commands.memory.sizes import STRING_BYTES, Size, Sizes, total_of
+from respkv.commands.memory.elements import (
+    entries_bytes,
+    entry_bytes_max,
+    fields_bytes,
+    range_bytes,
+    rows_bytes,
+)
+from respkv.commands.memory.sizes import (
+    SMALL_BYTES,
+    STRING_BYTES,
+    UNEVEN_BYTES,
+    Size,
+    Sizes,
+    total_of,
+)
 from respkv.commands.streams.ids import parse_end, parse_id, parse_start
+from respkv.commands.streams.pending import ATTEMPTS_PER_CLAIM, ClaimOptions
 from respkv.commands.streams.reads import ReadOptions
 from respkv.commands.table import Argv
 from respkv.commands.zsets.ranges import ANY, LEX, RANK, SCORE, RangeOptions
+from respkv.keyspace.paged.stream import PagedStream
 from respkv.keyspace.paged.zset import PagedZSet
 from respkv.keyspace.rdb.streams import STREAM_TYPES
 from respkv.keyspace.type_table.table import estimate_payload_memory
 from respkv.keyspace.types.collection import IndexedContainer
+from respkv.keyspace.types.hash import Hash
 from respkv.keyspace.types.list import List, bounds
 from respkv.keyspace.types.streams.groups import Group
 from respkv.keyspace.types.streams.stream import MAX_ID, Stream
@@ -62,18 +83,35 @@ def largest(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
 
 
 def counted(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
-    """Select argv[2] elements."""
-    return sizes.of(keys[0]).part(parse_int64(argv[2]))
+    """Select argv[2] elements, or else one."""
+    return sizes.of(keys[0]).part(_count_in(argv))
+
+
+def _count_in(argv: Argv) -> int:
+    return parse_int64(argv[2]) if len(argv) > 2 else 1
 
 
 def popped(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
     """Select as the pops of lists and sorted sets do."""
-    if len(argv) == 3:
-        count, is_last = parse_int64(argv[2]), argv[0].upper() in (b"RPOP", b"ZPOPMAX")
+    if len(argv) <= 3:
+        count, is_last = _count_in(argv), argv[0].upper() in (b"RPOP", b"ZPOPMAX")
     else:
         count, is_last = option(argv, b"COUNT", 1), argv[-3].upper() in (b"RIGHT", b"MAX")
-    found = [_range(sizes.of(key), 0, count, is_last) for key in keys]
+    found = [_next_popped(sizes, key, max(count, 0), is_last) for key in keys]
     return max(found, key=lambda size: size.total_bytes)
+
+
+def _next_popped(sizes: Sizes, key: bytes, count: int, is_last: bool) -> Size:
+    """Select the elements at the end, or those behind the earlier pops if they are larger."""
+    size, start = sizes.of(key), sizes.popped.get((key, is_last), 0)
+    sizes.popped[key, is_last] = start + count
+    found = _range(size, 0, count, is_last)
+    if start:
+        earlier = _range(size, 0, start, is_last).total_bytes
+        added = _range(size, 0, start + count, is_last).total_bytes - earlier
+        found.is_uneven = found.is_uneven or added > 2 * found.total_bytes
+        found.total_bytes = max(found.total_bytes, added)
+    return found
 
 
 def _range(size: Size, start: int, end: int, is_reversed: bool) -> Size:
@@ -88,14 +126,30 @@ def picked(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
     return size.repeated(-count) if count < 0 else size.part(count)
 
 
-def named(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
-    """Select an element for each argument."""
-    return sizes.of(keys[0]).part(len(argv) - 2)
+def named_fields(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
+    """Select as HGET, HMGET, HGETDEL and HGETEX do."""
+    size, fields = sizes.of(keys[0]), argv[2:]
+    if argv[0].upper() not in (b"HGET", b"HMGET"):
+        at = [word.upper() for word in fields].index(b"FIELDS") + 2
+        fields = fields[at : at + parse_int64(fields[at - 1])]
+    mean, hash_ = size.repeated(len(fields)), size.value
+    if hash_ is None and len(fields) * size.total_bytes > UNEVEN_BYTES:
+        hash_ = sizes.keyspace.databases[sizes.db].peek(keys[0])
+    if isinstance(hash_, Hash) and len(fields) * hash_.peak_item_bytes > SMALL_BYTES:
+        measured = fields_bytes(hash_, fields)
+        return mean.at_least(measured) if size.value is None else Size(len(fields), measured)
+    return mean
 
 
-def by_count_option(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
-    """Select COUNT elements of one of the keys."""
-    return largest(sizes, keys, argv).part(option(argv, b"COUNT", 1))
+def scanned(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
+    """Select the page of HSCAN, SSCAN or ZSCAN."""
+    size, options = sizes.of(keys[0]), scan_options(argv)
+    options.count = option(argv, b"COUNT", options.count)
+    mean, value = size.part(options.count), size.value
+    if not isinstance(value, IndexedContainer) or not value.is_paged():
+        return mean
+    start, end = options.page(size.count)
+    return mean.at_least(rows_bytes(value.subtables()[0], start, end))
 
 
 def by_index(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
@@ -200,14 +254,45 @@ def stream_range(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
     """Select as XRANGE and XREVRANGE do."""
     low, high = (2, 3) if argv[0].upper() == b"XRANGE" else (3, 2)
     count = option(argv, b"COUNT", INT64_MAX)
-    return _between(sizes.of(keys[0]), parse_start(argv[low]), parse_end(argv[high]), count)
+    start, end = parse_start(argv[low]), parse_end(argv[high])
+    size = sizes.of(keys[0])
+    found = _between(size, start, end, count, low > high)
+    found.is_uneven = found.total_bytes > 2 * size.part(found.count).total_bytes
+    return found
 
 
-def _between(size: Size, start: int, end: int, count: int) -> Size:
-    limited, stream = size.part(count), size.value
-    if limited.total_bytes < EXACT_BYTES or not isinstance(stream, Stream):
-        return limited
-    return size.part(stream.count_between(min(start, MAX_ID), end, limited.count))
+def _may_exceed_mean(size: Size, count: int) -> bool:
+    """Return whether this many entries of a stream may be far larger than their estimate."""
+    most = min(count, size.count) * entry_bytes_max(size.value)
+    return most > UNEVEN_BYTES and most > 2 * size.part(count).total_bytes
+
+
+def _between(size: Size, start: int, end: int, count: int, is_reversed: bool = False) -> Size:
+    found, stream, start = size.part(count), size.value, min(start, MAX_ID)
+    if found.total_bytes >= EXACT_BYTES and isinstance(stream, Stream):
+        found = size.part(stream.count_between(start, end, found.count))
+    if isinstance(stream, PagedStream) and _may_exceed_mean(size, found.count):
+        return found.at_least(range_bytes(stream.paged, start, end, found.count, is_reversed))
+    return found
+
+
+def _among(size: Size, count: int, candidates: Callable[[int], list[int]]) -> Size:
+    """Select `count` entries. `candidates` returns the IDs from which so many would be taken."""
+    mean, stream = size.part(count), size.value
+    if not isinstance(stream, PagedStream) or not _may_exceed_mean(size, count):
+        return mean
+    measured, largest = min(count, LONG_ITEMS), entry_bytes_max(stream)
+    total = min(entries_bytes(stream.paged, candidates(measured)), measured * largest)
+    return mean.at_least(
+        total + min((count - measured) * largest, max(size.total_bytes - total, 0))
+    )
+
+
+def _idle_ids(group: Group, count: int) -> list[int]:
+    """Without the index by age, assume that the lowest IDs were delivered first."""
+    if group.has_index():
+        return list(islice(group.oldest_first(), count))
+    return group.pending.not_below(0, count)
 
 
 def group_in(size: Size, name: bytes) -> Group | None:
@@ -219,8 +304,9 @@ def group_in(size: Size, name: bytes) -> Group | None:
 def stream_read(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
     """Select as XREAD and XREADGROUP do."""
     count = option(argv[: -2 * len(keys)], b"COUNT", 0) or INT64_MAX
-    most = total_of([sizes.of(key).part(count) for key in keys])
-    if most.total_bytes < EXACT_BYTES:
+    streams = [sizes.of(key) for key in keys]
+    most = total_of([size.part(count) for size in streams])
+    if most.total_bytes < EXACT_BYTES and not any([_may_exceed_mean(at, count) for at in streams]):
         return most
     options = ReadOptions(argv, argv[0].upper() == b"XREADGROUP")
     parts: list[Size] = []
@@ -233,11 +319,14 @@ def stream_read(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
         elif group is None:
             parts.append(size.part(count))
         elif after == b">":
-            new = _between(size, group.last_id + 1, MAX_ID, count).count
-            idle = len(group.pending) if options.min_idle_ms >= 0 else 0
-            parts.append(size.part(min(new + idle, count)))
+            new = _between(size, group.last_id + 1, MAX_ID, count)
+            idle = min(len(group.pending), count) if options.min_idle_ms >= 0 else 0
+            both = total_of([new, _among(size, idle, partial(_idle_ids, group))])
+            parts.append(Size(min(both.count, count), both.total_bytes))
         elif options.consumer in group.consumers:
-            parts.append(size.part(min(len(group.consumers[options.consumer].pending), count)))
+            own = group.consumers[options.consumer].pending
+            later = partial(own.not_below, parse_id(after) + 1)
+            parts.append(_among(size, min(len(own), count), later))
     return total_of(parts)
 
 
@@ -252,7 +341,22 @@ def claimed(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
     count = _pending_count(size, argv, option(argv, b"COUNT", 100))
     if b"JUSTID" in [word.upper() for word in argv[6:]]:
         return Size(count, count * ELEMENT_BYTES)
-    return Size(count, size.part(count).total_bytes + count * ELEMENT_BYTES)
+    entries = _among(size, count, partial(_claimable_ids, group_in(size, argv[2]), argv))
+    return Size(count, entries.total_bytes + count * ELEMENT_BYTES)
+
+
+def _claimable_ids(group: Group | None, argv: Argv, count: int) -> list[int]:
+    attempts = count * (ATTEMPTS_PER_CLAIM if parse_int64(argv[4]) > 0 else 1)
+    return [] if group is None else group.pending.not_below(parse_start(argv[5]), attempts)
+
+
+def named_entries(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
+    """Select as XCLAIM does."""
+    options = ClaimOptions(argv, 0)
+    count = len(options.ids)
+    if options.just_id:
+        return Size(count, count * ELEMENT_BYTES)
+    return _among(sizes.of(keys[0]), count, lambda first: options.ids[:first])
 
 
 def pending_rows(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
@@ -263,4 +367,4 @@ def pending_rows(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
 
 def described(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
     """Select as XINFO STREAM FULL does."""
-    return sizes.of(keys[0]).part(option(argv, b"COUNT", 10) or INT64_MAX)
+    return _between(sizes.of(keys[0]), 0, MAX_ID, option(argv, b"COUNT", 10) or INT64_MAX)

@@ -35,6 +35,10 @@ class Size:
                 size.total_bytes = exact + STRING_BYTES * size.count
         return size
 
+    def at_least(self, payload_bytes: int) -> "Size":
+        """Correct an estimate by the mean size with the measured size of the same elements."""
+        return Size(self.count, max(self.total_bytes, payload_bytes))
+
     def part(self, count: int) -> "Size":
         """Return the size of at most `count` elements of mean size."""
         return self.repeated(min(count, self.count))
@@ -78,6 +82,7 @@ class Sizes:
         self.db = db
         self.in_flight = in_flight
         self.expected: dict[bytes, Size] = {}
+        self.popped: dict[tuple[bytes, bool], int] = {}  # by those calls, from each end of a key
         self.is_assumed = False  # a size came from `in_flight`
         self.has_swap = False  # one of the calls is SWAPDB
         self.may_be_swapped = False  # after SWAPDB, a key may come from any database

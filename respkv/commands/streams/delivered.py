@@ -18,7 +18,6 @@ from respkv.wire.reply import LARGE_BYTES, NULL_ARRAY, ArrayInParts, Reply
 from respkv.wire.streamed_reply import LONG_ITEMS
 
 READ_BYTES: Final = 32 << 10  # at a time
-PROGRESS_ENTRIES: Final = 1_024
 FRAME_BYTES: Final = 6  # the least that RESP adds to a string
 _PENDING: Final = Struct("<16sqq")  # ID, idle time, deliveries
 
@@ -45,10 +44,14 @@ class Delivered:
         self._pending: bytearray | None = None  # replaces `_entries` once the reply is long
         self._new_start = self._new_count = 0
 
+    def items_of(self, entry_id: int) -> list[bytes] | None:
+        """Return the `items` for `add`; None if the entry is deleted, or will be read later."""
+        return self._stream.entry(entry_id) if self._pending is None else None
+
     def add(
         self, entry_id: int, items: list[bytes] | None, idle_ms: int = 0, deliveries: int = 0
     ) -> None:
-        """Add a pending entry; a deleted one has no `items`."""
+        """Add a pending entry, with the result of `items_of`."""
         self._count_one()
         if self._pending is not None:
             self._pending += _PENDING.pack(entry_id.to_bytes(16, "big"), idle_ms, deliveries)
@@ -82,8 +85,7 @@ class Delivered:
 
     def _count_one(self) -> None:
         self.count += 1
-        if not self.count % PROGRESS_ENTRIES:
-            self._keyspace.node.note_progress()
+        self._keyspace.backing.budget.progress.note(1)
 
     def _formatted(
         self, entry_id: int, items: list[bytes] | None, idle_ms: int, deliveries: int

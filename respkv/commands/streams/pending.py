@@ -100,7 +100,7 @@ def xclaim(keyspace: Keyspace, argv: Argv) -> Reply:
     claimant = Claimant(keyspace, argv, group, options.min_idle_ms)
     claimed = Delivered(keyspace, stream)
     for entry_id in options.ids:
-        items = None if options.just_id or options.min_idle_ms else stream.entry(entry_id)
+        items = None if options.just_id or options.min_idle_ms else claimed.items_of(entry_id)
         if items is None and not stream.has_entry(entry_id):
             group.acknowledge(entry_id)
             continue
@@ -118,7 +118,7 @@ def xclaim(keyspace: Keyspace, argv: Argv) -> Reply:
         if options.just_id:
             claimed.add_id(entry_id)
         else:
-            claimed.add(entry_id, items or stream.entry(entry_id))
+            claimed.add(entry_id, items or claimed.items_of(entry_id))
     if claimed.count or before != (group.last_id, len(group.deliveries)):
         keyspace.record_change(b"xclaim", argv[1])
     return claimed.reply()
@@ -149,7 +149,7 @@ def xautoclaim(keyspace: Keyspace, argv: Argv) -> Reply:
             if attempts == 0 or claimed.count + len(deleted) == count:
                 return finish(entry_id)
             attempts -= 1
-            items = None if just_id or min_idle_ms else stream.entry(entry_id)  # if surely needed
+            items = None if just_id or min_idle_ms else claimed.items_of(entry_id)
             if items is None and not stream.has_entry(entry_id):
                 group.acknowledge(entry_id)
                 deleted.append(format_id(entry_id))
@@ -161,7 +161,7 @@ def xautoclaim(keyspace: Keyspace, argv: Argv) -> Reply:
             if just_id:
                 claimed.add_id(entry_id)
             else:
-                claimed.add(entry_id, items or stream.entry(entry_id))
+                claimed.add(entry_id, items or claimed.items_of(entry_id))
         if not ids:
             return finish(0)
         start = ids[-1] + 1

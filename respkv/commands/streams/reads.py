@@ -314,7 +314,7 @@ def _claim_and_read(
         for entry_id in idle:
             delivery = group.deliveries[hashed_id(entry_id)]
             idle_ms = min(now_ms - delivery.time_ms, INT64_MAX)
-            delivered.add(entry_id, stream.entry(entry_id), idle_ms, delivery.count)
+            delivered.add(entry_id, delivered.items_of(entry_id), idle_ms, delivery.count)
             group.reassign(entry_id, delivery, consumer, now_ms, delivery.next_count(), True)
     if len(idle) < count and stream.last_entry_id() > group.last_id:
         _read_new(keyspace, key, stream, options, delivered)
@@ -339,7 +339,7 @@ def _read_new(
             break
         group = page_group(stream, group.name)
         consumer = group.consumers[consumer.name]
-        keyspace.node.note_progress()
+        keyspace.backing.budget.progress.note()
     keyspace.record_change(b"xreadgroup", key)
 
 
@@ -356,8 +356,8 @@ def _history(
     in_sequence, left = has_newer_groups(keyspace), count or ALL
     while left and (ids := consumer.pending.not_below(after + 1, min(left, PIECE_ENTRIES))):
         for entry_id in ids:
-            items = stream.entry(entry_id)
-            if items is not None:
+            items = delivered.items_of(entry_id)
+            if items is not None or stream.has_entry(entry_id):
                 delivery = group.deliveries[hashed_id(entry_id)]
                 deliveries = delivery.next_count()
                 group.reassign(

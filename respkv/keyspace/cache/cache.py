@@ -32,6 +32,7 @@ from respkv.keyspace.strings.shared import LARGE_BYTES, is_shared
 from respkv.keyspace.types.collection import IndexedContainer
 from respkv.keyspace.types.values import SMALL_ELEMENTS, Unloaded, Value
 from respkv.storage.damage import RecordLost
+from respkv.storage.progress import WorkProgress
 from respkv.storage.records import Fetched
 from respkv.storage.table import Table, payload_in
 
@@ -123,6 +124,7 @@ class CacheBudget:
         self.hits = 0
         self.misses = 0  # lookups that have read a record
         self.sample: MissSample | None = None  # set by `node/cache_watch.py`
+        self.progress: WorkProgress = WorkProgress()
         self.is_tight = False  # the node has a memory limit
         self.is_partial = False  # some key has been outside its cache, so commands are probed
         # When a collection gets pages, and their size. Tests lower both.

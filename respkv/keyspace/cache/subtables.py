@@ -71,6 +71,7 @@ class Subtable(Cache):
             self.evict_some()
 
     def _record(self, key: bytes, needs_value: bool) -> Fetched | None:
+        self.registry.budget.progress.note(1)
         try:
             return None if self.is_complete() else self.table.find(key, needs_value)
         except RecordLost as loss:
@@ -167,6 +168,7 @@ class Subtable(Cache):
         return self._located(key).position
 
     def _located(self, key: bytes) -> CachedKey:
+        self.registry.budget.progress.note(1)
         cached = self.by_key.get(key)
         if cached is not None:
             return cached

@@ -44,7 +44,8 @@ class ScoredNames:
 
     def part_names(self) -> int:
         """Return how many names a bulk removal reads at a time."""
-        return min((1 << 20) * self.tree.count // (self.tree.size + 1) + 1, REMOVED_AT_ONCE)
+        count = (1 << 20) * self.tree.count // (self.tree.size + 1) + 1
+        return self.names.table.limit_part(min(count, REMOVED_AT_ONCE))
 
     def remove_ranks(self, start: int, stop: int) -> None:
         """Remove the names start <= rank < stop, lowest first."""

@@ -21,8 +21,8 @@ ID_BYTES: Final = 16
 REMOVED_AT_ONCE: Final = 4_096
 READ_TOGETHER_BYTES: Final = 64 << 10  # `all` reads larger nodes one by one
 # An item of the directory: the first id, the last id, the page's name, its memory, its live entries.
-_ITEM: Final = Struct("<16s16s8sIB")
-_PAST: Final = b"\xff" * _ITEM.size
+NODE_ITEM: Final = Struct("<16s16s8sIB")
+_PAST: Final = b"\xff" * NODE_ITEM.size
 _HEAD: Final = Struct("<QQ?I")
 
 
@@ -111,9 +111,10 @@ class PagedNodes(Nodes):
                 sealed.last.to_bytes(ID_BYTES, "big"),
             )
             size = sealed.memory_bytes()
-            item = _ITEM.pack(first, last, self.pages.add_page(sealed), size, sealed.live)
+            item = NODE_ITEM.pack(first, last, self.pages.add_page(sealed), size, sealed.live)
             self.directory.insert(self.directory.count, [item])
             self.sealed_bytes += size
+            self.pages.table.largest_bytes = max(self.pages.table.largest_bytes, size)  # if dirty
             self.is_unsorted = self.is_unsorted or node.first <= sealed.first
         self.count, self.last = self.count + 1, node
 
@@ -142,7 +143,7 @@ class PagedNodes(Nodes):
             items = self.directory.between(start, min(stop, start + REMOVED_AT_ONCE), 1)
             for item in items:
                 self.pages.free_page(_name_in(item))
-                self.sealed_bytes -= _ITEM.unpack(item)[3]
+                self.sealed_bytes -= NODE_ITEM.unpack(item)[3]
             self.directory.remove(start, start + len(items))
             stop -= len(items)
 

@@ -106,6 +106,7 @@ class PagedZSet(ZSet):
         """Complete the calls of `put_unsorted`."""
         count = self.peak_entries = self._names.table.count
         step = min(PIECE_BYTES * count // (self.payload_bytes + 1) + 1, PIECE_ITEMS)
+        step = self._names.table.limit_part(step)
         for start in range(0, count, step):
             members, scores = self._names.rows(start, start + step)
             self._scored.load_order(members, scores)

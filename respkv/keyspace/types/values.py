@@ -105,7 +105,8 @@ class Container:
 
     def part_items(self) -> int:
         """Return how many elements a loop over all of them should take at a time."""
-        return min(PIECE_BYTES * len(self) // self.memory_bytes() + 1, PIECE_ITEMS)
+        count = min(PIECE_BYTES * len(self) // self.memory_bytes() + 1, PIECE_ITEMS)
+        return int(min([count] + [each.table.limit_part(count) for each in self.subtables()]))
 
     # --- the paged form (`keyspace/paged`); `Any` stands for its `Subtable` ---------------------
 

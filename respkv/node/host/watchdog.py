@@ -13,16 +13,19 @@ from respkv.system import system
 TURN_SECONDS_MAX: Final = 60.0
 _PROGRESS_FACTOR: Final = 4
 _PAUSE_SECONDS: Final = 1.0
+_factor = 1
 
 
 def rearm(factor: int) -> None:
     """Allow this many times the usual CPU time, until the loop runs again."""
+    global _factor
+    _factor = factor
     system.set_cpu_watchdog(factor * TURN_SECONDS_MAX)
 
 
 def note_progress() -> None:
     """Allow more time to a command that has completed a part of its finite work."""
-    rearm(_PROGRESS_FACTOR)
+    rearm(max(_factor, _PROGRESS_FACTOR))  # a replay may have been granted more
 
 
 def watch(loop: asyncio.AbstractEventLoop) -> None:

@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from respkv.commands.long_reads import FEW
 from respkv.commands.memory.needs import Need, rule_for
 from respkv.commands.memory.sizes import Size, Sizes
 from respkv.commands.table import Argv, Command
@@ -49,7 +50,7 @@ class MemoryEstimator:
         for db, command, argv in calls:
             inner = command.inner or command
             call = argv[command.inner_at :] if command.inner_at else argv
-            rule = rule_for(inner, call)
+            rule = rule_for(inner, call, len(calls) > FEW)
             if rule is not None:
                 sizes.db = db
                 need.add(rule, inner, call)

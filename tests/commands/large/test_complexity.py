@@ -117,6 +117,53 @@ def test_hdel_on_a_few_long_fields_reads_no_other_field() -> None:
     assert subject.work_of("HDEL k 1")["bytes read"] < 100_000
 
 
+def test_counting_the_memory_after_a_write_does_not_visit_each_group() -> None:
+    def lines_with(groups: int) -> int:
+        ours = Ours(proves=False)
+        keyspace, lines = ours.keyspace, 0
+        for number in range(groups):
+            ours.call(split(f"XGROUP CREATE k g{number} 0 MKSTREAM"))
+        for _ in range(40):
+            ours.call(split("XADD k * f v"))
+            lines += counted(keyspace.used_bytes)["lines"]
+            lines += counted(lambda: keyspace.database.likely_bytes(b"k"))["lines"]
+        before = keyspace.used_bytes()
+        assert before > 500 * groups
+        ours.call(split("XADD k * f " + "v" * 100_000))
+        assert keyspace.used_bytes() > before + 100_000
+        return lines
+
+    assert lines_with(512) < GROWTH_MAX * lines_with(32)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("add", "line"),
+    [
+        ("SADD k", "SDIFFSTORE d k c"),
+        ("RPUSH k", "LREM k 0 v"),
+        ("ZADD k", "ZREMRANGEBYSCORE k 2 2"),
+    ],
+)
+def test_a_part_has_few_of_the_large_elements_among_small_ones(add: str, line: str) -> None:
+    stored, ours = StoredKeyspace(0, 1 << 20, (256, 4_096)), Ours(proves=False)
+    ours.keyspace = stored.keyspace
+    low, high = ("1", "2") if add.startswith("Z") else ("", "")
+    ours.call(split(add + "".join(f" {low} {number}" for number in range(10_000))))
+    for number in range(100):
+        ours.call([*split(f"{add} {high}"), b"%05d" % number * 80_000])  # 40 MB in all
+    ours.call(split("COPY k c"))
+    stored.save_all()
+    stored.restart()
+    ours.keyspace = stored.keyspace
+    tracemalloc.start()
+    reply = ours.call(split(line))
+    peak_bytes = tracemalloc.get_traced_memory()[1]
+    tracemalloc.stop()
+    assert reply.startswith(b":")
+    assert peak_bytes < 22 << 20
+
+
 def test_the_table_has_every_command_on_collections() -> None:
     measured = [line.lstrip("*") for shape in TABLE for line in lines_of(shape) if line[0] != "~"]
     covered = {table.resolve(split(line)).name for line in measured}

@@ -83,6 +83,48 @@ def test_large_elements_among_small_ones_and_searches_are_estimated():
             assert "raise that limit" in str(reply)[:300], refused
             reply = run(client, f"MULTI, {admitted}, {admitted}, DEL k, EXEC")
             assert isinstance(reply, list), (admitted, reply)
+        for pops in ("RPOP l, " * 100, "LPOP l 24000, LPOP l 1000, "):
+            assert "raise that limit" in str(run(client, f"MULTI, {pops}EXEC"))[:300]
+        assert run(client, f"MULTI, {'LPOP l, ' * 100}EXEC") == [b"s"] * 100
+
+
+@pytest.mark.slow
+def test_large_fields_members_and_entries_among_small_ones_are_estimated():
+    def listed(pattern):
+        return " ".join(pattern.format(number + 1) for number in range(100))
+
+    with SimulatedServer(*LIMITED) as server:
+        server.use_default_page_limits()
+        client = raw(server.nodes[0])
+        small = dict.fromkeys(map(str, range(2_000)), 0)
+        client.pipeline().hset("h", mapping=small).sadd("s", *small).zadd("z", small).execute()
+        run(client, "XADD x 1-* f v, " * 2_000 + "XGROUP CREATE x new $, XGROUP CREATE x g 0")
+        for number, item in enumerate(ITEMS, 1):
+            client.pipeline().hset("h", f"b{number}", item).sadd("s", item).execute()
+            client.pipeline().zadd("z", {item: 1}).xadd("x", {"f": item}, f"2-{number}").execute()
+        client.hset("one", "f", ITEMS[0])
+        client.xgroup_create("x", "old", 0)
+        while client.xreadgroup("g", "c", {"x": ">"}, count=20):
+            pass
+        script = "EVAL return#redis.call(unpack(ARGV)) 0 "
+        for call, large, short in (
+            ("HMGET h {}", listed("b{}"), listed("{}")),
+            ("HMGET one {}", listed("f"), listed("{}")),
+            ("HGETDEL h FIELDS 100 {}", listed("b{}"), listed("none")),
+            *[(f"{key}SCAN {key} {{}} COUNT 100", 0, 500) for key in "hsz"],
+            ("XRANGE x {} + COUNT 100", 2, 1),
+            ("XREVRANGE x {} - COUNT 100", 2, 1),
+            ("XREAD COUNT 100 STREAMS x {}", 2, 1),
+            ("XREADGROUP GROUP {} c COUNT 100 STREAMS x >", "new", "old"),
+            ("XREADGROUP GROUP g c COUNT 100 STREAMS x {}", 2, 1),
+            ("XAUTOCLAIM x g d 0 {}", 2, 1),
+            ("XCLAIM x g d 0 {}", listed("2-{}"), listed("1-{}")),
+        ):
+            assert "raise that limit" in str(run(client, script + call.format(large))), call
+            assert isinstance(run(client, script + call.format(short)), int), call
+        reply = run(client, f"MULTI, {listed('HGET h b{},')} DEL k, EXEC")
+        assert "fewer commands" in str(reply)[:300]
+        assert len(run(client, "XREADGROUP GROUP new c COUNT 20 STREAMS x >")[0][1]) == 20
 
 
 def test_writes_that_fit_only_one_after_another_all_run():

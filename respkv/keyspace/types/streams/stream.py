@@ -61,6 +61,7 @@ class Stream(Container):
         self.groups: dict[bytes, Group] = {}
         self.producers: Producers | None = None  # None until idempotency is used
         self._unchecked: int = 0  # writes and deliveries since `may_need_other_form` was true
+        self._counted_bytes = self._delays = 0  # see `may_count_later`
 
     def __len__(self) -> int:
         return self.length
@@ -335,6 +336,13 @@ class Stream(Container):
             return self.nodes.sealed_bytes > ATTACHED_BYTES and not self.is_paged()
         self._unchecked = 0
         return True
+
+    def may_count_later(self) -> bool:
+        """Amortize `memory_bytes`: each call pays for 32 groups, and 64 new bytes pay for one."""
+        size, self._delays = self.nodes.memory_bytes(), self._delays + 1
+        if 32 * self._delays + abs(size - self._counted_bytes) // 64 >= len(self.groups):
+            self._counted_bytes, self._delays = size, 0
+        return self._delays > 0
 
     def subtables(self) -> list[Any]:
         pending = [each for group in self.groups.values() for each in group.subtables()]
