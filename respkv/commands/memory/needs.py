@@ -39,6 +39,7 @@ COUNTED: Final = 1  # one element is never refused, so that a backlog can always
 STEPPED: Final = 2  # a large reply is encoded in steps
 MULTIPLIES: Final = 4  # it can make much of a small key
 ADDS_UP: Final = 8  # in a long transaction, a call without a count is estimated too
+NO_COUNT: Final = 1 << 30  # as `words_min`: the command always takes one element
 
 ALWAYS_FITS_BYTES: Final = 2 << 20
 ENCODED_COPIES: Final = 2  # of a reply that is encoded at once: its bytes, and the socket's buffer
@@ -93,7 +94,15 @@ def _declare_counted(
 
 
 _declare_counted(b"LPOP RPOP ZPOPMIN ZPOPMAX", selections.popped, STREAMS, 3, flags=ADDS_UP)
-_declare_counted(b"LMPOP BLMPOP ZMPOP BZMPOP", selections.popped, STREAMS, 6)
+_declare_counted(b"LMPOP BLMPOP ZMPOP BZMPOP", selections.popped, STREAMS, 6, flags=ADDS_UP)
+_declare_counted(
+    b"BLPOP BRPOP BZPOPMIN BZPOPMAX LMOVE BLMOVE RPOPLPUSH BRPOPLPUSH",
+    selections.popped,
+    REPLIES,
+    NO_COUNT,
+    flags=ADDS_UP,
+)
+_declare_counted(b"LINDEX", selections.by_index, REPLIES, NO_COUNT, flags=ADDS_UP)
 _declare_counted(b"SPOP", selections.counted, REPLIES, 3, 1, ADDS_UP)
 _declare_counted(b"XREADGROUP", selections.stream_read, STREAMS)
 _declare_counted(b"XAUTOCLAIM", selections.claimed, STREAMS)
@@ -104,7 +113,7 @@ _declare_counted(b"XPENDING", selections.pending_rows, REPLIES, 6)
 _declare_counted(b"XINFO|STREAM", selections.described, REPLIES, 6, 2)
 _declare_counted(b"HSCAN SSCAN ZSCAN", selections.scanned, REPLIES)
 _declare_counted(
-    b"HRANDFIELD SRANDMEMBER ZRANDMEMBER", selections.picked, REPLIES, 3, flags=MULTIPLIES
+    b"HRANDFIELD SRANDMEMBER ZRANDMEMBER", selections.picked, REPLIES, 3, flags=MULTIPLIES | ADDS_UP
 )
 _declare(b"XCLAIM", selections.named_entries, STREAMS, SMALLER_RANGE, 16)
 _declare(b"LRANGE", selections.by_index, STREAMS, SMALLER_RANGE)

@@ -93,10 +93,15 @@ def _count_in(argv: Argv) -> int:
 
 def popped(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
     """Select as the pops of lists and sorted sets do."""
-    if len(argv) <= 3:
-        count, is_last = _count_in(argv), argv[0].upper() in (b"RPOP", b"ZPOPMAX")
-    else:
-        count, is_last = option(argv, b"COUNT", 1), argv[-3].upper() in (b"RIGHT", b"MAX")
+    name = argv[0].upper()
+    count, is_last = 1, b"RPOP" in name or name.endswith(b"MAX")
+    if name.endswith(b"MPOP"):
+        options = argv[len(keys) + (3 if name.startswith(b"B") else 2) :]
+        count, is_last = option(options, b"COUNT", 1), options[0].upper() in (b"RIGHT", b"MAX")
+    elif name.endswith((b"MOVE", b"PUSH")):
+        keys, is_last = keys[:1], is_last or argv[3].upper() == b"RIGHT"
+    elif not name.startswith(b"B"):
+        count = _count_in(argv)
     found = [_next_popped(sizes, key, max(count, 0), is_last) for key in keys]
     return max(found, key=lambda size: size.total_bytes)
 
@@ -122,7 +127,7 @@ def _range(size: Size, start: int, end: int, is_reversed: bool) -> Size:
 
 def picked(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
     """Like `counted`, but a negative count repeats elements."""
-    size, count = sizes.of(keys[0]), parse_int64(argv[2])
+    size, count = sizes.of(keys[0]), _count_in(argv)
     return size.repeated(-count) if count < 0 else size.part(count)
 
 
@@ -153,9 +158,9 @@ def scanned(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
 
 
 def by_index(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
-    """Select as LRANGE and GETRANGE do."""
+    """Select as LRANGE, LINDEX and GETRANGE do."""
     size = sizes.of(keys[0])
-    start, end = bounds(size.count, parse_int64(argv[2]), parse_int64(argv[3]))
+    start, end = bounds(size.count, parse_int64(argv[2]), parse_int64(argv[-1]))
     return size.between(start, end)
 
 

@@ -83,8 +83,9 @@ def test_large_elements_among_small_ones_and_searches_are_estimated():
             assert "raise that limit" in str(reply)[:300], refused
             reply = run(client, f"MULTI, {admitted}, {admitted}, DEL k, EXEC")
             assert isinstance(reply, list), (admitted, reply)
-        for pops in ("RPOP l, " * 100, "LPOP l 24000, LPOP l 1000, "):
-            assert "raise that limit" in str(run(client, f"MULTI, {pops}EXEC"))[:300]
+        singly = "RPOP l|BRPOP l 0|LMPOP 1 l RIGHT|LMOVE l m RIGHT LEFT|RPOPLPUSH l m|LINDEX l -1"
+        for pops in (*[f"{at}, " * 100 for at in singly.split("|")], "LPOP l 24000, LPOP l 1000, "):
+            assert "raise that limit" in str(run(client, f"MULTI, {pops}DEL k, EXEC"))[:300], pops
         assert run(client, f"MULTI, {'LPOP l, ' * 100}EXEC") == [b"s"] * 100
 
 
