@@ -85,3 +85,4 @@ SHARD_RELAY_SEMANTICS: Final = 8  # all replicas of a slot get the messages of i
 # Pops and group reads produce long replies while they are sent, and only the content of a reply
 # decides whether RESPKV.ONCE stores it.
 PARTS_SEMANTICS: Final = 8
+HEALTH_SEMANTICS: Final = 8  # nodes report their conditions and applied indexes to each other

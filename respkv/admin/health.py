@@ -7,6 +7,7 @@ from collections.abc import Collection
 from typing import Final, TypeAlias
 
 from respkv.admin.formatting import plural
+from respkv.cluster.health import DISK_FULL, LOADING, Health, HealthReport, condition_of
 from respkv.cluster.info_parser import (
     ALARM_PREFIX,
     CLIENT_ADVICE_PREFIX,
@@ -21,20 +22,27 @@ SECTIONS: Final = ("persistence", "respkv", "partitions")  # the INFO sections r
 
 AT_MAXCLIENTS: Final = "ERR max number of clients reached"
 
-_NOT_READY: Final = {
-    "loading": "the node is still loading its data",
-    "replaying": "the node is still loading its data",
-    "indexing": "the node is building its search indexes",
-    "no_leader": "no leader is known yet",
-    "catching_up": "the node is catching up with its leader",
-}
+
+def _not_ready_code(fields: Fields) -> str:
+    return fields.get("not_ready", LOADING if fields.get("loading") == "1" else "")
 
 
 def not_ready_reason(fields: Fields) -> str:
     """Return why a node is not ready, as a lower-case clause; empty if the node is ready."""
-    code = fields.get("not_ready", "loading" if fields.get("loading") == "1" else "")
+    code = _not_ready_code(fields)
     detail = fields.get("not_ready_detail") or fields.get(ALARM_PREFIX + code)
-    return detail or _NOT_READY.get(code, code)
+    return detail or (code and f"the node {condition_of(code).description}")
+
+
+def report_of(fields: Fields) -> HealthReport:
+    """Return what a node says of its health. Releases before 0.6.0 list no conditions."""
+    disk = DISK_FULL if fields.get("aof_last_write_status") == "err" else ""
+    names = fields.get("conditions", f"{_not_ready_code(fields)}/{disk}")
+    return HealthReport(names.replace("/", " ").split(), _numbers(fields, "unreachable_nodes"))
+
+
+def _numbers(fields: Fields, name: str) -> list[int]:
+    return [int(number) for number in fields.get(name, "").split("/") if number]
 
 
 def alarms_of(fields: Fields) -> dict[str, str]:
@@ -112,24 +120,20 @@ def client_warnings(infos: Collection[Fields]) -> list[Problem]:
 def failures_tolerated(infos: dict[str, Fields]) -> int | None:
     """Return how many more arbitrary nodes may fail before some partition loses its quorum.
 
-    `infos` holds the INFO fields of the responding nodes, by node id. A node that is not ready, or
-    cannot write to its WAL, counts as failed. The result is None if no node reports the voter sets;
-    releases up to 0.2.0 do not.
+    `infos` holds the INFO fields of the responding nodes, by node id. The result is None if no node
+    reports the voter sets; releases up to 0.2.0 do not.
     """
-    healthy = {
-        node_id
-        for node_id, fields in infos.items()
-        if not not_ready_reason(fields) and fields.get("aof_last_write_status") != "err"
-    }
-    reporting = [node_id for node_id, fields in infos.items() if fields.get("voter_sets")]
-    if not reporting:
+    fields = best_informed(infos.values(), "voter_sets")
+    if not fields:
         return None
-    fields = infos[max(reporting, key=healthy.__contains__)]  # unhealthy nodes may be stale
-    margins = [
-        len(healthy.intersection(node_ids(fields, voters))) - (len(voters.split("/")) // 2 + 1)
-        for voters in fields["voter_sets"].split(",")
-    ]
-    return max(0, min(margins))
+    sets = [list(map(int, voters.split("/"))) for voters in fields["voter_sets"].split(",")]
+    reports = {
+        number: report_of(infos[node_id])
+        for number in set().union(*sets)
+        for node_id in node_ids(fields, str(number))
+        if node_id in infos
+    }
+    return Health(reports).failures_tolerated(sets)
 
 
 def tolerance_text(failures: int) -> str:
@@ -143,11 +147,11 @@ def node_ids(fields: Fields, numbers: str) -> list[str]:
     return [parse_info_value(fields[name])["id"] for name in names if name in fields]
 
 
-def best_informed(infos: Collection[Fields]) -> Fields:
-    """Prefer a node that is ready and reaches the most peers: any other may be out of date."""
+def best_informed(infos: Collection[Fields], field: str = "splits_left") -> Fields:
+    """Of the nodes that report `field`, prefer a healthy one: any other may be out of date."""
 
     def doubt(fields: Fields) -> tuple[bool, int]:
-        unreachable = fields.get("unreachable_nodes", "").replace("/", " ").split()
-        return bool(not_ready_reason(fields)), len(unreachable)
+        report = report_of(fields)
+        return bool(report.conditions), len(report.unreached)
 
-    return min([each for each in infos if "splits_left" in each], key=doubt, default={})
+    return min([each for each in infos if each.get(field)], key=doubt, default={})

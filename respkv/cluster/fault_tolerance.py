@@ -2,16 +2,17 @@
 
 from collections.abc import Collection
 
+from respkv.cluster.health import Health, HealthReport
 from respkv.cluster.topology import METADATA, Topology
 
 
 def tolerance_warnings(before: Topology, after: Topology, down: Collection[int]) -> list[str]:
     """Return a sentence for each way in which a change lowers fault tolerance.
 
-    `down` has the numbers of the members that are unreachable now.
+    `down` has the numbers of the members that have failed.
     """
     warnings = []
-    cases = [((), " with all nodes up"), (down, " while the unreachable nodes are down")]
+    cases = [((), " with all nodes up"), (down, " until the failed nodes recover")]
     for failed, when in cases if down else [((), "")]:
         old, new = _failures_tolerated(before, failed), _failures_tolerated(after, failed)
         if new < old:
@@ -36,5 +37,4 @@ def _replicas(topology: Topology) -> list[list[int]]:
 
 def _failures_tolerated(topology: Topology, down: Collection[int]) -> int:
     up = topology.members.keys() - down
-    margins = [len(up & set(voters)) - len(voters) // 2 - 1 for voters in _replicas(topology)]
-    return max(0, min(margins))
+    return Health(dict.fromkeys(up, HealthReport())).failures_tolerated(_replicas(topology))

@@ -1,4 +1,4 @@
-"""The planner, which fits the targets of all moves to the nodes that are up and have room.
+"""The planner, which fits the targets of all moves to the nodes that are healthy and have room.
 
 An operation only changes what is desired: the members' states, the replication factor and the
 targets. The planner then has the last word. See "The planner" in DESIGN.md.
@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from respkv.cluster.health import DOWN, GOOD, RECEIVE, Health
 from respkv.cluster.topology import METADATA, ZONES_MIN, Topology
 
 MEMORY: Final = 0  # positions in a size, and in a node's room
@@ -19,7 +20,7 @@ PLANNER_BUG: Final = "this is a bug in respkv's planner: please report it"
 class NodeReport(NamedTuple):
     """One node's view of its peers and its capacity. The order is part of the peer protocol."""
 
-    down_ms: dict[int, int]  # for how long it has not reached a peer
+    down_ms: dict[int, int]  # for how long a node, which may be itself, has needed repair
     sizes: dict[int, list[int]]  # by partition: the bytes of memory and disk that a copy needs
     room: list[int]  # the bytes left below `maxmemory`, and on the disk
     split_obstacle: str = ""
@@ -31,8 +32,8 @@ class NodeReport(NamedTuple):
 class Facts(NamedTuple):
     """What the planner knows of the nodes. One without a report is taken to have room."""
 
-    unreachable: Collection[int]  # they get no new moves
-    failed: Collection[int]  # those of them around which the current moves are planned too
+    health: Health
+    failed: Collection[int]  # for long enough that the current moves are planned around them
     reports: Mapping[int, NodeReport]
 
 
@@ -73,7 +74,7 @@ def _name(group: int) -> str:
 
 
 def _no_quorum(group: int) -> Obstacle:
-    return Obstacle(f"{_name(group)} has no quorum", "start the nodes that are down")
+    return Obstacle(f"{_name(group)} has no quorum", "start the nodes that are down or hung")
 
 
 def plan_moves(topology: Topology, facts: Facts) -> dict[int, Obstacle]:
@@ -105,7 +106,7 @@ class _Planner:
 
     def run(self) -> dict[int, Obstacle]:
         topology, obstacles = self._topology, {}
-        up = topology.members.keys() - set(self._facts.failed)
+        up = [at for at in topology.members if self._rank(at) > DOWN]
         kept = {}
         for group, placement in topology.placements.items():
             if not (placement.wanted or topology.is_misplaced(group)):
@@ -153,7 +154,7 @@ class _Planner:
         new = set(chosen).difference(topology.placements[group].voters)
         if not new <= up & self._active:
             return "move a replica to a node that is down or not active"
-        if len(up) < len(chosen) and not up.issuperset(live):
+        if self._better_voters(group, chosen):
             return "drop a live replica and keep one that is down"
         if group != METADATA:
             if len(up) < min(len(live), topology.replication_factor):
@@ -177,9 +178,8 @@ class _Planner:
         """Replicated mode has no substitutes, and a member cannot start without a replica."""
         voters, missing = self._topology.placements[group].voters, self._active - set(chosen)
         chosen += sorted(missing)
-        failed = [at for at in chosen if at in self._facts.failed]
-        leaving = [at for at in self._live_voters(group) if at not in chosen]
-        if failed and leaving:
+        failed = sorted([at for at in chosen if at in self._facts.failed], key=self._rank)
+        if leaving := self._better_voters(group, chosen):
             chosen += leaving
             return self._unavailable(failed[0])
         absent = [at for at in failed if at not in voters]
@@ -201,24 +201,25 @@ class _Planner:
         # A dead voter of a node under repair only enlarges the quorum, unless too few would remain.
         enough = min(len(desired), ZONES_MIN if group == METADATA else topology.replication_factor)
         other_live_voters = _Pass([at for at in live if at in self._active], size, per_zone)
-        down_voters = _Pass([at for at in dead if at in self._active], size)
+        down_voters = [at for at in dead if at in self._active]
         other_destinations = _Pass(new, size, per_zone)
         leaving_live_voters = _Pass(live, factor)
-        needed_down_voters = _Pass(down_voters.candidates, due)
+        needed_down_voters = _Pass(down_voters, due)
         destinations_in_any_zone = _Pass(new, due)
         leaving_down_voters = _Pass(dead, max(due, enough))
 
         self._add(group, chosen, other_live_voters)
-        if set(live) <= set(chosen):  # an outage alone copies nothing: that is for repair to decide
-            self._add(group, chosen, down_voters)
+        # An outage alone copies nothing: that is for repair to decide.
+        spared = [*chosen, *down_voters]
+        least = max([self._rank(at) for at in live + dead if at not in spared], default=DOWN)
+        self._add(group, chosen, _Pass([at for at in down_voters if self._rank(at) >= least], size))
         self._add(group, chosen, other_destinations)
         obstacle = self._why_no_other(group, chosen) if len(chosen) < due else None
         for fallback in (leaving_live_voters, needed_down_voters, destinations_in_any_zone):
             self._add(group, chosen, fallback)
         obstacle = obstacle or self._why_no_other(group, chosen)
         self._add(group, chosen, leaving_down_voters)
-        if not set(dead).isdisjoint(chosen):
-            chosen += [at for at in live if at not in chosen]
+        chosen += self._better_voters(group, chosen)
         is_complete = len(chosen) >= due and self._active.issuperset(chosen)
         return None if is_complete else obstacle
 
@@ -228,8 +229,9 @@ class _Planner:
         while len(chosen) < step.seats:
             zones = Counter([self._zone[at] for at in chosen])
             copyset = (placement.leader, *sorted(chosen))
+            usual = self._substitutes.get(copyset)
             ranked = [
-                (zones[self._zone[at]], at != self._substitutes.get(copyset), self._load[at], at)
+                (-self._rank(at), zones[self._zone[at]], at != usual, self._load[at], at)
                 for at in step.candidates
                 if at not in chosen
                 and (step.per_zone is None or zones[self._zone[at]] < step.per_zone)
@@ -245,14 +247,25 @@ class _Planner:
     def _dispensability(self, group: int, number: int, chosen: list[int]) -> tuple[int, ...]:
         in_zone = sum([self._zone[at] == self._zone[number] for at in chosen])
         is_follower = number != self._topology.placements[group].leader
-        return number in self._facts.unreachable, in_zone, is_follower, self._load[number]
+        return -self._facts.health.of(number, group).rank, in_zone, is_follower, self._load[number]
 
     def _live_voters(self, group: int) -> list[int]:
         voters, members = self._topology.placements[group].voters, self._topology.members
         return [at for at in voters if at in members and at not in self._facts.failed]
 
     def _is_available(self, number: int) -> bool:
-        return number not in self._facts.unreachable and number not in self._topology.unstable
+        return bool(self._facts.health.of(number).abilities & RECEIVE)
+
+    def _rank(self, number: int) -> int:
+        return self._facts.health.of(number).rank if number in self._facts.failed else GOOD
+
+    def _better_voters(self, group: int, chosen: list[int]) -> list[int]:
+        """Return the voters that a target would drop although it has a less healthy one."""
+        voters, members = self._topology.placements[group].voters, self._topology.members
+        least = min(map(self._rank, chosen), default=GOOD)
+        return [
+            at for at in voters if at in members and at not in chosen and self._rank(at) > least
+        ]
 
     # --- room --------------------------------------------------------------------------------
 
@@ -296,10 +309,5 @@ class _Planner:
         return Obstacle("too few nodes remain for the replication factor", "add a node")
 
     def _unavailable(self, number: int) -> Obstacle:
-        name = f"node {self._topology.members[number].member.node_id}"
-        if number not in self._facts.unreachable:
-            return Obstacle(f"{name} keeps failing", "wait until it has been stable")
-        return Obstacle(
-            f"{name} is unreachable",
-            "start it first, or use respkv cluster remove or replace if its data is lost",
-        )
+        member, condition = self._topology.members[number].member, self._facts.health.of(number)
+        return Obstacle(f"node {member.node_id} {condition.description}", condition.advice)

@@ -615,12 +615,15 @@ class Topology:
         for each, leader in zip(placements, leaders, strict=True):
             each.leader = leader
 
-    def finish_removals(self) -> None:
-        """Remove the leaving members that no longer hold any replica."""
+    def finish_removals(self, failed: Collection[int] = ()) -> None:
+        """Remove the leaving members that hold no replica, or have `failed` and cannot delete it."""
         for number, record in list(self.members.items()):
             if record.state == LEAVING and not any(
                 [
-                    number in each.voters or number in each.wanted or number in each.others
+                    number in each.voters
+                    or number in each.wanted
+                    or each.others.get(number) == 0
+                    or (number in each.others and number not in failed)
                     for each in self.placements.values()
                 ]
             ):

@@ -7,6 +7,7 @@ Raft decides leadership, never a view.
 from collections.abc import Sequence
 from typing import Final
 
+from respkv.cluster.health import RECEIVE, SERVE, Health, HealthReport, condition_of
 from respkv.config import Config
 from respkv.keyspace.slots import Layout
 from respkv.semantics import KEY_REPORTER_SEMANTICS, LEADER_LISTS_SEMANTICS, SEMANTICS
@@ -38,7 +39,13 @@ class NodeInfo:
         self.zone = zone
         self.listeners = listeners  # the announced address of each client-listener, in order
         self.tls_port = tls_port  # 0: no TLS port
-        self.up = True
+        self.up = True  # reachable; `ClusterView.health` tells what it can do
+        self.report = HealthReport()
+
+    @property
+    def is_listed_as_replica(self) -> bool:
+        """Whether slot maps offer it for reads. Clients cache them, so a starting node counts."""
+        return self.up and bool(condition_of(*self.report.conditions).abilities & (SERVE | RECEIVE))
 
 
 def is_multi_node(config: Config) -> bool:
@@ -86,6 +93,7 @@ class ClusterView:
         self.replication_factor = replication_factor
         self.nodes: dict[int, NodeInfo] = {}
         self.repaired: list[int] = []  # see `Topology.repaired`
+        self.unstable: list[int] = []  # see `Topology.unstable`
         self.semantics: int = SEMANTICS  # the semantics in use, see replica/DESIGN.md
         self.leaders: list[int] = [0] * partitions
         self.terms: list[int] = [0] * partitions
@@ -174,6 +182,12 @@ class ClusterView:
         return [
             number for number, node in self.nodes.items() if node.up and number != self.own_number
         ]
+
+    def health(self) -> Health:
+        """Return what the nodes can do now, by their last reports."""
+        return Health(
+            {at: node.report for at, node in self.nodes.items() if node.up}, self.unstable
+        )
 
     def expected_nodes(self) -> int:
         """Return the number of members, without those that are down and have been repaired."""
@@ -277,7 +291,7 @@ class ClusterView:
                 if number != leader
                 and number not in leading
                 and number in nodes
-                and nodes[number].up
+                and nodes[number].is_listed_as_replica
             ]
             served_by.append((leader, *followers) if leader in nodes else ())
         return self._merged(served_by)

@@ -45,7 +45,8 @@ BY_TIMEOUT: Final = 0  # values of `Raft.election_trigger`
 BY_TRANSFER: Final = 1
 BY_REQUEST: Final = 2  # requested by the caller, without a pre-vote
 
-CAUGHT_UP_ENTRIES: Final = 64  # a learner at most this many entries behind counts as caught up
+CAUGHT_UP_TICKS: Final = 15  # a member that is at most this far behind counts as caught up
+TRANSFER_LAG_TICKS: Final = 3  # likewise for the target of a transfer, for which writes then wait
 APPEND_BYTES_MAX: Final = 1 << 20
 APPEND_ENTRIES_MAX: Final = 128
 DRAIN_TICKS_MAX: Final = 3  # how long a leadership transfer waits for the entries in flight
@@ -83,6 +84,7 @@ class Raft:
         self._confirmed_leader = (0, 0)  # (term, node) of the last leader that sent a message
         self.log = EntryLog(snapshot_index, snapshot_term, entries, on_disk)
         self.commit_index = snapshot_index
+        self._past_commits: list[int] = []  # the commit index at this leader's last ticks
         self.log_time_ms = max((entry.time_ms for entry in entries), default=0)
         self.elections_started = 0
         self.election_trigger = BY_TIMEOUT  # of the last election
@@ -255,6 +257,8 @@ class Raft:
         self._check_quorum()
         if self.role != LEADER:
             return True
+        self._past_commits.append(self.commit_index)
+        del self._past_commits[0]
         self._transfer_ticks += 1
         if self._transfer_ticks >= self._timer.timeout_ticks:
             self._transfer_to = 0
@@ -327,7 +331,7 @@ class Raft:
             return
         if (
             not progress.probing
-            and progress.match >= self.commit_index  # the target is acknowledging recent appends
+            and progress.match >= self._past_commits[-TRANSFER_LAG_TICKS]
             and progress.next > self.log.last_index
         ):
             prepare = self.prepare_transfer
@@ -693,13 +697,13 @@ class Raft:
         return peer in self.voters or peer in self.learners
 
     def has_caught_up(self, peer: int) -> bool:
-        """Return whether a follower or learner is within `CAUGHT_UP_ENTRIES` of the log's end."""
+        """Return whether a follower or learner has what was committed `CAUGHT_UP_TICKS` ago."""
         progress = self._followers.progress.get(peer)
         return (
             progress is not None
             and not progress.probing
             and not progress.needs_snapshot
-            and progress.match + CAUGHT_UP_ENTRIES >= self.log.last_index
+            and progress.match >= max(self._past_commits[0], self.configuration_index)
             and (progress.next > self.log.last_index or not progress.is_limited())
         )
 
@@ -955,6 +959,7 @@ class Raft:
         self._timer.restart()
         self.read_rounds.begin_term()
         self._first_of_term = self.log.last_index + 1
+        self._past_commits = [self.commit_index] * CAUGHT_UP_TICKS
         self._followers.clear()
         self._configure()
         # Entries of older terms commit only with a later one of this term (paper 5.4.2, section 8).

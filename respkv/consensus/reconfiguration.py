@@ -9,7 +9,7 @@ def next_configuration(
     current: Configuration,
     wanted: list[int],
     members: Collection[int],
-    up: Collection[int],
+    rank: Callable[[int], int],
     may_learn: Callable[[int], bool],
     has_caught_up: Callable[[int], bool],
 ) -> Configuration | None:
@@ -17,7 +17,7 @@ def next_configuration(
 
     New replicas catch up as learners first. A lost voter, one that is not among the cluster's
     `members`, is removed before they are promoted. Other voters are replaced in a single joint
-    configuration. No voter that is `up` goes while another one that is down stays. See
+    configuration. No voter goes while one of a lower `rank` of health stays. See
     consensus/DESIGN.md.
     """
     voters = current.voters
@@ -27,7 +27,7 @@ def next_configuration(
     learners = [number for number in joining if may_learn(number)]
     if set(learners) != set(current.learners):
         return Configuration(voters, learners)
-    ready = [number for number in learners if number in up and has_caught_up(number)]
+    ready = [number for number in learners if has_caught_up(number)]
     leaving = [number for number in voters if number not in wanted]
     lost = [number for number in leaving if number not in members]
     if lost and (ready or len(voters) > len(wanted)):
@@ -37,10 +37,9 @@ def next_configuration(
     if not leaving and ready:
         rest = [number for number in learners if number != ready[0]]
         return Configuration([*voters, ready[0]], rest)
-    leaving.sort(key=lambda number: number in up)
+    leaving.sort(key=rank)
     removed = leaving if joining else leaving[:1]
-    is_down_staying = any([number not in up for number in voters if number not in removed])
-    if is_down_staying and any([number in up for number in removed]):
+    if any([rank(at) < rank(gone) for at in voters if at not in removed for gone in removed]):
         return None
     if not joining:
         return Configuration([number for number in voters if number != leaving[0]], [])

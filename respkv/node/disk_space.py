@@ -8,6 +8,7 @@ import logging
 from functools import partial
 from typing import Final
 
+from respkv.cluster.health import DISK_FULL, LOG_FULL
 from respkv.keyspace.snapshots.unsaved import dirty_bytes
 from respkv.node.node import Node
 from respkv.replica.node_storage import AMPLE
@@ -136,20 +137,20 @@ class DiskSpace:
         elif held < held_max // 2:
             self._split_bytes = 0
         held_max += self._split_bytes
-        refusal = b""
+        refusal, condition = b"", ""
         allows_freeing = False  # writes that delete data; without them the WAL might stay full
         if wal.full or node.runtime.storage.is_full:
-            refusal = DISK_FULL_ERROR
+            refusal, condition = DISK_FULL_ERROR, DISK_FULL
             allows_freeing = wal.preallocated_bytes() >= self._segment_bytes // FREEING_SHARE
         elif held >= held_max:
-            refusal = LOG_FULL_ERROR
+            refusal, condition = LOG_FULL_ERROR, LOG_FULL
             if node.write_refusal != refusal:
                 self._refused_at_bytes = held  # may be past the limit since the last check
             allows_freeing = held < self._refused_at_bytes + held_max // 8
         elif not node.write_refusal:
             return
         if refusal != node.write_refusal:
-            node.write_refusal = refusal
+            node.write_refusal, node.readiness.disk = refusal, condition
             logger.warning("writes: %s", refusal.decode() or "accepted again")
         for replica in node.replicas():
             replica.refusals.refuse_writes(refusal, allows_freeing)

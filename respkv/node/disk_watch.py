@@ -6,10 +6,10 @@ the event loop hangs in it, the node falls silent, and its peers elect another l
 
 from typing import Final
 
+from respkv.cluster.health import DISK_STALLED
 from respkv.consensus.election_timer import TICK_MS
 from respkv.node.node import Node
 
-ALARM: Final = "disk_stalled"
 STALLED_ERROR: Final = b"MASTERDOWN The disk of this node does not respond: use another node."
 
 
@@ -17,7 +17,6 @@ class DiskWatch:
     """Reports the disk as stalled while one fsync or prefetch is pending for two election timeouts."""
 
     def __init__(self, node: Node) -> None:
-        self.is_stalled = False
         self._node = node
         self._lsn = 0  # the LSN that the pending fsync covers
         self._pending_ms = 0  # counted in ticks, so that a pause of the process is no stall
@@ -38,21 +37,21 @@ class DiskWatch:
             (self._read_ms, "a read of a record file"),
         )
         limit_ms = 2 * node.config["cluster-election-timeout-ms"]
-        self.is_stalled = pending_ms >= limit_ms
-        if self.is_stalled:
+        is_stalled = pending_ms >= limit_ms
+        if is_stalled:
             message = f"{call} has taken {pending_ms / 1000:.1f} s: check the disk"
-            node.alarms.set(ALARM, message, blocks_serving=True)
+            node.alarms.set(DISK_STALLED, message, blocks_serving=True)
         else:
-            node.alarms.clear(ALARM)
+            node.alarms.clear(DISK_STALLED)
         is_hold_over = pending_ms >= limit_ms + node.config["cluster-hold-ms"]
         for replica in node.replicas():
-            if self.is_stalled and not replica.leads:
+            if is_stalled and not replica.leads:
                 # Without acknowledgements, the leader soon stops sending entries.
                 replica.refusals.refuse_all(STALLED_ERROR)
                 if is_hold_over:
                     replica.leave()
             elif replica.refusals.busy == STALLED_ERROR:
                 replica.refusals.refuse_all(b"")
-        if self.is_stalled and not any(replica.leads for replica in node.replicas()):
+        if is_stalled and not any(replica.leads for replica in node.replicas()):
             for client in list(node.clients.values()):
                 client.end_prefetch()  # its requests are refused or redirected, without a read

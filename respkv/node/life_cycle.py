@@ -331,6 +331,8 @@ class LifeCycle:
         node = self.node
         node.check_stall()
         node.loading = False
+        if self.coordinator is not None:
+            self.coordinator.health.update_readiness()
         node.loaded_keys = node.key_count()
         node.users.tick()
         self._apply_watch.tick()
@@ -366,7 +368,7 @@ class LifeCycle:
         self._disk_watch.tick()
         self._damage_watch.tick()
         if self.coordinator is not None:
-            self.coordinator.tick(self._disk_watch.is_stalled)
+            self.coordinator.tick()
         else:
             node.replica.tick()
             node.snapshot_managers()[0].tick()

@@ -17,7 +17,7 @@ def steps(
     taken: list[Step] = []
     while True:
         following = next_configuration(
-            now, wanted, members, members, lambda _: True, lambda _: ready
+            now, wanted, members, members.__contains__, lambda _: True, lambda _: ready
         )
         if following is None:
             return taken
@@ -76,7 +76,8 @@ def test_any_move_ends_with_the_wanted_voters(data: st.DataObject) -> None:
 
 def test_a_voter_that_is_down_goes_first_and_none_that_is_up_goes_while_it_stays() -> None:
     def step(now: Configuration, wanted: list[int]) -> Configuration | None:
-        return next_configuration(now, wanted, range(10), {1, 2, 3, 4, 9}, bool, bool)
+        is_up = {1, 2, 3, 4, 9}.__contains__
+        return next_configuration(now, wanted, range(10), is_up, bool, is_up)
 
     assert step(Configuration([1, 2, 3, 4, 5], []), [1, 2, 3]).voters == [1, 2, 3, 4]
     assert step(Configuration([1, 2, 3, 4, 5], []), [1, 2, 5]) is None

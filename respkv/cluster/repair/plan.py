@@ -3,14 +3,16 @@
 The planner chooses the destinations. See "Automatic repair" in cluster/DESIGN.md.
 """
 
+from collections.abc import Mapping
 from statistics import median_low
 from typing import Final
 
+from respkv.cluster.health import RECEIVE
 from respkv.cluster.planner import Facts, NodeReport, Obstacle, missing_quorum, plan_moves
 from respkv.cluster.topology import ACTIVE, DRAINED, METADATA, Topology
 
 MANY_SHARE: Final = 4  # unreachable nodes in several zones are too many from this fraction of all
-REDIRECT_MS: Final = 10_000  # until moves are planned around an unreachable node
+REDIRECT_MS: Final = 10_000  # until moves are planned around a failed node
 REACHED_BY_OTHERS: Final = "other nodes still reach it; check the network"
 
 
@@ -23,15 +25,15 @@ def is_rebuilding(topology: Topology, number: int) -> bool:
     return number in topology.repaired and topology.is_voter(number)
 
 
-def absences(topology: Topology, reports: dict[int, NodeReport]) -> dict[int, int]:
-    """Return for how many milliseconds each member without a report has been unreachable.
+def absences(topology: Topology, reports: Mapping[int, NodeReport]) -> dict[int, int]:
+    """Return for how many milliseconds each member has been unreachable, or without its disk.
 
     That is the median, since a node that has restarted or was cut off misjudges the time.
     """
     return {
         number: median_low([each.down_ms.get(number, 0) for each in reports.values()])
         for number in topology.members
-        if number not in reports
+        if number not in reports or number in reports[number].down_ms
     }
 
 
@@ -39,20 +41,22 @@ class RepairPlan:
     """The next step, from the reports of the reachable nodes.
 
     `topology` is the result, and `reasons` tells by node what holds it back. `returned` are the
-    repaired nodes that have been reachable for long enough.
+    repaired nodes that have been back for long enough.
     """
 
     def __init__(
-        self, topology: Topology, reports: dict[int, NodeReport], after_ms: int, returned: list[int]
+        self, topology: Topology, facts: Facts, after_ms: int, returned: list[int]
     ) -> None:
         self.topology = topology
         self.reasons: dict[int, str] = {}
-        self._reports = {at: each for at, each in reports.items() if at in topology.members}
-        self.down_ms = absences(topology, self._reports)
+        self._facts = facts
+        self._reports = {at: each for at, each in facts.reports.items() if at in topology.members}
+        absent = absences(topology, self._reports)
         self._after_ms = after_ms
+        self.down_ms = {at: ms for at, ms in absent.items() if facts.health.of(at).needs_repair}
         self._lost = [at for at in self.down_ms if topology.members[at].state == ACTIVE]
         self._lost.sort(key=lambda number: -self.down_ms[number])
-        returned = [at for at in returned if at in reports and at not in topology.unstable]
+        returned = [at for at in returned if facts.health.of(at).abilities & RECEIVE]
         self._returned = [at for at in returned if at in topology.repaired]
         for step, numbers in ((self._begin, self._lost), (self._give_share, self._returned)):
             for number in numbers:
@@ -62,17 +66,18 @@ class RepairPlan:
                     self.reasons[number] = str(reason)
 
     def _begin(self, lost: int) -> None:
-        topology, count = self.topology, len(self._lost)
+        unreachable = [at for at in self._lost if at not in self._reports]
+        topology, count = self.topology, len(unreachable)
         if any([lost not in report.down_ms for report in self._reports.values()]):
             raise _HeldBack(REACHED_BY_OTHERS)
-        zones = {topology.members[at].member.zone or at for at in self._lost}
+        zones = {topology.members[at].member.zone or at for at in unreachable}
         if len(zones) > 1 and count * MANY_SHARE >= len(topology.active()):
             raise _HeldBack(
                 f"{count} of {len(topology.active())} nodes are unreachable at once; start them, or "
                 "use respkv cluster remove or replace for those that are lost"
             )
         groups = [at for at, each in topology.placements.items() if lost in each.voters]
-        if reason := missing_quorum(topology, groups, self._reports):
+        if reason := missing_quorum(topology, groups, self._facts.health.up()):
             raise _HeldBack(reason)
         # The repair of a node that has returned is given up: it may be waiting for the lost one.
         resumed = [at for at in self._returned if is_rebuilding(topology, at)]
@@ -82,9 +87,8 @@ class RepairPlan:
             planned, obstacle = self._without(lost, groups, self._returned)
         is_due = self.down_ms[lost] >= self._after_ms
         if obstacle is not None:
-            raise _HeldBack(
-                f"{obstacle.cause}; start the node" + is_due * f", or {obstacle.advice}"
-            )
+            advice = "start the node" if lost in unreachable else "fix the node's disk"
+            raise _HeldBack(f"{obstacle.cause}; {advice}" + is_due * f", or {obstacle.advice}")
         if is_due:
             self.topology = planned
 
@@ -107,7 +111,7 @@ class RepairPlan:
         if any([number in report.down_ms for report in self._reports.values()]):
             raise _HeldBack("some nodes do not reach it; check the network")
         if any([members[at].state == ACTIVE for at in self._lost]):
-            raise _HeldBack("another node is unreachable")  # a rebalance would count on that one
+            raise _HeldBack("another node has failed")  # a rebalance would count on that one
         self._check_turn(number)
         planned = self.topology.copy()
         planned.add(members[number].member)
@@ -119,7 +123,9 @@ class RepairPlan:
 
     def _plan(self, planned: Topology, *lost: int) -> dict[int, Obstacle]:
         failed = [at for at, down_ms in self.down_ms.items() if down_ms >= REDIRECT_MS]
-        return plan_moves(planned, Facts(self.down_ms, [*failed, *lost], self._reports))
+        return plan_moves(
+            planned, self._facts._replace(failed={*self._facts.failed, *failed, *lost})
+        )
 
     def _check_turn(self, *exempt: int) -> None:
         others = self.topology.repaired.keys() - exempt

@@ -59,7 +59,7 @@ class ClusterCoordinator:
     def topology(self) -> Topology:
         return self.member.topology
 
-    def tick(self, disk_is_stalled: bool) -> None:
+    def tick(self) -> None:
         """Advance all cluster components by one heartbeat interval."""
         member = self.member
         self.partitions.tick()
@@ -77,8 +77,8 @@ class ClusterCoordinator:
         member.splits.tick(self.topology, member.gossip.reports)
         self._report_replicas()
         self.metadata.tick()
-        self.leadership_transfer.tick(disk_is_stalled)
         self.health.tick()
+        self.leadership_transfer.tick()
 
     def _report_replicas(self) -> None:
         """Announce changes of the local replicas that the topology does not reflect yet."""
@@ -100,7 +100,7 @@ class ClusterCoordinator:
             **self.health.info_fields(),
             **repair_fields(self.metadata.planning.statuses().values()),
             "under_replicated_partitions": self.topology.under_replicated(
-                {self.view.own_number, *self.view.reachable_peers()}
+                self.view.health().replicating()
             ),
             "move_obstacle": self.metadata.planning.obstacle(),
             "unstable_nodes": "/".join(map(str, self.topology.unstable)),

@@ -5,18 +5,22 @@ The node is *cut off* when all partitions are unavailable, or when some are and 
 minority of the members. A node that has started, stalled or been cut off is *catching up* until a
 linearizable read completes promptly on each of its replicas. A follower cannot tell that from its
 own state, as heartbeats carry no commit index beyond what the follower holds.
+
+Load can stall or slow down all nodes alike, so either makes a node unready only if a peer is ready.
 """
 
 from typing import Final
 
+from respkv.cluster.health import CATCHING_UP, LAGGING, NO_LEADER, NO_QUORUM, OVERLOADED
 from respkv.commands.table import resolve
 from respkv.consensus.election_timer import TICK_MS
 from respkv.errors import CommandError
 from respkv.node.clients.internal_client import InternalClient
+from respkv.node.cluster.health_exchange import INTERVAL_MS, HealthExchange
+from respkv.node.cluster.lag_watch import LagWatch
 from respkv.node.multiraft.node_rpc import NodeRpc
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
-from respkv.node.stats.readiness import CATCHING_UP, NO_LEADER, NO_QUORUM
 from respkv.replica.replica import Replica
 from respkv.steps import Waits
 from respkv.wire.reply import OK, Reply
@@ -37,7 +41,7 @@ LEADERLESS_ALARM: Final = "no_leader"
 
 
 class HealthMonitor:
-    """Updates `node.readiness` and two alarms on each tick."""
+    """Updates `node.readiness` and the alarms about replication on each tick."""
 
     def __init__(self, node: Node, partitions: Partitions, calls: NodeRpc) -> None:
         self._node = node
@@ -52,18 +56,25 @@ class HealthMonitor:
         self._behind = set(partitions.replicas)  # not yet shown to have caught up
         self._reads: dict[int, InternalClient] = {}  # by partition: the linearizable read in flight
         self._ticked_ms = node.runtime.monotonic_ms()
-        self._update_readiness()
+        self._exchange = HealthExchange(node, partitions)
+        self._lag = LagWatch(node)
+        self._has_only_stalled = False  # nothing else has put replicas into `_behind`
+        self._yields = False  # it is slow, and leaves its clients to other nodes
+        self.update_readiness()
 
     def tick(self) -> None:
         """Update availability, alarms and readiness; called once per heartbeat interval."""
         self._calls.abandon_all_but(self._view.reachable_peers())
         now_ms = self._node.runtime.monotonic_ms()
         has_stalled = now_ms - self._ticked_ms > 2 * self._timeout_ms
+        fresh_ms = min(now_ms - 2 * INTERVAL_MS, self._ticked_ms + self._timeout_ms)
         self._ticked_ms = now_ms
         before, self._unavailable = self._unavailable, self._find_unavailable()
         self._cut_off_ticks = self._cut_off_ticks + 1 if self._is_cut_off() else 0
         is_blocked = bool(self._node.alarms.blocking)
         if has_stalled or is_blocked or self._cut_off_ticks:
+            was_current = self._has_only_stalled or not self._behind
+            self._has_only_stalled = was_current and not (is_blocked or self._cut_off_ticks)
             self._behind = set(self._partitions.replicas)
         has_lost_replica = not (self._unavailable - before).isdisjoint(self._partitions.replicas)
         if has_lost_replica or (is_blocked and not self._was_blocked):
@@ -74,7 +85,8 @@ class HealthMonitor:
         self._update_alarms()
         if not (is_blocked or self._cut_off_ticks):
             self._check_replicas()
-        self._update_readiness()
+        self._check_pace(fresh_ms)
+        self.update_readiness()
 
     def replaying(self) -> Waits:
         """Wait until the replicas that have a leader have applied the log they hold now.
@@ -176,6 +188,7 @@ class HealthMonitor:
         for partition, replica in replicas.items():
             if replica.state.needs_snapshot:
                 self._behind.add(partition)
+                self._has_only_stalled = False
             elif partition in self._behind and partition not in self._reads and replica.follows:
                 self._read(replica)
 
@@ -195,7 +208,7 @@ class HealthMonitor:
             self._reads.pop(partition, None)
             if has_succeeded and runtime.monotonic_ms() - began_ms <= self._timeout_ms:
                 self._behind.discard(partition)
-                self._update_readiness()
+                self.update_readiness()
 
         def answered(reply: Reply) -> None:
             ended(not isinstance(reply, CommandError))
@@ -209,34 +222,58 @@ class HealthMonitor:
             replica.begin_input()
             replica.submit_read(client, command, [argv])
 
-    def _update_readiness(self) -> None:
+    def _check_pace(self, fresh_ms: int) -> None:
+        """Yield only to a peer that is far from lagging itself, so that not all yield at once."""
+        exchange, lag = self._exchange, self._lag
+        exchange.measure_lag(self._unavailable)
+        lag.tick(exchange.lag_ms, is_catching_up=bool(self._behind))
+        if not (lag.is_lagging or (self._has_only_stalled and self._behind)):
+            self._yields = False
+        elif self._yields:
+            self._yields = exchange.has_ready_peer() or not exchange.is_supported
+        elif exchange.has_ready_peer(fresh_ms, lag.limit_ms / 2) or not exchange.is_supported:
+            self._yields = True
+            if lag.is_lagging:
+                self._node.tracking.invalidate_all()
+
+    def update_readiness(self) -> None:
+        """Derive the node's conditions, and tell its peers."""
         view, replicas = self._view, self._partitions.replicas
         if self._behind:
             self._behind -= {number for number, replica in replicas.items() if replica.serving}
         if not self._has_seen_leader:
             self._has_seen_leader = any(map(view.live_leader, range(view.partitions)))
-        state = ""
+        behind, state, pace = self._behind - self._unavailable, "", ""
+        if self._lag.is_lagging:
+            pace = LAGGING if self._yields else OVERLOADED
         if self._cut_off_ticks:
             state = NO_QUORUM
         elif not self._has_seen_leader:
             state = NO_LEADER
-        elif self._behind - self._unavailable:
+        elif behind and self._has_only_stalled and not self._yields:
+            pace = OVERLOADED
+        elif behind:
             state = CATCHING_UP
-        self._node.readiness.replication = state
+        readiness = self._node.readiness
+        readiness.replication, readiness.pace = state, pace
+        self._exchange.publish(readiness.conditions(self._node.loading), sorted(behind))
 
     def info_fields(self) -> dict[str, object]:
-        """Return, by node numbers, the unreachable peers and the distinct sets of voters."""
-        view = self._view
+        """Return this node's health, and by node numbers its unreachable peers and the voters."""
+        view, health = self._view, self._view.health()
         unreachable = view.nodes.keys() - {view.own_number, *view.reachable_peers()}
         sets = {
-            "/".join(map(str, sorted(voters)))
+            tuple(sorted(voters))
             for partition in range(view.partitions)
             for voters in self._voter_sets(partition)
             if voters
         }
         return {
             "unreachable_nodes": "/".join(map(str, sorted(unreachable))),
-            "voter_sets": ",".join(sorted(sets)),
+            "voter_sets": ",".join(sorted(["/".join(map(str, voters)) for voters in sets])),
+            "abilities": "/".join(health.of(view.own_number).ability_names()),
+            "replication_lag_ms": self._exchange.lag_ms,
+            "failures_tolerated": health.failures_tolerated(sets),
         }
 
 

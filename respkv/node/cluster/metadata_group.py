@@ -11,8 +11,10 @@ from contextlib import suppress
 from typing import Any, Final
 
 from respkv.cluster.fault_tolerance import tolerance_warnings
+from respkv.cluster.health import DOWN
 from respkv.cluster.initial_cluster import Member
 from respkv.cluster.planner import NodeReport, Obstacle, bad_plan, why_no_destination
+from respkv.cluster.repair.plan import REDIRECT_MS
 from respkv.cluster.topology import METADATA, Topology, refusal
 from respkv.commands.internal import serialized_topology, topology_version
 from respkv.config.tokenizer import to_bytes, to_text
@@ -152,12 +154,11 @@ class MetadataGroup:
 
     def plan(self, desired: Topology, reports: dict[int, NodeReport]) -> dict[int, Obstacle]:
         """Run the planner for an operator's change."""
-        facts = self.planning.reports.facts(self.topology, reports, True)
+        facts = self.planning.reports.facts(desired, reports, self.topology)
         return self.planning.plan(desired, facts)
 
     def _warnings(self, before: Topology, after: Topology) -> list[str]:
-        down = [number for number in self._view.nodes if not self._is_up(number)]
-        return tolerance_warnings(before, after, down)
+        return tolerance_warnings(before, after, self.planning.reports.failed())
 
     def _handle_request(self, argv: Argv, answered: Answered) -> None:
         replica = self._partitions.groups.get(METADATA)
@@ -218,7 +219,7 @@ class MetadataGroup:
             _apply_report(proposal, number, report)
         _record_saved_child(proposal, self._gossip.reports)
         self._automatic_splits.stop_for_feed(proposal)
-        proposal.finish_removals()
+        proposal.finish_removals(self.planning.reports.failed(REDIRECT_MS))
         proposal.update_addresses(self._membership.at_current_address)
         if self._config["cluster-auto-join"]:
             for member in self._waiting([]):
@@ -287,7 +288,7 @@ class MetadataGroup:
         for partition, node_ids in moves.items():
             for number in map(planned.number_of, node_ids):
                 if number not in planned.placements[int(partition)].target():
-                    facts = self.planning.reports.facts(self.topology, reports, True)
+                    facts = self.planning.reports.facts(planned, reports, self.topology)
                     return str(why_no_destination(planned, facts, int(partition), number))
         return ""
 
@@ -313,7 +314,7 @@ class MetadataGroup:
         obstacle = self.plan(topology, request.reports).get(partition)
         placement, members = topology.placements[partition], topology.members
         if obstacle is None and to not in placement.target():
-            facts = self.planning.reports.facts(self.topology, request.reports, True)
+            facts = self.planning.reports.facts(topology, request.reports, self.topology)
             obstacle = why_no_destination(topology, facts, partition, to)
         if obstacle is not None:
             raise refusal(f"the replica cannot move: {obstacle}")
@@ -338,8 +339,9 @@ class MetadataGroup:
             raise _UnknownJoiningNode(to_bytes(message))
         member = chosen[0]
         number = topology.number_of(member.node_id)
-        if number and number not in topology.active() and not self._is_up(number):
-            raise refusal(f"node {member.node_id} is unreachable: start it first")
+        if number not in topology.active() and number in self.planning.reports.failed():
+            condition = self._view.health().of(number)
+            raise refusal(f"node {member.node_id} {condition.description}: {condition.advice}")
         split = self._automatic_splits.add(topology, member)
         return {"new": member.node_id, **split}
 
@@ -392,16 +394,16 @@ class MetadataGroup:
 
     def _check_majorities(self, topology: Topology, lost: int) -> None:
         """Refuse to drop a lost node if one of its partitions has no quorum without it."""
+        health, members = self._view.health(), topology.members
         for partition, placement in topology.placements.items():
-            left = [number for number in placement.voters if number != lost]
-            up = [number for number in left if number in topology.members and self._is_up(number)]
-            if lost in placement.voters and len(up) <= len(placement.voters) // 2:
-                down = [
-                    topology.members[number].member.node_id
-                    for number in left
-                    if number in topology.members and number not in up
-                ]
-                cause = f"{', '.join(down)} is also unreachable" if down else "it needs this node"
+            left = [number for number in placement.voters if number != lost and number in members]
+            down = [
+                f"{members[number].member.node_id} {health.of(number).description} too"
+                for number in left
+                if health.of(number).rank == DOWN
+            ]
+            if lost in placement.voters and len(left) - len(down) <= len(placement.voters) // 2:
+                cause = ", ".join(down) or "it needs this node"
                 raise refusal(
                     f"partition {partition} would have no quorum: {cause}. "
                     f"Start that node first. If its data is lost too, {LOST_QUORUM_ADVICE}"

@@ -5,6 +5,7 @@ import sys
 from collections.abc import Callable
 from typing import Final
 
+from respkv.cluster.health import DOWN, Health, HealthReport
 from respkv.cluster.planner import Facts, NodeReport
 from respkv.cluster.repair.plan import REDIRECT_MS
 from respkv.cluster.topology import Topology
@@ -23,7 +24,7 @@ FAILURES_MS: Final = 300_000
 
 
 class NodeReports:
-    """Times the reachability of peers, answers with this node's report, and collects all."""
+    """Times the failures of nodes, answers with this node's report, and collects all."""
 
     def __init__(self, node: Node, partitions: Partitions) -> None:
         self.stable_ms = 30_000
@@ -31,19 +32,29 @@ class NodeReports:
         self._node = node
         self._partitions = partitions
         self._view = partitions.view
-        self._since: dict[int, tuple[bool, int]] = {}  # whether a node is up, and since when
+        self._since: dict[int, tuple[bool, int]] = {}  # whether a node needs repair, and since when
+        self._failed_since: dict[int, int] = {}
         partitions.node_calls.handlers[REPORT] = lambda _, argv, answered: answered(
             json.dumps(self._own_report()).encode()
         )
 
     def tick(self) -> None:
-        """Note the peers that have failed or returned."""
-        for number, peer in self._view.nodes.items():
-            if number not in self._since or self._since[number][0] != peer.up:
-                if number in self._since and not peer.up:
+        """Note the nodes that have failed or returned."""
+        health, now_ms = self._view.health(), self._node.runtime.monotonic_ms()
+        before, self._failed_since = self._failed_since, {}
+        for number in self._view.nodes:
+            condition = health.of(number)
+            if condition.has_failed:
+                self._failed_since[number] = before.get(number, now_ms)
+            if number not in self._since or self.needs_repair(number) != condition.needs_repair:
+                if number in self._since and condition.rank == DOWN:
                     earlier = self._failures.get(number, [])[1 - FAILURES_MAX :]
-                    self._failures[number] = [*earlier, self._node.runtime.monotonic_ms()]
-                self.restart_timer(number)
+                    self._failures[number] = [*earlier, now_ms]
+                self._since[number] = condition.needs_repair, now_ms
+
+    def needs_repair(self, number: int) -> bool:
+        """Return whether a node was unreachable, or without its disk, at the last tick."""
+        return number in self._since and self._since[number][0]
 
     def unstable(self) -> list[int]:
         """Return the peers that keep failing and returning, as this node sees them."""
@@ -53,31 +64,42 @@ class NodeReports:
             if len(times) == FAILURES_MAX
             and times[-1] - times[0] < FAILURES_MS
             and number in self._view.nodes
-            and not (self._view.nodes[number].up and self.unchanged_ms(number) >= self.stable_ms)
+            and (self.needs_repair(number) or self.unchanged_ms(number) < self.stable_ms)
         ]
 
-    def facts(self, topology: Topology, reports: dict[int, NodeReport], is_request: bool) -> Facts:
-        """Return what the planner needs. A new request does not wait for a node to return.
+    def failed(self, at_least_ms: int = 0) -> list[int]:
+        """Return the nodes that have been in a failed state for this long."""
+        health, now_ms = self._view.health(), self._node.runtime.monotonic_ms()
+        failed = [at for at in self._view.nodes if health.of(at).has_failed]
+        return [at for at in failed if now_ms - self._failed_since.get(at, now_ms) >= at_least_ms]
 
-        A node that was just added may not have connected yet.
+    def facts(
+        self, desired: Topology, reports: dict[int, NodeReport], now: Topology | None = None
+    ) -> Facts:
+        """Return what the planner needs to know for the topology `desired`.
+
+        An operator's request passes the topology of `now`, and does not wait for a node to recover.
+        The exception is a node that was just added, which may not have connected yet.
         """
-        unreachable = [at for at, peer in self._view.nodes.items() if not peer.up]
-        failed = [at for at in unreachable if self.unchanged_ms(at) >= REDIRECT_MS]
-        if is_request:
-            arriving = {at for each in topology.moving().values() for at in each.wanted}
-            failed += [at for at in unreachable if topology.is_voter(at) or at not in arriving]
-        silent = self._view.nodes.keys() - reports.keys() if reports else set()
-        return Facts(silent.union(unreachable), failed, reports)
+        nodes, failed = self._view.nodes, self.failed(REDIRECT_MS)
+        if now is not None:
+            arriving = {at for each in now.moving().values() for at in each.wanted}
+            failed += [at for at in self.failed() if now.is_voter(at) or at not in arriving]
+        known = {
+            at: each.report for at, each in nodes.items() if each.up and at in (reports or nodes)
+        }
+        added = dict.fromkeys(desired.members.keys() - nodes.keys(), HealthReport())
+        health = Health(known | added, desired.unstable)
+        return Facts(health, {at for at in failed if health.of(at).has_failed}, reports)
 
     def restart_timer(self, number: int) -> None:
         """Count a node's present state from now."""
-        self._since[number] = self._view.nodes[number].up, self._node.runtime.monotonic_ms()
+        self._since[number] = self.needs_repair(number), self._node.runtime.monotonic_ms()
 
     def unchanged_ms(self, number: int) -> int:
-        """Return for how long a node has been reachable, or unreachable."""
-        was_up, since_ms = self._since.get(number, (None, 0))
-        is_current = was_up == self._view.nodes[number].up
-        return self._node.runtime.monotonic_ms() - since_ms if is_current else 0
+        """Return for how long `needs_repair` has had its value."""
+        now_ms = self._node.runtime.monotonic_ms()
+        return now_ms - self._since[number][1] if number in self._since else 0
 
     def collect(self, done: Callable[[dict[int, NodeReport]], None]) -> None:
         """Call `done` with the reports of the nodes that answer, including this one."""
@@ -104,7 +126,7 @@ class NodeReports:
             (self._node.config["maxmemory"] or sys.maxsize) - used,
             -1 if is_full else volume.fs.free_bytes(volume.directory),
         ]
-        down_ms = {at: self.unchanged_ms(at) for at, peer in view.nodes.items() if not peer.up}
+        down_ms = {at: self.unchanged_ms(at) for at in view.nodes if self.needs_repair(at)}
         has_feed = any([each.keyspace.has_feed for each in self._partitions.replicas.values()])
         receiving = [at for at in sizes if self._partitions.snapshot_managers[at].is_receiving]
         return NodeReport(down_ms, sizes, room, obstacle, has_feed, receiving, self.unstable())

@@ -5,6 +5,7 @@ import logging
 from collections import Counter
 from typing import Final
 
+from respkv.cluster.health import RECEIVE
 from respkv.cluster.planner import (
     PLANNER_BUG,
     Facts,
@@ -24,7 +25,7 @@ from respkv.cluster.repair.status import (
     UNSTABLE,
     RepairStatus,
 )
-from respkv.cluster.topology import ACTIVE, METADATA, Topology
+from respkv.cluster.topology import ACTIVE, LEAVING, METADATA, Topology
 from respkv.node.cluster.node_reports import NodeReports
 from respkv.node.multiraft.node_rpc import Answered
 from respkv.node.multiraft.partitions import Partitions
@@ -105,6 +106,7 @@ class Planning:
             or topology.unstable
             or self.reports.unstable()
             or topology.moving()
+            or any([each.state == LEAVING for each in topology.members.values()])
             or any(map(topology.is_misplaced, topology.placements))
         )
 
@@ -147,26 +149,27 @@ class Planning:
         """Return the leader's next topology, with the next step of repair and with planned moves."""
         view, reports, is_fresh = self._view, self._collected, self._is_fresh
         self._is_fresh = False
-        facts = self.reports.facts(self._topology, reports, is_request=False)
+        facts = self.reports.facts(proposal, reports)
         if not reports:  # without them, nothing is known of the room on the nodes
             if view.semantics < REPAIR_SEMANTICS:
                 self.plan(proposal, facts)
             return proposal
-        if not (is_fresh and reports.keys().isdisjoint(facts.unreachable)):
+        if not (is_fresh and reports.keys() <= {view.own_number, *view.reachable_peers()}):
             self.plan(proposal, facts)
             return proposal
         if view.semantics >= UNSTABLE_SEMANTICS:
             votes = Counter([at for each in reports.values() for at in each.unstable])
             proposal.unstable = [at for at in proposal.members if 2 * votes[at] >= len(reports)]
+            facts = self.reports.facts(proposal, reports)
         down_ms: dict[int, int] = {}
         reasons: dict[int, str] = {}
         if not self._why_off():
             returned = [
                 at for at in proposal.repaired if self.reports.unchanged_ms(at) >= self._stable_ms
             ]
-            plan = RepairPlan(proposal, reports, self._after_ms, returned)
+            plan = RepairPlan(proposal, facts, self._after_ms, returned)
             proposal, down_ms, reasons = plan.topology, plan.down_ms, plan.reasons
-        if set(proposal.active()).isdisjoint([*facts.unreachable, *proposal.unstable]):
+        if facts.health.can(RECEIVE).issuperset(proposal.active()):
             proposal.rebalance_if_due()
         self._announce(proposal, down_ms, reasons, self.plan(proposal, facts))
         return proposal
@@ -203,22 +206,22 @@ class Planning:
 
     def statuses(self) -> dict[int, RepairStatus]:
         """Return the state of each node that awaits repair, or has not had its share since."""
-        topology, nodes = self._topology, self._view.nodes
+        topology, nodes, is_lost = self._topology, self._view.nodes, self.reports.needs_repair
         return {
             number: self._status(number)
             for number, each in topology.members.items()
             if number in nodes
-            and (number in topology.repaired or (each.state == ACTIVE and not nodes[number].up))
+            and (number in topology.repaired or (each.state == ACTIVE and is_lost(number)))
         }
 
     def _status(self, number: int) -> RepairStatus:
         topology, view = self._topology, self._view
         groups = {at for at, each in topology.placements.items() if number in each.voters}
         left = len(groups - {METADATA})
-        up = {view.own_number, *view.reachable_peers()}
+        up = view.health().up()
         reason = missing_quorum(topology, [METADATA], up) or self._reasons.get(number, "")
         elapsed_ms, wait_ms = self.reports.unchanged_ms(number), 0
-        if number in up:
+        if not self.reports.needs_repair(number):
             state, wait_ms, reason = RETURNING, self._stable_ms, self._why_off() or reason
         elif number in topology.repaired:
             state, reason = (REBUILDING, reason) if groups else (REPAIRED, "")

@@ -63,8 +63,9 @@ class Sharding:
         if after.on_every_node:
             after.shard(node.config["cluster-replication-factor"])
             after.rebalance()
-        down = [number for number, peer in self._view.nodes.items() if not peer.up]
-        plan_moves(after, Facts(down, down, {}))
+        health = self._view.health()
+        down = [number for number in self._view.nodes if health.of(number).has_failed]
+        plan_moves(after, Facts(health, down, {}))
 
         def report(counts: dict[str, Any], has_quorum: bool) -> None:
             fields = {
@@ -109,7 +110,7 @@ class Sharding:
         view, config, voters = self._view, self._node.config, self._node.replica.raft.voters
         if view.semantics < SPLIT_SEMANTICS:
             return "the nodes still behave as an older release: run respkv cluster upgrade first"
-        up = {view.own_number, *view.reachable_peers()}
+        up = view.health().up()
         if not view.live_leader(0) or 2 * len(up.intersection(voters)) <= len(voters):
             return NO_QUORUM
         replicas = min(config["cluster-replication-factor"], len(voters))

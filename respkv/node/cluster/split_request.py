@@ -28,8 +28,8 @@ def check_split(
         return
 
     def decide(reports: dict[int, NodeReport]) -> None:
-        topology = cluster.topology
-        obstacle = missing_quorum(topology, topology.placements, reports)
+        topology, up = cluster.topology, cluster.view.health().up().intersection(reports)
+        obstacle = missing_quorum(topology, topology.placements, up)
         obstacle = obstacle or max([each.split_obstacle for each in reports.values()])
         if obstacle:
             answered(refusal(f"partitions cannot split now: {obstacle}"))

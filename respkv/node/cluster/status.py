@@ -5,12 +5,14 @@ The keys of the reports are JSON fields that the CLI and the HTTP API read.
 
 from typing import Any
 
+from respkv.cluster.health import GOOD
 from respkv.cluster.join import has_address_of, is_quorum_lost
 from respkv.cluster.placement.partition import PartitionPlacement
 from respkv.cluster.planner import NodeReport, missing_quorum
 from respkv.cluster.redirect import ClientEndpoint, address_of
 from respkv.cluster.topology import METADATA
 from respkv.node.cluster.coordinator import ClusterCoordinator
+from respkv.node.member.rebalancer import replica_condition
 from respkv.replica.replica import Replica
 
 
@@ -21,7 +23,8 @@ def members_status(cluster: ClusterCoordinator, client_endpoint: ClientEndpoint)
     unreachable members at whose address a node without their data is waiting to join, and
     `quorum_lost` is whether a partition or the metadata group has no majority without them.
     """
-    topology, view = cluster.topology, cluster.view
+    topology, view, health = cluster.topology, cluster.view, cluster.view.health()
+    up = health.up()
     placements = [topology.placements[partition] for partition in range(topology.partitions)]
     members = []
     for number, each in topology.members.items():
@@ -33,6 +36,8 @@ def members_status(cluster: ClusterCoordinator, client_endpoint: ClientEndpoint)
                 "zone": each.member.zone,
                 "duty": each.state,
                 "up": number == view.own_number or view.nodes[number].up,
+                "condition": health.of(number).name,
+                "abilities": health.of(number).ability_names(),
                 "copies": sum([number in placement.voters for placement in placements]),
                 "coming": sum(
                     [
@@ -69,7 +74,7 @@ def members_status(cluster: ClusterCoordinator, client_endpoint: ClientEndpoint)
         "crowded": topology.count_zone_violations(),
         "critical_zones": topology.critical_zones(),
         "without_majority": sum(
-            [not _has_majority(cluster, placement) for placement in placements]
+            [bool(missing_quorum(topology, [at], up)) for at in range(topology.partitions)]
         ),
         "moving": sum(
             [each.may_move or topology.is_misplaced(at) for at, each in enumerate(placements)]
@@ -101,8 +106,7 @@ def _split_status(cluster: ClusterCoordinator) -> dict[str, Any] | None:
         return None
     copied, keys = cluster.member.splits.progress()
     parent = cluster.view.layout.parent_of(cluster.topology.partitions)
-    up = {cluster.view.own_number, *cluster.view.reachable_peers()}
-    no_quorum = missing_quorum(cluster.topology, [parent, METADATA], up)
+    no_quorum = missing_quorum(cluster.topology, [parent, METADATA], cluster.view.health().up())
     return {
         "partitions": cluster.topology.partitions,
         "to": cluster.topology.wanted_partitions,
@@ -110,12 +114,6 @@ def _split_status(cluster: ClusterCoordinator) -> dict[str, Any] | None:
         "keys_copied": copied,
         "obstacle": cluster.member.splits.obstacle or no_quorum,
     }
-
-
-def _has_majority(cluster: ClusterCoordinator, placement: PartitionPlacement) -> bool:
-    nodes = cluster.view.nodes
-    up = [number for number in placement.voters if number in nodes and nodes[number].up]
-    return len(up) > len(placement.voters) // 2
 
 
 def rebalance_plan(cluster: ClusterCoordinator, reports: dict[int, NodeReport]) -> dict[str, Any]:
@@ -139,6 +137,8 @@ def _move_status(
     """Return the progress of one move; the byte counts are those of snapshots in flight."""
     node_ids = {number: each.member.node_id for number, each in cluster.topology.members.items()}
     sent, size = cluster.partitions.snapshot_managers[partition].sending()
+    health, leader = cluster.view.health(), cluster.partitions.groups[partition]
+    conditions = {at: replica_condition(health, leader, at) for at in placement.wanted}
     return {
         "to": [node_ids[number] for number in placement.wanted if number not in placement.voters],
         "from": [
@@ -146,6 +146,9 @@ def _move_status(
             for number in placement.voters
             if number not in placement.wanted
         ],
+        "waits_for": {
+            node_ids.get(at, ""): each.name for at, each in conditions.items() if each.rank < GOOD
+        },
         "sent_bytes": sent,
         "bytes": size,
     }

@@ -31,7 +31,8 @@ def slots_reply(
         number: _slots_node(node, client_endpoint, preferred) for number, node in view.nodes.items()
     }
     if master in rows:
-        return [[0, SLOTS - 1, rows.pop(master), *[rows[at] for at in rows if view.nodes[at].up]]]
+        replicas = [at for at in rows if at != master and view.nodes[at].is_listed_as_replica]
+        return [[0, SLOTS - 1, *[rows[at] for at in (master, *replicas)]]]
     return [
         [first, last, *[rows[number] for number in numbers]]
         for first, last, numbers in view.shown_ranges(followers)

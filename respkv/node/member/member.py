@@ -155,6 +155,7 @@ class ClusterMember(ClusterService):
         self.gossip.follow_members()
         members = self.topology.members
         self.view.repaired = list(self.topology.repaired)
+        self.view.unstable = self.topology.unstable
         self.view.replication_factor = min(self.topology.replication_factor, len(members))
         count = self.topology.partitions  # the view may know of one more
         self.partitions.grow(count)

@@ -8,6 +8,7 @@ import logging
 from collections.abc import Callable
 from typing import Any, Final
 
+from respkv.cluster.health import CATCHING_UP, VOTE, Condition, Health, condition_of
 from respkv.cluster.placement.partition import config_epoch_of
 from respkv.cluster.topology import METADATA, Topology
 from respkv.cluster.view import ClusterView
@@ -24,6 +25,13 @@ logger = logging.getLogger("respkv")
 
 TRANSFER_TICKS: Final = 5  # before leadership is offered to another follower
 DELETE_GRACE_TICKS: Final = 20  # grace period for the clients of a replica that is to be deleted
+
+
+def replica_condition(health: Health, leader: Replica, number: int) -> Condition:
+    """Return the condition of a node's replica. Its leader sees a lag before the node reports it."""
+    condition, raft = health.of(number, leader.partition), leader.raft
+    is_behind = number != raft.node_id and not raft.has_caught_up(number)
+    return condition_of(CATCHING_UP) if is_behind and condition.abilities & VOTE else condition
 
 
 class Rebalancer:
@@ -82,20 +90,21 @@ class Rebalancer:
 
     def _advance(self, partition: int, replica: Replica, topology: Topology) -> None:
         raft, placement = replica.raft, topology.placements[partition]
-        current = raft.configuration
+        current, health = raft.configuration, self._view.health()
         next_config = next_configuration(
             current,
             placement.target(),
             topology.members,
-            {self._view.own_number, *self._view.reachable_peers()},
+            lambda number: replica_condition(health, replica, number).rank,
             lambda number: placement.others.get(number) == 0,
-            raft.has_caught_up,
+            lambda number: bool(replica_condition(health, replica, number).abilities & VOTE),
         )
         if next_config is None:
             return
         own = self._view.own_number
         if own not in next_config.all_voters():
-            candidates = [number for number in next_config.voters if number in current.voters]
+            staying = [number for number in next_config.voters if number in current.voters]
+            candidates = health.best_leaders(partition, staying, next_config.voters)
             if candidates:
                 raft.transfer(candidates[self._ticks // TRANSFER_TICKS % len(candidates)])
                 self._runtime.log_writer.touch(replica)

@@ -1,9 +1,10 @@
-"""Transfers leadership away from this node before it stops, and while its disk is unusable."""
+"""Transfers leadership away from this node before it stops, and while another is fitter to lead."""
 
 import logging
 from collections.abc import Callable
 from typing import Final
 
+from respkv.cluster.health import DISK_FULL, DISK_STALLED
 from respkv.consensus.raft import LEADER
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
@@ -19,7 +20,8 @@ TRANSFER_STEPS: Final = 20  # steps spent on one follower before the next is tri
 REDIRECTING_MS: Final = 1_000  # how long a stopping node redirects its clients, at most
 REDIRECTING_QUIET_MS: Final = 200  # redirecting ends after this long without a request
 REDIRECTING_STEP_SECONDS: Final = 0.005
-ATTEMPT_TICKS: Final = 3  # ticks spent on one follower while the disk is full or stalled
+ATTEMPT_TICKS: Final = 3  # ticks spent on one follower
+UNFIT_TICKS: Final = 30  # reports disagree for a moment whenever a node fails or returns
 RETRY_TICKS: Final = 100  # until followers that declined are asked again
 
 
@@ -33,6 +35,7 @@ class LeadershipTransfer:
         self._disk_problem = ""  # "full" or "stalled"
         self._problem_ticks = 0
         self._has_warned = False
+        self._unfit_ticks: dict[int, int] = {}  # by group: since another voter is the better leader
 
     def before_stop(self, extra_ms: Callable[[], int]) -> Waits:
         """Transfer all leadership before shutdown, for at most `TRANSFER_MS` plus `extra_ms()`."""
@@ -50,23 +53,41 @@ class LeadershipTransfer:
             steps += 1
             yield TRANSFER_STEP_SECONDS
 
-    def tick(self, disk_is_stalled: bool) -> None:
-        """Transfer leadership to followers while this node's disk is full or stalled.
+    def tick(self) -> None:
+        """Transfer leadership to fitter followers; at once if this node's disk is full or stalled.
 
         A transfer needs no write to this disk. A stalled node does not campaign either: it could
         not persist its vote, and its higher term would only disrupt the other nodes.
         """
-        is_full = self._runtime.wal.full or self._runtime.storage.is_full
-        problem = "full" if is_full else "stalled" if disk_is_stalled else ""
+        names = self._partitions.view.own.report.conditions
+        problem = "full" if DISK_FULL in names else "stalled" if DISK_STALLED in names else ""
+        if problem or self._disk_problem:
+            for replica in self._partitions.groups.values():
+                replica.raft.accepts_transfer = not problem
+                replica.raft.may_lead = not (self._is_stopping or problem == "stalled")
         if problem != self._disk_problem:
             self._disk_problem = problem
             self._problem_ticks = 0
             self._has_warned = False
-            for replica in self._partitions.groups.values():
-                replica.raft.accepts_transfer = not problem
-                replica.raft.may_lead = not (self._is_stopping or problem == "stalled")
         if problem:
             self._transfer_for_disk()
+        elif not self._is_stopping:
+            self._transfer_if_unfit()
+
+    def _transfer_if_unfit(self) -> None:
+        partitions, view = self._partitions, self._partitions.view
+        before, self._unfit_ticks = self._unfit_ticks, {}
+        if not (view.unstable or any([any(node.report) for node in view.nodes.values()])):
+            return
+        health = view.health()
+        for group, replica in partitions.groups.items():
+            best = partitions.best_leaders(health, replica) if replica.leads else []
+            if best and view.own_number not in best:
+                ticks = self._unfit_ticks[group] = before.get(group, 0) + 1
+                if ticks % UNFIT_TICKS == 0:
+                    partitions.transfer(
+                        group, best[(group + ticks // UNFIT_TICKS) % len(best)], False
+                    )
 
     def _transfer_for_disk(self) -> None:
         replicas = self._partitions.groups.values()
@@ -92,17 +113,10 @@ class LeadershipTransfer:
 
     def _transfer_leadership(self, attempt: int) -> bool:
         """Start a transfer for each group led here. Return False if none has a candidate."""
-        view = self._partitions.view
+        own, health = self._partitions.view.own_number, self._partitions.view.health()
         is_transferring = False
         for replica in self._partitions.groups.values():
-            candidates = [
-                number
-                for number in replica.raft.voters
-                if number != view.own_number
-                and number not in replica.raft.declined
-                and number in view.nodes
-                and view.nodes[number].up
-            ]
+            candidates = self._partitions.best_leaders(health, replica, own, *replica.raft.declined)
             if replica.raft.role == LEADER and candidates:
                 is_transferring = True
                 replica.raft.transfer(candidates[(replica.partition + attempt) % len(candidates)])

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final, Protocol
 
+from respkv.cluster.health import Health
 from respkv.cluster.redirect import redirect
 from respkv.cluster.rpc import NODE_KINDS, RpcMessage
 from respkv.cluster.topology import METADATA, Topology
@@ -355,6 +356,11 @@ class Partitions:
             and not replica.leads
             and replica.applied_index == replica.raft.commit_index
         ]
+        if wanted:
+            health = self.view.health()
+            wanted = [
+                at for at in wanted if own_number in self.best_leaders(health, self.groups[at])
+            ]
         # Redisson drops a master for good if two of its slot maps in a row share no slot of it.
         if any([replica.leads for replica in self.replicas.values()]):
             self._lowest_tries = 0
@@ -366,6 +372,12 @@ class Partitions:
             replica = self.replicas[wanted[self._ticks // BALANCE_TICKS % len(wanted)]]
             replica.raft.ask_for_transfer()
             self._runtime.log_writer.touch(replica)
+
+    def best_leaders(self, health: Health, replica: Replica, *excluded: int) -> list[int]:
+        """Return the voters of a replica's group that are fittest to lead it."""
+        raft = replica.raft
+        candidates = [number for number in raft.voters if number not in excluded]
+        return health.best_leaders(replica.partition, candidates, raft.voters + raft.learners)
 
     def end_turn(self) -> None:
         """Answer the WAIT calls and the reads that this turn's progress has satisfied."""
@@ -434,7 +446,7 @@ class Partitions:
 
     def transfer(self, partition: int, to: int, forced: bool) -> None:
         """Start a leadership transfer to node `to`; see `ClusterService.transfer`."""
-        replica = self.replicas.get(partition)
+        replica = self.groups.get(partition)
         if replica is None:
             return
         if replica.leads:

@@ -8,6 +8,7 @@ only in that term, so a request that is late or was made at several nodes causes
 import logging
 from typing import Final
 
+from respkv.cluster.health import LEAD
 from respkv.errors import CommandError
 from respkv.node.multiraft.node_rpc import Answered
 from respkv.node.multiraft.partitions import Partitions
@@ -49,11 +50,11 @@ class ManualFailover:
         view, raft = self._view, self._replica.raft
         leader = view.live_leader(0)
         if not leader:
-            has_quorum = 2 * len(self._voters_up()) > len(raft.voters)
+            has_quorum = 2 * len(view.health().up().intersection(raft.voters)) > len(raft.voters)
             raise CommandError(IN_PROGRESS if has_quorum else NO_CANDIDATE)
         if self._term == raft.term:
             raise CommandError(IN_PROGRESS)
-        if not set(self._voters_up()) - {leader}:
+        if not self._successors(leader):
             raise CommandError(NO_CANDIDATE)
         if leader == view.own_number:
             self._begin_transfer()
@@ -84,17 +85,18 @@ class ManualFailover:
         if self._replica.leads and int(argv[1]) == term != self._term:
             self._begin_transfer()
 
-    def _voters_up(self) -> list[int]:
-        reachable = {self._view.own_number, *self._view.reachable_peers()}
-        return [number for number in self._replica.raft.voters if number in reachable]
+    def _successors(self, leader: int) -> list[int]:
+        health = self._view.health()
+        best = self._partitions.best_leaders(health, self._replica)
+        return [at for at in best if at != leader and health.of(at, 0).abilities & LEAD]
 
     def _begin_transfer(self) -> None:
         view, raft = self._view, self._replica.raft
-        lags, unresponsive = raft.lags(), raft.unresponsive_peers()
+        lags = raft.lags()
         self._candidates = sorted(
-            [number for number in self._voters_up() if number in lags],
+            [number for number in self._successors(view.own_number) if number in lags],
             # Up to 0.5.0, the preferred leader takes the leadership from any other successor.
-            key=lambda number: (number in unresponsive, number != view.preferred[0], lags[number]),
+            key=lambda at: (not raft.has_caught_up(at), at != view.preferred[0], lags[at]),
         )
         if self._candidates:
             logger.warning("transferring the leadership, as SENTINEL FAILOVER requested")

@@ -3,18 +3,13 @@
 from collections.abc import Callable
 from typing import Final
 
+from respkv.cluster.health import INDEXING, LOADING, REPLAYING, SERVE, condition_of
 from respkv.config.tokenizer import to_bytes
 from respkv.node.runtime.alarms import Alarms
 
-# The values of `not_ready` in INFO; the name of an alarm that blocks serving is one too.
-LOADING: Final = "loading"
+# Conditions of a node that is not a member yet; `cluster/health.py` has the others.
 WAITING_FOR_PEERS: Final = "waiting_for_peers"
 WAITING_TO_JOIN: Final = "waiting_to_join"
-REPLAYING: Final = "replaying"
-NO_LEADER: Final = "no_leader"
-NO_QUORUM: Final = "no_quorum"
-CATCHING_UP: Final = "catching_up"
-INDEXING: Final = "indexing"
 
 LOADING_ERROR: Final = b"LOADING Redis is loading the dataset in memory"
 DETAIL_CHARACTERS_MAX: Final = 2_000  # it may quote the replies of other servers
@@ -28,6 +23,8 @@ class Readiness:
         self._indexing = indexing
         self.is_replaying = False  # the last phase of loading: a member applies its own log
         self.replication = ""  # NO_LEADER, NO_QUORUM or CATCHING_UP; empty if healthy
+        self.pace = ""  # LAGGING or OVERLOADED
+        self.disk = ""  # DISK_FULL or LOG_FULL
         self.loading_error = LOADING_ERROR  # for commands that need the data, until it is loaded
         self._waiting = ""  # WAITING_FOR_PEERS or WAITING_TO_JOIN
         self._detail = ""
@@ -42,16 +39,24 @@ class Readiness:
         """Report that loading continues."""
         self._waiting, self._detail, self.loading_error = "", "", LOADING_ERROR
 
-    def reason(self, is_loading: bool) -> str:
-        """Return why the node is not ready, or "" if it is ready."""
+    def conditions(self, is_loading: bool) -> list[str]:
+        """Return the names of all conditions that the node itself can detect."""
+        names = [*sorted(self._alarms.blocking), self.replication, self.pace, self.disk]
         if is_loading:
-            return self._waiting or (REPLAYING if self.is_replaying else LOADING)
-        reason = min(self._alarms.blocking, default=self.replication)
-        return reason or (INDEXING if self._indexing() else "")
+            names.insert(0, self._waiting or (REPLAYING if self.is_replaying else LOADING))
+        elif self._indexing():
+            names.append(INDEXING)
+        return [name for name in names if name]
+
+    def reason(self, is_loading: bool) -> str:
+        """Return the first condition under which the node cannot serve, or "" if it is ready."""
+        names = self.conditions(is_loading)
+        return next((name for name in names if not condition_of(name).abilities & SERVE), "")
 
     def info_fields(self, is_loading: bool) -> dict[str, object]:
         """Return the readiness fields of INFO."""
         reason = self.reason(is_loading)
         text = self._indexing() if reason == INDEXING else self._detail
         detail = {"not_ready_detail": text} if text else {}
-        return {"ready": 0, "not_ready": reason, **detail} if reason else {"ready": 1}
+        ready = {"ready": 0, "not_ready": reason, **detail} if reason else {"ready": 1}
+        return {**ready, "conditions": "/".join(self.conditions(is_loading))}

@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from respkv.cluster.health import DISK_FULL, DISK_STALLED, LAGGING, Health, HealthReport
 from respkv.cluster.initial_cluster import COPYSET_PLACEMENT, RING_PLACEMENT
 from respkv.cluster.planner import Facts, NodeReport, _Planner, bad_plan, plan_moves
 from respkv.cluster.topology import ACTIVE, DRAINED, METADATA
@@ -45,7 +46,7 @@ def facts_of(topology, down=(), room=None):
         free = SIZE * (room or {}).get(number, 1000)
         limits = [free, 10**9] if number % 2 else [10**9, free]
         reports[number] = NodeReport({}, {at: [SIZE, SIZE] for at in held}, limits)
-    return Facts(down, down, reports)
+    return Facts(Health(dict.fromkeys(reports, HealthReport())), down, reports)
 
 
 def margin(voters, up):
@@ -56,7 +57,8 @@ def walk(topology, placement, up):
     """Take a move's steps, check rule 1 at each, and return the voters."""
     now, wanted = Configuration(placement.voters, []), placement.target()
     least = min(margin(now.voters, up), margin(wanted, set(wanted)))
-    while step := next_configuration(now, wanted, topology.members, up, bool, bool):
+    is_up = up.__contains__
+    while step := next_configuration(now, wanted, topology.members, is_up, bool, is_up):
         if up.intersection(now.voters) - set(step.voters):
             assert up.issuperset(step.voters)
         assert margin(step.voters, up) >= least
@@ -114,6 +116,28 @@ def test_the_rules_hold(nodes, zones, version, history):
             voters = topology.placements[partition].voters
             assert len(voters) == topology.replicas_due()
             assert set(voters) <= set(topology.active())
+
+
+@settings(max_examples=150, deadline=None)
+@given(
+    st.integers(3, 7),
+    st.sampled_from([0, 0, 3]),
+    st.sampled_from(sorted(OPERATIONS)),
+    st.tuples(small, small),
+    st.dictionaries(st.integers(1, 7), st.sampled_from([DISK_STALLED, DISK_FULL, LAGGING])),
+)
+def test_no_voter_goes_while_a_less_healthy_one_stays(nodes, zones, name, arguments, conditions):
+    topology = topology_of(nodes, zones, partitions=6, version=COPYSET_PLACEMENT)
+    with suppress(CommandError):
+        OPERATIONS[name](topology, 1 + arguments[0] % nodes, arguments[1])
+    health = Health({at: HealthReport([conditions.get(at, "healthy")]) for at in topology.members})
+    assert not bad_plan(plan_moves(topology, Facts(health, conditions, {})))
+    for placement in topology.placements.values():
+        if margin(placement.voters, health.up()) >= 0:
+            target = set(placement.target())
+            assert (target - set(placement.voters)).isdisjoint(conditions)
+            for dropped in set(placement.voters) - target:
+                assert all(health.of(dropped).rank <= health.of(at).rank for at in target)
 
 
 def plant_plan(monkeypatch, choose):

@@ -2,6 +2,7 @@
 
 import pytest
 
+from respkv.cluster.health import Health, HealthReport
 from respkv.cluster.planner import Facts, NodeReport, plan_moves
 from respkv.cluster.repair.plan import RepairPlan
 from respkv.cluster.topology import ACTIVE, DRAINED, METADATA
@@ -30,8 +31,13 @@ def reports_of(topology, *down, room=(1000, 1000), down_ms=AFTER_MS):
     }
 
 
+def facts_of(reports, failed=()):
+    return Facts(Health(dict.fromkeys(reports, HealthReport())), failed, reports)
+
+
 def plan(topology, *down, returned=(), **options):
-    return RepairPlan(topology, reports_of(topology, *down, **options), AFTER_MS, list(returned))
+    facts = facts_of(reports_of(topology, *down, **options))
+    return RepairPlan(topology, facts, AFTER_MS, list(returned))
 
 
 def repaired(nodes):
@@ -112,9 +118,9 @@ def test_one_node_that_reaches_it_prevents_repair_and_one_that_restarted_does_no
     topology = placed(5)
     reports = reports_of(topology, 1)
     reports[2].down_ms[1] = 0
-    assert RepairPlan(topology, reports, AFTER_MS, []).topology.repaired
+    assert RepairPlan(topology, facts_of(reports), AFTER_MS, []).topology.repaired
     del reports[2].down_ms[1]
-    assert not RepairPlan(topology, reports, AFTER_MS, []).topology.repaired
+    assert not RepairPlan(topology, facts_of(reports), AFTER_MS, []).topology.repaired
 
 
 def test_a_second_failure_is_avoided_as_a_destination_and_repaired_afterwards():
@@ -123,7 +129,7 @@ def test_a_second_failure_is_avoided_as_a_destination_and_repaired_afterwards():
     during = plan(topology, 1, second)
     assert list(during.topology.repaired) == [1]
     down = [1, second]
-    plan_moves(during.topology, Facts(down, down, reports_of(topology, *down)))
+    plan_moves(during.topology, facts_of(reports_of(topology, *down), down))
     assert second not in destinations(during.topology)
     move_all(during.topology)
     assert targets(plan(during.topology, 1, second).topology).isdisjoint([1, second])

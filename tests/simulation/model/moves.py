@@ -14,7 +14,7 @@ def watch_moves(node):
 
 
 def _checked_step(node, propose, partition, replica, configuration):
-    up, before = {node.number, *node.member.view.reachable_peers()}, replica.raft.configuration
+    up, before = node.member.view.health().up(), replica.raft.configuration
     dropped = up.intersection(before.voters).difference(configuration.voters)
     if dropped and not up.issuperset(configuration.voters):
         raise Violation(f"partition {partition} drops {dropped} and keeps a voter that is down")
@@ -28,7 +28,6 @@ def _checked_plan(node, revise, before):
         raise Violation(bad_plan)
     for group, placement in after.moving().items():
         for number in set(placement.wanted) - set(placement.voters) - known[group]:
-            peer, reports = cluster.view.nodes.get(number), cluster.metadata.planning.reports
-            if peer and not peer.up and reports.unchanged_ms(number) >= REDIRECT_MS:
-                raise Violation(f"partition {group} moves to node {number}, which is down")
+            if number in cluster.metadata.planning.reports.failed(REDIRECT_MS):
+                raise Violation(f"partition {group} moves to node {number}, which has failed")
     return after

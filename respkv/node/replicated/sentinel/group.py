@@ -2,6 +2,7 @@
 
 from typing import NamedTuple
 
+from respkv.cluster.health import SERVE, VOTE
 from respkv.cluster.redirect import ClientEndpoint, address_of, endpoint_of
 from respkv.cluster.view import NodeInfo, announced_node
 from respkv.config.tokenizer import to_bytes
@@ -14,7 +15,8 @@ class Instance(NamedTuple):
     host: str
     port: int
     node_id: str
-    up: bool
+    up: bool  # its Sentinel answers
+    serves: bool
     sentinel_port: int  # 0: it serves no Sentinel clients
 
 
@@ -24,23 +26,27 @@ class MonitoredGroup:
     def __init__(self, node: Node, endpoint: ClientEndpoint) -> None:
         config, cluster = node.config, node.cluster
 
-        def instance(info: NodeInfo, up: bool, sentinel_port: int) -> Instance:
+        def instance(info: NodeInfo, serves: bool, sentinel_port: int) -> Instance:
             address = address_of(info, endpoint)
             # The Sentinel protocol has no way to leave the host out, as unknown-endpoint does.
             host = endpoint_of(address, config["cluster-preferred-endpoint-type"]) or address.host
-            return Instance(host, address.port, info.node_id, up, sentinel_port)
+            return Instance(host, address.port, info.node_id, info.up, serves, sentinel_port)
 
         self.name = to_bytes(config["sentinel-master-name"])
         own_info = announced_node(node.run_id, config) if cluster is None else cluster.view.own
-        self.own = instance(own_info, True, config["sentinel-port"])
+        self.own = instance(
+            own_info, not node.readiness.reason(node.loading), config["sentinel-port"]
+        )
         self.peers: list[Instance] = []
         self.master: Instance | None = self.own  # None while there is no leader
         self.last_master: Instance | None = self.own  # stays during an election
         self.term = 0
+        self.usable = 1  # the nodes that an election can count on
         if cluster is not None:
-            view = cluster.view
+            view, health = cluster.view, cluster.view.health()
+            serving, self.usable = health.can(SERVE), max(1, len(health.can(VOTE)))
             peers = {
-                number: instance(info, info.up, cluster.sentinel_port(number))
+                number: instance(info, number in serving, cluster.sentinel_port(number))
                 for number, info in sorted(view.nodes.items())
                 if number != view.own_number
             }
@@ -51,14 +57,9 @@ class MonitoredGroup:
             self.term = view.terms[0]
 
     @property
-    def usable(self) -> int:
-        """The number of nodes that this one reaches, including itself."""
-        return 1 + sum([peer.up for peer in self.peers])
-
-    @property
     def has_quorum(self) -> bool:
         """Whether this node reaches a majority, and so would learn of a new leader."""
-        return 2 * self.usable > 1 + len(self.peers)
+        return 2 * (1 + sum([peer.up for peer in self.peers])) > 1 + len(self.peers)
 
     @property
     def replicas(self) -> list[Instance]:

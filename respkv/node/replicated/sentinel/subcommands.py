@@ -147,7 +147,7 @@ def _fail_over(node: Node) -> Reply:
 
 def _check_quorum(group: MonitoredGroup) -> Reply:
     up = group.usable
-    if group.has_quorum:
+    if 2 * up > 1 + len(group.peers):
         return f"OK {up} usable Sentinels. Quorum and failover authorization can be reached"
     raise CommandError(
         b"NOQUORUM %d usable Sentinels. Not enough available Sentinels to reach the majority "
@@ -192,6 +192,7 @@ def _master_fields(group: MonitoredGroup, master: Instance) -> Fields:
 
 
 def _replica_fields(replica: Instance, master: Instance | None) -> Fields:
+    replica = replica._replace(up=replica.serves)
     return _server_fields(replica, f"{replica.host}:{replica.port}".encode(), b"slave") | {
         b"master-link-down-time": b"0",
         b"master-link-status": b"ok" if replica.up and master is not None else b"err",

@@ -99,7 +99,7 @@ class Subscriptions:
 
 
 def _up_by_address(group: MonitoredGroup) -> dict[tuple[str, int], bool]:
-    return {(each.host, each.port): each.up for each in (group.own, *group.peers)}
+    return {(each.host, each.port): each.serves for each in (group.own, *group.peers)}
 
 
 def _address(instance: Instance) -> bytes:
