@@ -44,16 +44,14 @@ class Condition(NamedTuple):
     rank: int
     description: str
     advice: str = "wait; if this persists, check that node's log"
+    needs_repair: bool = (
+        False  # it stores no entries, so automatic repair rebuilds it if this lasts
+    )
 
     @property
     def has_failed(self) -> bool:
         """Whether it is neither a working voter nor on its way to become one."""
         return not self.abilities & (VOTE | RECEIVE)
-
-    @property
-    def needs_repair(self) -> bool:
-        """Whether automatic repair rebuilds the node's replicas if this lasts."""
-        return self.rank == DOWN or self.name == DISK_FULL
 
     def ability_names(self) -> list[str]:
         return [name for ability, name in ABILITY_NAMES.items() if self.abilities & ability]
@@ -94,8 +92,9 @@ def condition_of(*names: str) -> Condition:
     abilities = HEALTHY.abilities
     for each in found:
         abilities &= each.abilities
-    worst = min(found, key=lambda each: (each.rank, not each.needs_repair, each.abilities))
-    return worst._replace(abilities=abilities)
+    worst = min(found, key=lambda each: (each.rank, each.name != DISK_FULL, each.abilities))
+    needs_repair = worst.rank == DOWN or (DISK_FULL in names and LAGGING in names)
+    return worst._replace(abilities=abilities, needs_repair=needs_repair)
 
 
 class HealthReport(NamedTuple):
@@ -124,7 +123,7 @@ class Health:
         """Return the condition of a node's replica of a partition, or of the node as a whole."""
         report = self._reports.get(number)
         if report is None:
-            return _CONDITIONS[UNREACHABLE]
+            return condition_of(UNREACHABLE)
         names = list(report.conditions)
         if partition is not None and CATCHING_UP in names and partition not in report.behind:
             names.remove(CATCHING_UP)

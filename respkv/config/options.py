@@ -517,8 +517,8 @@ _OPTIONS: Final = (
         "600",
         parsers.number(0, 2**31 - 1),
         True,
-        "seconds for which a node may be unreachable before its replicas are rebuilt on the other "
-        "nodes; 0 turns automatic repair off",
+        "seconds for which a node may be unreachable, or unable to store the log, before its "
+        "replicas are rebuilt on the other nodes; 0 turns automatic repair off",
         is_shared=True,
     ),
     Option(

@@ -52,9 +52,7 @@ def test_voters_do_not_change_before_the_learner_has_caught_up() -> None:
 def test_a_move_waits_for_a_node_that_may_not_become_a_learner_yet() -> None:
     now = Configuration([1, 2, 3], [])
     assert (
-        next_configuration(
-            now, [1, 2, 9], [1, 2, 3, 9], [1, 2, 3, 9], lambda _: False, lambda _: True
-        )
+        next_configuration(now, [1, 2, 9], [1, 2, 3, 9], bool, lambda _: False, lambda _: True)
         is None
     )
 

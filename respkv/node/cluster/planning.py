@@ -218,10 +218,12 @@ class Planning:
         topology, view = self._topology, self._view
         groups = {at for at, each in topology.placements.items() if number in each.voters}
         left = len(groups - {METADATA})
-        up = view.health().up()
-        reason = missing_quorum(topology, [METADATA], up) or self._reasons.get(number, "")
+        health = view.health()
+        reason = missing_quorum(topology, [METADATA], health.up()) or self._reasons.get(number, "")
         elapsed_ms, wait_ms = self.reports.unchanged_ms(number), 0
         if not self.reports.needs_repair(number):
+            if not health.of(number).abilities & RECEIVE:
+                reason = f"it {health.of(number).description}"
             state, wait_ms, reason = RETURNING, self._stable_ms, self._why_off() or reason
         elif number in topology.repaired:
             state, reason = (REBUILDING, reason) if groups else (REPAIRED, "")
