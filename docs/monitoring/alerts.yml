@@ -38,6 +38,13 @@ groups:
         annotations:
           summary: "Follower {{ $labels.peer }} has not responded to a leader for {{ $value }} s"
           description: "New writes are under-replicated. Check the follower's disk and network."
+      - alert: RespkvNodeCannotVote
+        expr: respkv_ability{ability="vote"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "No quorum can count on {{ $labels.instance }}"
+          description: "Stop no other node. Run respkv cluster check, which names the node's condition."
       - alert: RespkvUnderReplicated
         expr: min without (instance, pod, node, host, zone) (respkv_under_replicated_partitions) > 0
         for: 15m

@@ -3,7 +3,8 @@
 from typing import Any
 
 from respkv.admin.formatting import plural
-from respkv.admin.health import Problem
+from respkv.admin.health import Problem, member_condition
+from respkv.admin.membership import is_settled
 from respkv.admin.quorum import QUORUM_PAGE, has_all_quorums, quorum_problems
 from respkv.remote.client import Refused
 from respkv.remote.target import Target
@@ -56,9 +57,10 @@ def diagnose(target: Target, membership: dict[str, Any], reported: list[Problem]
             "run respkv cluster rebalance",
         )
     problems += joining
+    has_failures = any(member_condition(node).has_failed for node in members)
     if not membership["version"]:
         report("the new features of this release are not enabled", "run respkv cluster upgrade")
-    elif not (membership["moving"] or membership.get("split") or down) and _is_misplaced(target):
+    elif is_settled(membership) and not has_failures and _is_misplaced(target):
         report(
             "replica placement differs from the hash ring",
             "preview the moves with respkv cluster rebalance --dry-run",

@@ -4,10 +4,19 @@ Nodes of earlier releases lack most of these fields, and are evaluated on the fi
 """
 
 from collections.abc import Collection
-from typing import Final, TypeAlias
+from typing import Any, Final, TypeAlias
 
 from respkv.admin.formatting import plural
-from respkv.cluster.health import DISK_FULL, LOADING, Health, HealthReport, condition_of
+from respkv.cluster.health import (
+    DISK_FULL,
+    HEALTHY,
+    LOADING,
+    UNREACHABLE,
+    Condition,
+    Health,
+    HealthReport,
+    condition_of,
+)
 from respkv.cluster.info_parser import (
     ALARM_PREFIX,
     CLIENT_ADVICE_PREFIX,
@@ -41,6 +50,40 @@ def report_of(fields: Fields) -> HealthReport:
     return HealthReport(names.replace("/", " ").split(), _numbers(fields, "unreachable_nodes"))
 
 
+def member_condition(member: dict[str, Any]) -> Condition:
+    """Return the condition of a row of RESPKV.MEMBERS. Releases before 0.6.0 report only `up`."""
+    return condition_of(member.get("condition", HEALTHY.name) if member["up"] else UNREACHABLE)
+
+
+def state_words(member: dict[str, Any]) -> list[str]:
+    """Return `down` or a member's condition, unless it is healthy."""
+    name = member_condition(member).name
+    return [] if name == HEALTHY.name else ["down" if name == UNREACHABLE else name]
+
+
+def _health_of(infos: dict[str, Fields]) -> tuple[Health, dict[str, int]]:
+    """Return the health of the responding members, and their numbers by node id."""
+    fields = best_informed(infos.values(), "voter_sets")
+    numbers = {each["id"]: number for number, each in members_in(fields).items()}
+    reports = {number: report_of(infos[at]) for at, number in numbers.items() if at in infos}
+    return Health(reports, _numbers(fields, "unstable_nodes")), numbers
+
+
+def conditions_of(infos: dict[str, Fields]) -> dict[str, Condition]:
+    """Return the condition of each responding node, by node id."""
+    health, numbers = _health_of(infos)
+    return {
+        at: health.of(numbers[at]) if at in numbers else condition_of(*report_of(each).conditions)
+        for at, each in infos.items()
+    }
+
+
+def members_in(fields: Fields) -> dict[int, dict[str, str]]:
+    """Return the members that a node lists, by number."""
+    names = [name for name in fields if name.startswith("node") and name[4:].isdigit()]
+    return {int(name[4:]): parse_info_value(fields[name]) for name in names}
+
+
 def _numbers(fields: Fields, name: str) -> list[int]:
     return [int(number) for number in fields.get(name, "").split("/") if number]
 
@@ -56,26 +99,23 @@ def alarms_of(fields: Fields) -> dict[str, str]:
 
 def node_problems(address: str, fields: Fields) -> list[Problem]:
     """Return the problems that a node reports about itself in INFO."""
-    problems = []
-    alarms = alarms_of(fields)
-    for name, text in alarms.items():
-        description = f"{address} raised alarm {name}: {text}"
-        problems.append({"what": description, "do": "check that node's log"})
+    alarms, names = alarms_of(fields), report_of(fields).conditions
+    condition, reason = condition_of(*names), not_ready_reason(fields)
+    advice = {
+        f"{address} raised alarm {name}: {text}": "check that node's log"
+        for name, text in alarms.items()
+    }
     if fields.get("aof_last_write_status") == "err":
         description = f"{address} refuses writes: it cannot write to its WAL"
-        problems.append({"what": description, "do": "free space on its disk, and check its log"})
+        advice[description] = "free space on its disk, and check its log"
     if fields.get("rdb_last_bgsave_status") == "err":
         description = f"the last snapshot of {address} failed"
-        problems.append(
-            {"what": description, "do": "find the cause in that node's log, then run BGSAVE"}
-        )
-    reason = not_ready_reason(fields)
+        advice[description] = "find the cause in that node's log, then run BGSAVE"
     if reason and reason not in alarms.values():
-        description = f"{address} is not ready: {reason}"
-        problems.append(
-            {"what": description, "do": "wait; if this persists, check that node's log"}
-        )
-    return problems
+        advice[f"{address} is not ready: {reason}"] = condition.advice
+    if names and not advice:
+        advice[f"{address} {condition.description}"] = condition.advice
+    return [{"what": what, "do": do} for what, do in advice.items()]
 
 
 def cluster_problems(infos: dict[str, Fields], addresses: dict[str, str]) -> list[Problem]:
@@ -127,13 +167,7 @@ def failures_tolerated(infos: dict[str, Fields]) -> int | None:
     if not fields:
         return None
     sets = [list(map(int, voters.split("/"))) for voters in fields["voter_sets"].split(",")]
-    reports = {
-        number: report_of(infos[node_id])
-        for number in set().union(*sets)
-        for node_id in node_ids(fields, str(number))
-        if node_id in infos
-    }
-    return Health(reports).failures_tolerated(sets)
+    return _health_of(infos)[0].failures_tolerated(sets)
 
 
 def tolerance_text(failures: int) -> str:
@@ -149,9 +183,10 @@ def node_ids(fields: Fields, numbers: str) -> list[str]:
 
 def best_informed(infos: Collection[Fields], field: str = "splits_left") -> Fields:
     """Of the nodes that report `field`, prefer a healthy one: any other may be out of date."""
-
-    def doubt(fields: Fields) -> tuple[bool, int]:
-        report = report_of(fields)
-        return bool(report.conditions), len(report.unreached)
-
     return min([each for each in infos if each.get(field)], key=doubt, default={})
+
+
+def doubt(fields: Fields) -> tuple[bool, int]:
+    """Return a sort key by which the nodes that may be out of date come last."""
+    report = report_of(fields)
+    return bool(report.conditions), len(report.unreached)

@@ -5,79 +5,85 @@ from collections.abc import Callable
 from typing import Any
 
 from respkv.admin.formatting import megabytes, plural
+from respkv.admin.health import member_condition
+from respkv.admin.membership import MembershipReader, delays
 from respkv.admin.operations import split_line
 from respkv.admin.quorum import QuorumWatch
-from respkv.admin.replace import REQUEST_TIMEOUT_SECONDS, sleep_before_retry
+from respkv.admin.waiting import REQUEST_TIMEOUT_SECONDS, sleep_before_retry, wait
 from respkv.remote.client import Refused, Unreachable
-from respkv.remote.refusals import (
-    code_of,
-)
+from respkv.remote.refusals import code_of, is_brief
+from respkv.remote.slot_map import parse_moved
 from respkv.remote.target import Target
 
-SPLIT_LINE_SECONDS = 1.0  # between progress lines, as the number of keys changes with every poll
-
-
-def fetch_membership(target: Target) -> dict[str, Any]:
-    """Return the member list, with move progress and partition sizes merged from all nodes.
-
-    Only a partition's leader knows the progress of its move or split, so every node is queried.
-    The topology is that of `target`, which is stale if its version is below `newest_version`.
-
-    Raises:
-        Refused, Unreachable: the query to `target` failed.
-    """
-    membership = target.call_json("RESPKV.MEMBERS")
-    membership["newest_version"] = membership["version"]
-    for node in target.live_nodes():
-        try:
-            report = node.call_json("RESPKV.MEMBERS")
-        except (Refused, Unreachable):
-            continue  # the new leaders of its partitions report them
-        membership["newest_version"] = max(membership["newest_version"], report["version"])
-        membership["moves"].update(report["moves"])
-        membership["bytes"].update(report["bytes"])
-        split = report.get("split")
-        if membership.get("split") and split and (split["keys"] or split["obstacle"]):
-            membership["split"] = split
-    return membership
+GRACE_POLLS = 10  # for the queried node to learn of the result, which the next command expects
 
 
 def submit_change(
     target: Target, deadline: float, *request: str, show: Callable[[str], None] | None = None
 ) -> dict[str, Any]:
-    """Submit a RESPKV.MEMBERS request, and return the planned moves once it is committed.
+    """Submit a membership change, and return the planned moves once it is committed.
 
     Raises:
         Refused, Unreachable: the cluster refused the request, or `target` does not respond.
-        NotDone: the request was not committed by `deadline`, a `time.monotonic` value.
+        OperationTimeout: the request was not committed by `deadline`, a `time.monotonic` value.
     """
-    target = target.with_timeout(REQUEST_TIMEOUT_SECONDS)
+    recipient = target = target.with_timeout(REQUEST_TIMEOUT_SECONDS)
     quorum = QuorumWatch(target, show)
+    is_replace = request[0] == "REPLACE"  # without a metadata group, partition 0 commits it
+    argv = ["RESPKV.REPLACE", *request[1:]] if is_replace else ["RESPKV.MEMBERS", *request]
     while True:
         quorum.check()
         try:
-            return target.call_json("RESPKV.MEMBERS", *request)
-        except Refused as refusal:
-            if code_of(refusal) != "TRYAGAIN":  # the metadata group is electing a leader
+            reply = recipient.with_timeout(REQUEST_TIMEOUT_SECONDS).call_json(*argv)
+            if not is_replace or reply["state"] == "decided":
+                return reply
+            argv[-1], reason = reply["new"], "the request is still pending"
+        except Refused as error:
+            if not (is_brief(error) if is_replace else code_of(error) == "TRYAGAIN"):
                 raise
-            reason = str(refusal)
+            recipient, reason = target, str(error)
+            if code_of(error) == "MOVED":
+                recipient = target.peer(*parse_moved(reason, target.host)[1])
+        except Unreachable as error:
+            if recipient is target:
+                raise
+            recipient, reason = target, str(error)
         sleep_before_retry(deadline, f"the change was not committed: {quorum.obstacle or reason}")
 
 
-def wait_for_moves(
-    target: Target, deadline: float, show: Callable[[str], None], version: int = 0
+def wait_for_goal(
+    reader: MembershipReader,
+    is_reached: Callable[[dict[str, Any]], bool],
+    deadline: float,
+    show: Callable[[str], None],
 ) -> dict[str, Any]:
-    """Wait until splits and moves have finished and leaving nodes are gone; return the members.
-
-    A topology from before a change has nothing to wait for either. The node that took the request
-    has learned the new one by its reply. For any other `target`, pass that topology's `version`.
+    """Show progress until the newest membership fulfils a goal, and return that membership.
 
     Raises:
-        NotDone: `deadline` has passed; the moves continue in the background.
-        Unreachable: `target` does not respond.
+        Refused: the goal will not be reached.
+        OperationTimeout: `deadline` has passed; the moves continue in the background.
+        Unreachable: no node responds.
     """
+    membership: dict[str, Any] = {}
+    progress, grace = MoveProgress(), GRACE_POLLS
+
+    def pending() -> str:
+        nonlocal membership, grace
+        membership = reader.read()
+        if is_reached(membership):
+            grace -= 1
+            if not reader.is_target_behind or grace < 0 or time.monotonic() > deadline:
+                return ""
+        parts = [split_line(membership["split"])] if membership.get("split") else []
+        if membership["moving"]:
+            parts.append(progress.line(membership))
+        parts += delays(membership)
+        if any(member_condition(each).has_failed for each in membership["members"]):
+            parts.append("run respkv cluster check for advice")
+        return "; ".join(parts) or "waiting for the nodes to apply the change"
+
     try:
-        return _follow_moves(target, deadline, show, version)
+        wait(pending, deadline, show)
     except KeyboardInterrupt:
         show("the operation continues in the background; respkv cluster cancel stops it")
         raise
@@ -86,37 +92,7 @@ def wait_for_moves(
             f"{error}; the operation continues in the background while a quorum remains: run "
             "respkv cluster check against a live node"
         ) from None
-
-
-def _follow_moves(
-    target: Target, deadline: float, show: Callable[[str], None], version: int
-) -> dict[str, Any]:
-    last_line, shown_at, progress = "", 0.0, MoveProgress()
-    while True:
-        membership = fetch_membership(target)
-        version = max(version, membership["newest_version"])
-        leaving = [each for each in membership["members"] if each["duty"] == "leaving"]
-        split = membership.get("split")  # releases before 0.4.0 lack the field
-        if not (membership["moving"] or leaving or split):
-            if membership["version"] >= version:
-                return membership
-            sleep_before_retry(
-                deadline,
-                f"{target.host}:{target.port} has not learned of the change, which continues in the "
-                "background; run respkv cluster check against another node",
-            )
-            continue
-        line = progress.line(membership)
-        if split:
-            line = split_line(split) + (f"; {line}" if membership["moving"] else "")
-        if obstacle := membership.get("obstacle"):  # releases before 0.5.0 lack the field
-            line += f"; held back: {obstacle}"
-        if line != last_line and not (split and time.monotonic() < shown_at + SPLIT_LINE_SECONDS):
-            last_line, shown_at = line, time.monotonic()
-            show(line)
-        down = ", ".join(each["address"] for each in membership["members"] if not each["up"])
-        advice = f". Unreachable: {down}; run respkv cluster check for advice" if down else ""
-        sleep_before_retry(deadline, f"{line}; the operation continues in the background{advice}")
+    return membership
 
 
 class MoveProgress:

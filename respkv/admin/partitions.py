@@ -6,11 +6,11 @@ from typing import Any
 
 from respkv.admin.cluster_health import fetch_infos
 from respkv.admin.formatting import format_table, megabytes, plural
-from respkv.admin.health import best_informed
-from respkv.admin.members import fetch_membership, wait_for_moves
+from respkv.admin.health import best_informed, member_condition, state_words
+from respkv.admin.membership import MembershipReader
 from respkv.admin.operations import split_line
 from respkv.admin.partition_loads import PartitionLoad, partition_loads
-from respkv.admin.replace import REQUEST_TIMEOUT_SECONDS
+from respkv.admin.waiting import REQUEST_TIMEOUT_SECONDS
 from respkv.cluster.info_parser import parse_info
 from respkv.keyspace.slots import Layout
 from respkv.remote.client import Refused
@@ -29,7 +29,7 @@ def show_partitions(target: Target, show: Callable[[str], None]) -> dict[str, An
     Raises:
         Refused, Unreachable: the query failed.
     """
-    count, split = _count(target), fetch_membership(target).get("split")
+    count, split = _count(target), MembershipReader(target).read().get("split")
     show(split_line(split) if split else plural(count, "partition"))
     return {"partitions": split["partitions"] if split else count, "split": split}
 
@@ -48,6 +48,7 @@ def list_partitions(target: Target) -> list[dict[str, Any]]:
     loads = partition_loads(before, infos, time.monotonic() - began)
     nodes = {
         each["id"]: {field: each[field] for field in ("id", "address", "zone", "up")}
+        | {"condition": member_condition(each).name}
         for each in membership["members"]
     }
     layout = Layout(
@@ -70,7 +71,7 @@ def partition_table(rows: list[dict[str, Any]]) -> str:
         names = {
             each["id"]: each["address"]
             + (f" ({each['zone']})" if each["zone"] else "")
-            + ("" if each["up"] else " down")
+            + "".join(f" {word}" for word in state_words(each))
             for each in row["replicas"]
         }
         leader = names.pop(row["leader"], row["leader"] or "none")
@@ -104,21 +105,6 @@ def plan_split(target: Target, wanted: int) -> dict[str, Any]:
         checked = target.call_json("RESPKV.MEMBERS", "PARTITIONS", str(wanted), "CHECK")
         count, warnings = checked["from"], [FEED_WARNING] if checked["feed"] else []
     return {"partitions": count, "to": wanted, "changes": is_needed, "warnings": warnings}
-
-
-def wait_for_split(
-    target: Target, wanted: int, deadline: float, show: Callable[[str], None]
-) -> int:
-    """Wait as `wait_for_moves` does; return the number of partitions.
-
-    Raises:
-        Refused: the splits were cancelled.
-    """
-    count: int = wait_for_moves(target, deadline, show)["partitions"]
-    if count < wanted:
-        raise Refused(f"cancelled at {plural(count, 'partition')}; repeat the command to continue")
-    show(f"done: {plural(count, 'partition')}")
-    return count
 
 
 def _count(target: Target) -> int:

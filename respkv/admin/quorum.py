@@ -8,7 +8,8 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from respkv.admin.formatting import plural
-from respkv.admin.health import Problem
+from respkv.admin.health import Problem, member_condition
+from respkv.cluster.health import DOWN
 from respkv.errors import LOST_QUORUM_ADVICE
 from respkv.remote.client import Refused
 from respkv.remote.target import Target
@@ -39,6 +40,9 @@ def quorum_problems(membership: dict[str, Any]) -> list[Problem]:
             f"start the nodes that are down on their data directories; see {QUORUM_PAGE}. Only if "
             f"their data is permanently lost, {LOST_QUORUM_ADVICE}"
         )
+        for each in membership["members"]:
+            if each["up"] and (condition := member_condition(each)).rank == DOWN:
+                do = f"{each['address']} {condition.description}, so it counts as down; {do}"
         return [{"what": what, "do": do}]
     wiped = [each["address"] for each in membership["members"] if each["id"] in membership["wiped"]]
     do = (
@@ -84,7 +88,7 @@ class QuorumWatch:
 
 
 def _down(membership: dict[str, Any]) -> list[str]:
-    return [each["id"] for each in membership["members"] if not each["up"]]
+    return [each["id"] for each in membership["members"] if member_condition(each).rank == DOWN]
 
 
 def _has_metadata_quorum(membership: dict[str, Any], without: list[str]) -> bool:

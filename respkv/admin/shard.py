@@ -5,7 +5,8 @@ from typing import Any
 
 from respkv.admin.formatting import plural
 from respkv.admin.members import submit_change
-from respkv.admin.replace import REQUEST_TIMEOUT_SECONDS, sleep_before_retry
+from respkv.admin.membership import MembershipReader
+from respkv.admin.waiting import REQUEST_TIMEOUT_SECONDS, wait
 from respkv.remote.client import Refused
 from respkv.remote.target import Target
 
@@ -35,11 +36,11 @@ def plan_sharding(target: Target, is_dry_run: bool, show: Callable[[str], None])
     return report
 
 
-def begin_sharding(target: Target, deadline: float, show: Callable[[str], None]) -> None:
+def begin_sharding(reader: MembershipReader, deadline: float, show: Callable[[str], None]) -> None:
     """Change the mode, and wait until the splits are planned; raises like `submit_change`."""
-    submit_change(target, deadline, "SHARD", show=show)
-    while not _check(target)["sharded"]:
-        sleep_before_retry(deadline, "the splits have not begun; they will in the background")
+    submit_change(reader.target, deadline, "SHARD", show=show)
+    line = "waiting for the metadata group to plan the splits"
+    wait(lambda: "" if _check(reader.best_informed())["sharded"] else line, deadline, show)
 
 
 def _check(target: Target) -> dict[str, Any]:

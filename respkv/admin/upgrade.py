@@ -5,7 +5,9 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from respkv.admin.formatting import plural
-from respkv.admin.replace import POLL_SECONDS, OperationTimeout
+from respkv.admin.health import member_condition
+from respkv.admin.membership import MembershipReader
+from respkv.admin.waiting import wait
 from respkv.remote.client import Refused, Unreachable
 from respkv.remote.target import Target
 
@@ -20,7 +22,7 @@ def finalize_upgrade(
     Raises:
         Refused: a node runs an older release, or is unreachable.
         Unreachable: `target` does not respond.
-        NotDone: some nodes have not applied the change in time; they will apply it later.
+        OperationTimeout: some nodes have not applied the change in time; they will apply it later.
     """
     try:
         before = target.call_json("RESPKV.SEMANTICS")["semantics"]
@@ -38,22 +40,26 @@ def finalize_upgrade(
     else:
         show(f"upgraded the cluster from semantics version {before} to {semantics}")
         show("nodes can no longer be downgraded to a release without this version")
-    deadline = time.monotonic() + timeout_seconds
-    while (
-        upgraded := sum(_uses_semantics(node, semantics) for node in target.live_nodes())
-    ) < nodes:
-        if time.monotonic() > deadline:
-            raise OperationTimeout(
-                f"timed out; the new version is in use on {upgraded} of {plural(nodes, 'node')}, "
-                "and the others will apply it when they catch up"
-            )
-        time.sleep(POLL_SECONDS)
+    reader = MembershipReader(target)
+
+    def pending() -> str:
+        nonlocal nodes
+        members = reader.read()["members"]
+        nodes = len(members)
+        return "; ".join(
+            f"waiting for {each['address']}, which {member_condition(each).description}, to "
+            "confirm the new version"
+            for each in members
+            if not (each["up"] and _uses_semantics(reader.nodes.get(each["id"]), semantics))
+        )
+
+    wait(pending, time.monotonic() + timeout_seconds, show)
     show(f"version {semantics} is in use on {nodes} of {plural(nodes, 'node')}")
     return {"semantics": semantics, "before": before, "nodes": nodes}
 
 
-def _uses_semantics(node: Target, semantics: int) -> bool:
+def _uses_semantics(node: Target | None, semantics: int) -> bool:
     try:
-        return bool(node.call_json("RESPKV.SEMANTICS")["semantics"] >= semantics)
+        return bool(node and node.call_json("RESPKV.SEMANTICS")["semantics"] >= semantics)
     except (Refused, Unreachable):
         return False

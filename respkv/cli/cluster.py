@@ -10,17 +10,18 @@ from typing import Any
 from respkv.admin.check import joining_advice
 from respkv.admin.cluster_health import collect_health
 from respkv.admin.formatting import format_table
-from respkv.admin.health import tolerance_text
+from respkv.admin.health import member_condition, not_ready_reason, state_words, tolerance_text
 from respkv.admin.owner import confirmed_owner
 from respkv.admin.quorum import quorum_problems
-from respkv.admin.replace import OperationTimeout, replace_node
-from respkv.admin.upgrade import COMMAND, finalize_upgrade
+from respkv.admin.upgrade import COMMAND
+from respkv.admin.waiting import OperationTimeout
 from respkv.cli import members
-from respkv.cli.confirmation import Declined, add_yes_option, confirm_change
+from respkv.cli.confirmation import Declined, add_yes_option
 from respkv.cli.connection_options import add_options, tls_context, with_next_step
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.suggestions import parse_options
 from respkv.cluster.info_parser import parse_cluster_nodes, parse_info, parse_partitions
+from respkv.cluster.topology import ACTIVE, DRAINED
 from respkv.remote.client import Refused, RespClient, TlsFailure, Unreachable
 from respkv.remote.target import Target
 
@@ -73,7 +74,7 @@ def fetch_status(client: RespClient) -> dict[str, Any]:
         "slots_led": min(led, int(fields["cluster_slots_ok"])),
         "term": int(fields["cluster_current_epoch"]),
         "down": [f"{node['host']}:{node['port']}" for node in nodes if not node["up"]],
-        "partitions": fetch_partitions(client),
+        "partitions": parse_partitions(client.call_text("INFO", "partitions")),
     }
 
 
@@ -84,12 +85,12 @@ def fetch_health(target: Target, status: dict[str, Any]) -> dict[str, Any]:
         Refused, Unreachable: the query failed.
     """
     report = collect_health(target)
-    health = "degraded" if report.problems or status["down"] else "ok"
-    problems = report.problems
-    if status["state"] != "ok":
-        health = "down"
-        with contextlib.suppress(Refused):  # an older release
-            problems = quorum_problems(target.call_json("RESPKV.MEMBERS")) + problems
+    problems, is_down = report.problems, status["state"] != "ok"
+    with contextlib.suppress(Refused):  # an older release
+        membership = target.call_json("RESPKV.MEMBERS")
+        problems = quorum_problems(membership) + problems
+        is_down = is_down or membership["without_majority"]
+    health = "down" if is_down else "degraded" if problems or status["down"] else "ok"
     return {
         "health": health,
         "problems": problems,
@@ -101,13 +102,12 @@ def fetch_health(target: Target, status: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def fetch_partitions(client: RespClient) -> list[dict[str, Any]]:
-    """Return the state of each partition in which the queried node is a voter.
-
-    Raises:
-        Refused, Unreachable: the query failed.
-    """
-    return parse_partitions(client.call_text("INFO", "partitions"))
+def nodes_up_if_ready(client: RespClient) -> int:
+    """Return how many nodes are up; 0 unless the queried one is ready and sees every slot served."""
+    status, fields = fetch_status(client), parse_info(client.call_text("INFO", "respkv"))
+    return (
+        int(status["nodes_up"]) if status["state"] == "ok" and not not_ready_reason(fields) else 0
+    )
 
 
 def fetch_semantics(client: RespClient) -> tuple[dict[str, Any], set[str]]:
@@ -182,33 +182,27 @@ def _format_backup(backup: dict[str, Any]) -> list[str]:
     return [line]
 
 
-def _format_nodes(nodes: list[dict[str, Any]]) -> str:
+def _list_nodes(client: RespClient) -> tuple[list[dict[str, Any]], str]:
+    """Return the members, and their table with a line for each node that is waiting to join."""
+    nodes = fetch_leaders(client)
+    membership: dict[str, Any] = {"members": [], "waiting": []}
+    with contextlib.suppress(Refused):  # an older release, or a node that is loading
+        membership = json.loads(client.call_text("RESPKV.MEMBERS"))
     rows = [["address", "state", "slots", "ranges", "term", "id"]]
     for node in nodes:
-        rows.append(
-            [
-                f"{node['host']}:{node['port']}" + (" *" if node["asked"] else ""),
-                "up" if node["up"] else "down",
-                str(node["slots"]),
-                str(len(node["ranges"])),
-                str(node["term"]),
-                node["id"],
-            ]
-        )
-    return format_table(rows) + "\n* the queried node"
-
-
-def _format_joining(client: RespClient) -> str:
-    """Format one line for each node that is waiting to join."""
-    try:
-        membership = json.loads(client.call_text("RESPKV.MEMBERS"))
-    except Refused:
-        return ""  # an older release, or a standalone server
-    lines = [
-        f"\n{each['address']} waits to become a member: {joining_advice(each, membership)}"
+        member = next((each for each in membership["members"] if each["id"] == node["id"]), node)
+        duty, state = member.get("duty"), state_words(member) or ["up"]
+        node.update(condition=member_condition(member).name, duty=duty)
+        if duty and duty != ACTIVE:
+            state.append("draining" if duty == DRAINED and member["copies"] else duty)
+        address = f"{node['host']}:{node['port']}" + (" *" if node["asked"] else "")
+        figures = node["slots"], len(node["ranges"]), node["term"]
+        rows.append([address, ",".join(state), *map(str, figures), node["id"]])
+    joining = [
+        f"{each['address']} waits to become a member: {joining_advice(each, membership)}"
         for each in membership["waiting"]
     ]
-    return "".join(lines)
+    return nodes, "\n".join([format_table(rows), "* the queried node", *joining])
 
 
 def _format_owner(report: dict[str, Any]) -> str:
@@ -265,7 +259,7 @@ def cluster(arguments: list[str]) -> int:
         )
     except ValueError as error:
         parser.error(str(error))
-    if options.subcommand in ("replace", "upgrade", *members.SUBCOMMANDS):
+    if options.subcommand not in ("status", "nodes", "owner"):
         return _run_operation(options, target)
     result: Any
     try:
@@ -277,8 +271,7 @@ def cluster(arguments: list[str]) -> int:
                 result.update(fetch_health(target, result))
                 output, is_ok = _format_status(result, unknown), result["state"] == "ok"
             elif options.subcommand == "nodes":
-                result = fetch_leaders(client)
-                output, is_ok = _format_nodes(result) + _format_joining(client), True
+                (result, output), is_ok = _list_nodes(client), True
             else:
                 result = confirmed_owner(target, options.key)
                 output, is_ok = (
@@ -302,14 +295,7 @@ def _run_operation(options: argparse.Namespace, target: Target) -> int:
             print(line, flush=True)
 
     try:
-        if options.subcommand == "upgrade":
-            result = finalize_upgrade(target, options.timeout, show)
-        elif options.subcommand in members.SUBCOMMANDS:
-            result = members.run_subcommand(options, target, show)
-        else:
-            warnings = confirm_change(target, [["REPLACE", options.old, options.new]], options.yes)
-            result = replace_node(target, options.old, options.new, options.timeout, show)
-            result["warnings"] = warnings
+        result = members.run_subcommand(options, target, show)
     except (Refused, Unreachable, OperationTimeout, Declined) as error:
         print(f"respkv cluster {options.subcommand}: {with_next_step(str(error))}", file=sys.stderr)
         return 1

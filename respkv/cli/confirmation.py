@@ -3,7 +3,7 @@
 import argparse
 import sys
 
-from respkv.admin.replace import REQUEST_TIMEOUT_SECONDS
+from respkv.admin.waiting import REQUEST_TIMEOUT_SECONDS
 from respkv.remote.client import Refused
 from respkv.remote.target import Target
 

@@ -11,7 +11,7 @@ from typing import Any
 from respkv.admin.dev_state import HOST, DevError, connect, control_path, read_state, send_request
 from respkv.admin.formatting import format_table
 from respkv.admin.owner import fetch_owner
-from respkv.cli.cluster import SLOTS, fetch_nodes, fetch_status
+from respkv.cli.cluster import SLOTS, fetch_nodes, nodes_up_if_ready
 from respkv.cli.suggestions import parse_options
 from respkv.cluster.view import BUS_PORT_OFFSET, PORT_MAX
 from respkv.remote.client import Refused, RespClient, Unreachable
@@ -327,15 +327,13 @@ class _Controller:
             time.sleep(0.01)
 
     def _wait_ready(self, started: dict[str, Any]) -> None:
-        """Wait until a restarted node has loaded its data and sees every slot served."""
+        """Wait until a restarted node is ready and sees every slot served."""
         deadline = time.monotonic() + _WAIT_SECONDS
         while True:
             node = next(node for node in self._nodes() if node["node"] == started["node"])
             if node["state"] != "running":
                 raise DevError(f"node {node['node']} {node['state']}; check its log")
-            status = _query_any([node], fetch_status)
-            is_loaded = _query_any([node], lambda client: client.call("PING"))
-            if is_loaded and status and status["state"] == "ok":
+            if _query_any([node], nodes_up_if_ready):
                 return
             if time.monotonic() > deadline:
                 print(f"node {node['node']} is running, but not ready yet", file=sys.stderr)

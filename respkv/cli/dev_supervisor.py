@@ -18,7 +18,7 @@ from typing import Any
 
 from respkv.admin.dev_state import HOST, DevError, connect, control_path, send_request, write_state
 from respkv.admin.formatting import plural
-from respkv.cli.cluster import fetch_status
+from respkv.cli.cluster import nodes_up_if_ready
 from respkv.cli.dev_certificates import DevCertificates
 from respkv.cluster.view import BUS_PORT_OFFSET
 from respkv.own_modules import run_module
@@ -108,10 +108,9 @@ class DevNode:
         """Return whether the node sees every slot served and exactly `nodes` nodes up."""
         try:
             with connect(self.describe()) as client:
-                status = fetch_status(client)
+                return nodes_up_if_ready(client) == nodes > 0
         except (Refused, Unreachable):
             return False
-        return bool(status["state"] == "ok" and status["nodes_up"] == nodes)
 
     def describe(self) -> dict[str, Any]:
         """Return the node's entry for the state file."""

@@ -86,6 +86,10 @@ def _show_status(options: argparse.Namespace, client: FeedClient) -> None:
         state, advice = "partly on", " Repeat 'respkv feed on' or 'respkv feed off'."
     else:
         state, advice = "off", " Turn it on with 'respkv feed on'."
+    if options.subcommand not in ("status", state):
+        raise MigrationError(
+            f"the change feed is {state}: another command has changed it meanwhile"
+        )
     described = [
         {"name": name, **status._asdict(), "prefixes": list(map(_as_json, status.prefixes))}
         for name, status in streams.items()

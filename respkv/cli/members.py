@@ -10,27 +10,21 @@ from respkv.admin.backup_status import backup_problems
 from respkv.admin.check import diagnose, unreachable_at
 from respkv.admin.cluster_health import collect_health
 from respkv.admin.formatting import megabytes, plural
+from respkv.admin.goals import Goal
 from respkv.admin.health import tolerance_text
-from respkv.admin.members import fetch_membership, submit_change, wait_for_moves
-from respkv.admin.partitions import (
-    list_partitions,
-    partition_table,
-    plan_split,
-    show_partitions,
-    wait_for_split,
-)
+from respkv.admin.members import submit_change, wait_for_goal
+from respkv.admin.membership import MembershipReader
+from respkv.admin.partitions import list_partitions, partition_table, plan_split, show_partitions
+from respkv.admin.replace import NodeReplacement
 from respkv.admin.shard import IRREVERSIBLE, begin_sharding, plan_sharding
+from respkv.admin.upgrade import finalize_upgrade
+from respkv.admin.waiting import POLL_SECONDS
 from respkv.cli.confirmation import add_yes_option, confirm, confirm_change
 from respkv.cluster.repair.status import REBUILDING
 from respkv.remote.client import Refused
 from respkv.remote.target import Target
 
-SUBCOMMANDS = (
-    "grow", "add", "remove", "drain", "replication-factor", "copies", "move", "rebalance", "cancel",
-    "check", "partitions", "shard",
-)  # fmt: skip
 _CONNECT_SECONDS = 30.0  # how long a node that was just added may take to connect
-_RETRY_SECONDS = 0.1
 
 
 def add_timeout_option(parser: argparse.ArgumentParser, default_seconds: float) -> None:
@@ -98,36 +92,44 @@ def add_subcommands(subcommands: Any, shared: argparse.ArgumentParser) -> None:
 def run_subcommand(
     options: argparse.Namespace, target: Target, show: Callable[[str], None]
 ) -> dict[str, Any]:
-    """Run a membership subcommand and, without --no-wait, wait for its moves to finish.
+    """Run a membership subcommand and, without --no-wait, wait until it has reached its goal.
 
     Raises:
-        Refused, Unreachable, NotDone: the operation failed or timed out.
+        Refused, Unreachable, OperationTimeout: the operation failed or timed out.
         Declined: the change lowers fault tolerance, and the operator did not confirm it.
     """
-    subcommand = options.subcommand
+    subcommand, reader = options.subcommand, MembershipReader(target)
     if subcommand == "grow":
         return _grow(target, show)
-    if subcommand == "shard":
-        return _shard(options, target, show)
-    if subcommand == "partitions":
-        return _partitions(options, target, show)
     if subcommand == "check":
         return _check(target, show)
+    if subcommand == "upgrade":
+        return finalize_upgrade(target, options.timeout, show)
     if subcommand == "rebalance" and options.dry_run:
-        plan = target.call_json("RESPKV.MEMBERS", "PLAN")
-        _show_plan(plan, fetch_membership(target), show)
+        membership = reader.read()
+        plan = reader.best.call_json("RESPKV.MEMBERS", "PLAN")
+        _show_plan(plan, membership, show)
         return plan
-    requests = _requests(options)
-    resolved = _with_node_ids(requests, target)
-    warnings = confirm_change(target, resolved, options.yes)
+    run = {"shard": _shard, "partitions": _partitions, "replace": _replace}.get(subcommand, _change)
+    return run(options, reader, show)
+
+
+def _change(
+    options: argparse.Namespace, reader: MembershipReader, show: Callable[[str], None]
+) -> dict[str, Any]:
+    subcommand, requests, before = options.subcommand, _requests(options), reader.read()
+    resolved = _with_node_ids(requests, before["members"])
+    warnings = confirm_change(reader.target, resolved, options.yes)
     deadline = time.monotonic() + getattr(options, "timeout", 10.0)
-    if subcommand == "remove" and len(options.nodes) > 1:  # the target may be the first to exit
-        target = _remaining_node(target, options.nodes)
+    if subcommand == "remove":  # the target may exit before it has replied
+        reader.avoid([request[1] for request in resolved])
     added: list[str] = []
-    cancelled = _cancelled(target.call_json("RESPKV.MEMBERS")) if subcommand == "cancel" else []
+    plans = []
+    cancelled = _cancelled(before) if subcommand == "cancel" else []
     for request, with_ids in zip(requests, resolved, strict=True):
-        plan = {**_submit(target, deadline, with_ids, added, show), "warnings": warnings}
-        membership = fetch_membership(target)
+        plan = {**_submit(reader.target, deadline, with_ids, added, show), "warnings": warnings}
+        plans.append(plan)
+        membership = reader.read()
         if subcommand == "add":
             added.append(plan["new"])
             _warn_of_shared_address(plan["new"], membership)
@@ -143,18 +145,38 @@ def run_subcommand(
         )
     for line in cancelled + _automatic_split(plan):
         show(line)
+    if subcommand == "cancel" and plan["leaving"]:
+        show(f"too late to stop the removal of node {', '.join(plan['leaving'])}")
     if subcommand == "cancel" or options.no_wait:
         return plan
-    if subcommand == "remove":
-        target = _remaining_node(target, options.nodes)
-    membership = wait_for_moves(target, deadline, show, membership["newest_version"])
+    latest = {"moves": plan["moves"], "version": plan.get("version", membership["version"])}
+    goals = [
+        Goal(request, own | latest, before.get("changing", ()))
+        for request, own in zip(resolved, plans, strict=True)
+    ]
+    membership = wait_for_goal(
+        reader, lambda state: all([goal.is_reached(state) for goal in goals]), deadline, show
+    )
     show("done")
     return {**plan, "members": membership["members"]}
 
 
-def _partitions(
-    options: argparse.Namespace, target: Target, show: Callable[[str], None]
+def _replace(
+    options: argparse.Namespace, reader: MembershipReader, show: Callable[[str], None]
 ) -> dict[str, Any]:
+    warnings = confirm_change(reader.target, [["REPLACE", options.old, options.new]], options.yes)
+    deadline = time.monotonic() + options.timeout
+    replacement = NodeReplacement(reader, options.old, options.new, deadline, show)
+    show("node {new} replaces node {old}".format_map(replacement.summary))
+    wait_for_goal(reader, replacement.is_reached, deadline, show)
+    show("partitions: {done} of {partitions} done".format_map(replacement.summary))
+    return {**replacement.summary, "warnings": warnings}
+
+
+def _partitions(
+    options: argparse.Namespace, reader: MembershipReader, show: Callable[[str], None]
+) -> dict[str, Any]:
+    target = reader.best_informed()
     if options.list:
         if options.number is not None:
             raise Refused("--list takes no number")
@@ -174,10 +196,14 @@ def _partitions(
         show(f"would split {change}")
     else:
         deadline = time.monotonic() + options.timeout
-        submit_change(target, deadline, "PARTITIONS", str(options.number), show=show)
+        request, earlier = ["PARTITIONS", str(options.number)], reader.read().get("changing", ())
+        goal = Goal(request, submit_change(target, deadline, *request, show=show), earlier)
         show(f"splitting {change}")
         if not options.no_wait:
-            plan["partitions"] = wait_for_split(target, options.number, deadline, show)
+            plan["partitions"] = wait_for_goal(reader, goal.is_reached, deadline, show)[
+                "partitions"
+            ]
+            show(f"done: {plural(plan['partitions'], 'partition')}")
     return plan
 
 
@@ -222,18 +248,18 @@ def _submit(
             names_added_node = any([node_id in str(refusal) for node_id in added])
             if not names_added_node or time.monotonic() > connected_by:
                 raise
-        time.sleep(_RETRY_SECONDS)
+        time.sleep(POLL_SECONDS)
 
 
 def _grow(target: Target, show: Callable[[str], None]) -> dict[str, Any]:
     with target.connect() as client:
         client.call("RESPKV.GROW")
+    membership = target.call_json("RESPKV.MEMBERS")  # a standalone server would refuse it
     join = f"respkv server --cluster-join {target.host}:{target.port}"
     show("this server is now the first node in replicated mode; its data and clients are kept")
     show(f"start two more nodes, each with its own --dir and --port: {join}")
     show("give them this server's requirepass and cluster-secret, or they cannot join")
     show("then add each of them: respkv cluster add HOST:PORT")
-    membership = target.call_json("RESPKV.MEMBERS")
     if membership.get("is_loopback"):
         show(
             "this server listens only on loopback: for nodes on other hosts, restart it with this "
@@ -248,17 +274,19 @@ def _grow(target: Target, show: Callable[[str], None]) -> dict[str, Any]:
 
 
 def _shard(
-    options: argparse.Namespace, target: Target, show: Callable[[str], None]
+    options: argparse.Namespace, reader: MembershipReader, show: Callable[[str], None]
 ) -> dict[str, Any]:
-    report = plan_sharding(target, options.dry_run, show)
+    report = plan_sharding(reader.target, options.dry_run, show)
     if options.dry_run:
         return report
     if not report["sharded"]:
         confirm([*report["warnings"], IRREVERSIBLE], options.yes)
     deadline = time.monotonic() + options.timeout
-    begin_sharding(target, deadline, show)
+    begin_sharding(reader, deadline, show)
     if not options.no_wait:
-        wait_for_moves(target, deadline, show)
+        wanted = str(report["partitions"])
+        goal = Goal(["SHARD", wanted], {"version": reader.read()["version"]})
+        wait_for_goal(reader, goal.is_reached, deadline, show)
         show("done")
     return {**report, "sharded": True}
 
@@ -288,32 +316,16 @@ def _requests(options: argparse.Namespace) -> list[list[str]]:
     return [[options.subcommand.upper()]]
 
 
-def _with_node_ids(requests: list[list[str]], target: Target) -> list[list[str]]:
+def _with_node_ids(requests: list[list[str]], members: list[dict[str, Any]]) -> list[list[str]]:
     """Replace each address that `respkv cluster nodes` shows for one member with its id.
 
     The topology lacks the address of a node that began alone, and of one that announces a new one.
     """
     if requests[0][0] not in ("REMOVE", "DRAIN", "MOVE"):
         return requests
-    try:
-        members = target.call_json("RESPKV.MEMBERS")["members"]
-    except Refused:
-        return requests  # the change itself is refused with the reason
     addresses = [each["address"] for each in members]
     ids = {each["address"]: each["id"] for each in members if addresses.count(each["address"]) == 1}
     return [[*request[:-1], ids.get(request[-1], request[-1])] for request in requests]
-
-
-def _remaining_node(target: Target, leaving: list[str]) -> Target:
-    """Return a node that is not in `leaving`, to monitor the removal through."""
-    members = fetch_membership(target)["members"]
-    leaving_addresses = [
-        each["address"] for each in members if {each["id"], each["address"]} & set(leaving)
-    ]
-    others = [
-        node for node in target.live_nodes() if f"{node.host}:{node.port}" not in leaving_addresses
-    ]
-    return others[0] if others else target
 
 
 def _show_plan(

@@ -18,6 +18,7 @@ from respkv.node.host.container_address import recorded_options
 from respkv.remote.client import Refused, RespClient, Unreachable
 from respkv.remote.refusals import is_leaderless
 
+_QUIET_SECONDS = 5.0  # until `wait-ready` says what it waits for; an ordinary start is quicker
 _USAGE = """\
 respkv ping | wait-ready [--timeout S] | healthcheck [--live | --ready]
        [--host H] [--port P] [--user U] [--password P] [--tls --cacert FILE [--cert FILE --key FILE]]
@@ -201,7 +202,7 @@ def probe(command: str, arguments: list[str]) -> int:
     except ValueError as error:
         print(f"respkv {command}: {error}\n{_USAGE}", file=sys.stderr)
         return 2
-    deadline = time.monotonic() + options.timeout
+    deadline, shown, shown_at = time.monotonic() + options.timeout, "", time.monotonic()
     while True:
         passes, text = _CHECKS[command](options)
         if passes:
@@ -210,4 +211,7 @@ def probe(command: str, arguments: list[str]) -> int:
         if command != "wait-ready" or time.monotonic() >= deadline:
             print(f"respkv {command}: {with_next_step(text)}", file=sys.stderr)
             return 1
+        if text != shown and time.monotonic() > shown_at + _QUIET_SECONDS:
+            shown, shown_at = text, time.monotonic()
+            print(f"respkv {command}: waiting: {text}", file=sys.stderr)
         time.sleep(0.02)

@@ -190,8 +190,7 @@ class Group:
             ports = [each and each.port for each in leaders]
             is_pinned = all(leaders) and not all(view["reclaims"] for view in views.values())
             return len(views) == len(self.children) and all(
-                len(view["reached"]) + 1 >= len(views)
-                and not view["refuses_writes"]
+                view["working_nodes"] >= len(views)
                 and (is_pinned or [each["preferred"] for each in view["partitions"]] == ports)
                 for view in views.values()
             )

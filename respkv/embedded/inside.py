@@ -24,6 +24,7 @@ from functools import partial
 from typing import IO, Any, Final
 
 from respkv.cli.server import server
+from respkv.cluster.health import SERVE, VOTE, condition_of
 from respkv.commands.table import resolve_logged
 from respkv.config.options import OPTIONS
 from respkv.embedded.faults import Faults
@@ -112,11 +113,13 @@ class ControlHandler:
         self._settings_at_start = self._settings_at_start or self._settings()
         own = node.config["port"]
         partitions = [{"leader": own, "preferred": own, "voters": [own]}]
-        reached = []
+        reached, needed = [], VOTE | SERVE
+        working = int(condition_of(*node.readiness.conditions(False)).abilities & needed == needed)
         if node.cluster is not None:
             view = node.cluster.view
             ports = {number: each.port for number, each in view.nodes.items()}
             reached = [ports[number] for number in view.reachable_peers()]
+            working = working and len(view.health().can(needed))
             partitions = [
                 {
                     "leader": ports.get(view.live_leader(partition)),
@@ -130,7 +133,7 @@ class ControlHandler:
             "serving": [replica.partition for replica in node.replicas() if replica.serving],
             "reached": reached,
             "reclaims": node.cluster is None or node.cluster.view.reclaims_leadership,
-            "refuses_writes": bool(node.write_refusal),
+            "working_nodes": working,
             "password": node.users.credentials(follows_acl=False).login,
         }
 

@@ -61,6 +61,8 @@ def test_every_query_of_the_dashboards_and_alerts_finds_its_series(tmp_path: Pat
         now_ms = str(time.time_ns() // 10**6)
         local_cluster.nodes[0].call("RESPKV.BACKUP", "STORED", now_ms, "1", now_ms)
         found = samples_of(http)
+    assert len(found["respkv_ability"]) == 4
+    assert found.keys() >= {"respkv_condition", "respkv_failures_tolerated"}
     for query in [*queries, *EXPORTER_DASHBOARD]:
         names = SERIES.findall(query)
         assert names, query

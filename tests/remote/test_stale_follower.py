@@ -12,8 +12,6 @@ import httpx
 import pytest
 
 import respkv
-from respkv.admin.members import wait_for_moves
-from respkv.admin.replace import OperationTimeout
 from respkv.cli.probe import probe
 from respkv.migration.errors import ServerUnavailable
 from respkv.migration.feed.client import FeedClient
@@ -119,13 +117,6 @@ def test_a_comparison_and_the_check_of_a_destination_fail(stale: Stale) -> None:
 def test_wait_ready_fails(stale: Stale) -> None:
     assert probe("wait-ready", ["--port", str(stale.node.port), "--timeout", str(SECONDS)]) == 1
     assert probe("wait-ready", ["--port", str(stale.leader.port)]) == 0
-
-
-def test_a_topology_from_before_a_change_does_not_end_the_wait_for_it(stale: Stale) -> None:
-    version = stale.leader.call_json("RESPKV.MEMBERS")["version"]
-    assert wait_for_moves(stale.node, 0, print, version)["version"] == version
-    with pytest.raises(OperationTimeout, match="has not learned of the change"):
-        wait_for_moves(stale.node, 0, print, version + 1)
 
 
 def test_http_evaluates_no_precondition_and_no_patch_on_stale_data(stale: Stale) -> None:

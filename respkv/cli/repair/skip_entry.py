@@ -2,14 +2,15 @@
 
 import argparse
 import json
+import sys
 import time
 from typing import Final
 
+from respkv.admin.waiting import POLL_SECONDS
 from respkv.cli.backup import common
 from respkv.remote.client import Refused, Unreachable
 from respkv.remote.errors import ToolError
 
-POLL_SECONDS: Final = 0.1
 _NEXT_STEP: Final = (
     "Start the node and a majority of the partition's replicas, and run this command again to "
     "learn the outcome. While one of them can apply the entry, it is not skipped"
@@ -47,6 +48,7 @@ def _run(options: argparse.Namespace) -> int:
 def _skipped_commands(options: argparse.Namespace) -> str:
     """Keep approving the skip. The node may be in another attempt, or restarting after one."""
     deadline, outcome = time.monotonic() + options.timeout, "The node has not got the request. "
+    shown = ""
     while True:
         try:
             with options.target.connect() as client:
@@ -59,4 +61,7 @@ def _skipped_commands(options: argparse.Namespace) -> str:
                 raise
             if time.monotonic() > deadline:
                 raise ToolError(f"{error}. {outcome}{_NEXT_STEP}") from None
+            if str(error) != shown and not options.json:
+                shown = str(error)
+                print(f"waiting: {shown.removeprefix('TRYAGAIN ')}", file=sys.stderr)
         time.sleep(POLL_SECONDS)

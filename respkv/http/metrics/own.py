@@ -2,6 +2,8 @@
 
 from typing import Final
 
+from respkv.admin.health import report_of
+from respkv.cluster.health import ABILITY_NAMES, HEALTHY, condition_of
 from respkv.cluster.info_parser import parse_info_value, parse_partitions
 from respkv.cluster.repair.status import STATES
 from respkv.http.metrics.page import Page
@@ -47,6 +49,7 @@ OWN: Final = {
         "Clients that gave up waiting for admission",
     ),
     "ready": ("gauge", "ready", "1 while the node serves clients"),
+    "failures_tolerated": ("gauge", "failures_tolerated", "Further nodes that may fail"),
     "alarms": ("gauge", "alarms", "Active alarms that need an operator"),
     "cluster_partitions": ("gauge", "cluster_partitions", "Partitions of the whole cluster"),
     "under_replicated_partitions": (
@@ -151,6 +154,7 @@ def add_own(page: Page, fields: dict[str, str], info: str) -> None:
     if wait_ms := fields.get("admission_longest_wait_ms"):
         help_text = "Current wait of the oldest client in the admission queue"
         page.add("gauge", "respkv_admission_longest_wait_seconds", int(wait_ms) / 1000, help_text)
+    _add_health(page, fields)
     for field, help_text in BACKUP_AGES.items():
         if float(fields.get(field, -1)) >= 0:
             page.add("gauge", field, fields[field], help_text)
@@ -185,6 +189,18 @@ def add_own(page: Page, fields: dict[str, str], info: str) -> None:
             page.add(
                 "gauge", "respkv_raft_lag_seconds", parts["lag_seconds"], silence_help, peer=peer
             )
+
+
+def _add_health(page: Page, fields: dict[str, str]) -> None:
+    conditions = report_of(fields).conditions
+    for name in dict.fromkeys(conditions or [HEALTHY.name]):
+        page.add("gauge", "respkv_condition", 1, "The node's own conditions", condition=name)
+    able = fields.get("abilities", "/".join(condition_of(*conditions).ability_names())).split("/")
+    for name in ABILITY_NAMES.values():
+        page.add("gauge", "respkv_ability", int(name in able), "What the node can do", ability=name)
+    if lag_ms := fields.get("replication_lag_ms"):
+        help_text = "How far the node is behind its leaders"
+        page.add("gauge", "respkv_replication_lag_seconds", int(lag_ms) / 1000, help_text)
 
 
 def _name_of(fields: dict[str, str], number: str) -> str:

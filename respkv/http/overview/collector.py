@@ -14,9 +14,16 @@ from typing import Any, Final, TypeAlias, cast
 from redis.exceptions import ResponseError
 
 from respkv.admin.backup_status import backup_status
-from respkv.admin.health import cluster_problems, failures_tolerated
+from respkv.admin.health import (
+    cluster_problems,
+    conditions_of,
+    doubt,
+    failures_tolerated,
+    members_in,
+)
 from respkv.admin.operations import operation_lines, repairs_of
 from respkv.admin.partition_loads import PartitionLoad, partition_loads
+from respkv.cluster.health import DOWN, UNREACHABLE, condition_of
 from respkv.cluster.info_parser import (
     parse_cluster_nodes,
     parse_info,
@@ -58,6 +65,8 @@ class NodeInfo:
         self.partitions = parse_partitions(info)
         clock = self.number("server_time_usec") / 1e6
         self.clock: Bounds = clock - received, clock - requested
+        self.condition = condition_of(UNREACHABLE)  # both are set once all nodes have replied
+        self.down = set(self.fields.get("unreachable_nodes", "").split("/"))  # node numbers
         self.keys = 0
         for name, value in self.fields.items():
             if name.startswith("db") and name[2:].isdigit():
@@ -74,7 +83,7 @@ class NodeInfo:
         if partition["role"] != "leader":
             return False
         replicas = {str(partition["leader"]), *partition["lag"]}
-        reachable = replicas - set(self.fields.get("unreachable_nodes", "").split("/"))
+        reachable = replicas - self.down
         voter_sets = [set(each.split("/")) for each in self.fields.get("voter_sets", "").split(",")]
         quorums = [2 * len(each & reachable) > len(each) for each in voter_sets if each <= replicas]
         return not quorums or any(quorums)
@@ -174,10 +183,9 @@ class Collector:
         infos.update(zip(missing, answers, strict=True))
 
     async def _refresh_members(self, infos: Infos) -> None:
-        """Refresh the member list from the first reachable node, unless it is standalone."""
-        for address, info in infos.items():
-            if info is None:
-                continue
+        """Refresh the member list from the healthiest node, unless it is standalone."""
+        answers = [(address, info) for address, info in infos.items() if info is not None]
+        for address, info in sorted(answers, key=lambda each: doubt(each[1].fields)):
             if not self._kinds:
                 self._kinds = _kinds_of(await self._ask(*address, "COMMAND") or [])
                 if self._kinds:
@@ -223,11 +231,15 @@ class Collector:
         if count := _partition_count(newest):
             self._layout = Layout(newest.number("cluster_initial_partitions") or count, count)
         for reported in answers.values():
-            for name, value in reported.fields.items():
-                if name.startswith("node") and name[4:].isdigit():
-                    parts = parse_info_value(value)
-                    self._numbers[int(name[4:])] = parts["id"]
-                    self.ring_ids[parts["id"]] = parts["ring_id"]
+            for number, member in members_in(reported.fields).items():
+                self._numbers[number] = member["id"]
+                self.ring_ids[member["id"]] = member["ring_id"]
+        infos = {node_id: answer.fields for node_id, answer in answers.items()}
+        conditions = conditions_of(infos)
+        down = {node_id for node_id, each in conditions.items() if each.rank == DOWN}
+        for node_id, answer in answers.items():
+            answer.condition = conditions[node_id]
+            answer.down.update([str(number) for number, at in self._numbers.items() if at in down])
         seconds = asked - self._asked
         activity = self._activity_since_last_poll(answers)
         total = Activity()
@@ -245,7 +257,6 @@ class Collector:
         ]
         modes = [answer.fields.get("redis_mode") for answer in answers.values()]
         is_cluster = bool(self._known) or "cluster" in modes
-        infos = {node_id: answer.fields for node_id, answer in answers.items()}
         loads, self._infos = partition_loads(self._infos, infos, seconds), infos
         partitions = self._partition_rows(members, answers, is_cluster, loads)
         addresses = addresses_of(rows)
@@ -390,6 +401,8 @@ def _node_row(
         host=node["host"],
         port=node["port"],
         up=answer is not None,
+        condition=known.condition.name,
+        abilities=known.condition.ability_names(),
         leads=sum(map(known.leads, partitions)),
         copies=len(partitions),
         keys=known.keys,
@@ -436,6 +449,9 @@ def _state(
         is_total = len(leaderless) == len(partitions) > 1
         which = f"No leader for {'any partition' if is_total else partitions_text(leaderless)}"
         causes = [missing] if unreachable else []
+        for row in nodes:
+            if row["up"] and (condition := answers[row["id"]].condition).rank == DOWN:
+                causes.append(f"{row['host']}:{row['port']} {condition.description}")
         if loading:  # INFO does not tell a wiped node from one that reads its log
             names = ", ".join([f"{row['host']}:{row['port']}" for row in loading])
             causes.append(f"loading or waiting to join: {names}")
@@ -447,7 +463,8 @@ def _state(
     if unreachable:
         repairs = repairs_of([answer.fields for answer in answers.values()])
         repaired = {each.id for each in repairs if each.state == REPAIRED}
-        level = "full" if all([row["up"] or row["id"] in repaired for row in nodes]) else "reduced"
+        failed = {row["id"] for row in nodes if condition_of(row["condition"]).has_failed}
+        level = "full" if failed <= repaired else "reduced"
         return "degraded", f"{missing}. All keys are available, with {level} redundancy"
     if problems:
         return "degraded", problems[0]

@@ -25,12 +25,14 @@ class Storage(TypedDict):
 
 
 class NodeRow(TypedDict):
-    """A node. For an unreachable node, only `id`, `host`, `port` and `up` are meaningful."""
+    """A node. For an unreachable node, only the fields up to `abilities` are meaningful."""
 
     id: str
     host: str
     port: int
     up: bool
+    condition: str  # "healthy", or the worst one, such as "unreachable" or "lagging"
+    abilities: list[str]  # of "vote", "serve", "lead" and "receive"
     leads: int  # partitions led
     copies: int  # replicas hosted
     keys: int

@@ -8,26 +8,32 @@ import asyncio
 import json
 import os
 import time
-from typing import Annotated, Any, Final, Literal, NotRequired
+from collections.abc import Callable
+from typing import Annotated, Any, Final, Literal, NotRequired, TypeVar, cast
 
 from fastapi import APIRouter, Body, Request, Response
 from pydantic import BaseModel, Field
-from redis.exceptions import ResponseError
 from starlette.concurrency import run_in_threadpool
 from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
 
+from respkv.admin.goals import Goal
+from respkv.admin.health import member_condition
 from respkv.admin.members import submit_change
-from respkv.admin.replace import OperationTimeout, replacement_progress, submit_replacement
-from respkv.cluster.topology import LEAVING, METADATA
-from respkv.http.backend.client import NODE_ERRORS, Nodes
+from respkv.admin.membership import MembershipReader, delays, is_settled, merge_reports
+from respkv.admin.replace import NodeReplacement
+from respkv.admin.waiting import OperationTimeout
+from respkv.cluster.health import DOWN, condition_of
+from respkv.cluster.topology import METADATA
 from respkv.http.backend.connection import DEFAULT_USER
 from respkv.http.overview.collector import Collector
-from respkv.http.problems import Problem, unavailable
+from respkv.http.problems import Problem
 from respkv.http.routes.common import JSON, nodes_of, problems
 from respkv.remote.client import Refused, Unreachable
 from respkv.remote.target import Target
 
 router = APIRouter(prefix="/cluster", tags=["cluster"])
+
+T = TypeVar("T")
 
 REPLY_TIMEOUT_SECONDS: Final = 2.0  # a slower node is left out
 COMMIT_TIMEOUT_SECONDS: Final = 5.0
@@ -53,6 +59,7 @@ class MemberRow(TypedDict):
     zone: str
     duty: str
     up: bool
+    condition: str
     copies: int
     coming: int
 
@@ -84,6 +91,7 @@ class Members(TypedDict):
     members: list[MemberRow]
     waiting: list[WaitingRow]
     moves: list[MoveRow]  # only partitions whose leader is reachable
+    waits_for: list[str]  # what delays the change or the moves, in words
     warnings: NotRequired[list[str]]
 
 
@@ -122,12 +130,14 @@ _SETTLED: Final = Members(
             zone="a",
             duty="holding",
             up=True,
+            condition="healthy",
             copies=16,
             coming=0,
         )
     ],
     waiting=[WaitingRow(id=_NEW, address="10.0.0.4:6379")],
     moves=[],
+    waits_for=[],
 )
 _MOVING: Final = {
     **_SETTLED,
@@ -179,45 +189,25 @@ async def list_nodes(request: Request) -> Members:
         )
     )
     reports = [json.loads(reply) for reply in replies if reply is not None]
-    return _merged(reports or [await _own_node_report(nodes)])
-
-
-async def _own_node_report(nodes: Nodes) -> dict[str, Any]:
-    """Return the member list as reported by this HTTP server's own node.
-
-    Raises:
-        Problem: the node is unreachable, or refuses because it is not in a cluster.
-    """
-    try:
-        report: dict[str, Any] = json.loads(
-            await nodes.ask_node(nodes.host, nodes.port, _MEMBERS_COMMAND)
-        )
-    except ResponseError as error:
-        raise _refusal(str(error)) from None
-    except NODE_ERRORS:
-        raise unavailable("The node is unreachable") from None
-    return report
-
-
-def _merged(reports: list[dict[str, Any]]) -> Members:
-    """Merge the nodes' reports, using the newest topology since some nodes lag behind."""
-    newest = max(reports, key=lambda each: int(each["version"]))
-    members: list[MemberRow] = newest["members"]
-    known = {row["id"] for row in members}
+    reports = reports or [await _run(request, lambda target: target.call_json(_MEMBERS_COMMAND))]
+    membership = merge_reports(reports)
     # List a joining node only once all nodes know it, so that any of them can add it.
-    known_to_all = (
-        set.intersection(*[{row["id"] for row in each["waiting"]} for each in reports]) - known
-    )
-    moves = {int(number): move for each in reports for number, move in each["moves"].items()}
-    moves.pop(METADATA, None)
+    known = set.intersection(*[{row["id"] for row in each["waiting"]} for each in reports])
+    membership["waiting"] = [row for row in membership["waiting"] if row["id"] in known]
+    return _listed(membership)
+
+
+def _listed(membership: dict[str, Any], is_pending: bool = False) -> Members:
+    moves = {int(number): move for number, move in membership["moves"].items()}
+    is_pending = is_pending or not is_settled(membership)
     return Members(
-        is_settled=not (newest["moving"] or newest.get("split"))
-        and all([row["duty"] != LEAVING for row in members]),
-        copies=newest["copies"],
-        moving=newest["moving"],
-        members=members,
-        waiting=[row for row in newest["waiting"] if row["id"] in known_to_all],
-        moves=[_move_row(number, moves[number]) for number in sorted(moves)],
+        is_settled=not is_pending,
+        copies=membership["copies"],
+        moving=membership["moving"],
+        members=[row | {"condition": member_condition(row).name} for row in membership["members"]],
+        waiting=membership["waiting"],
+        moves=[_move_row(number, moves[number]) for number in sorted(moves) if number != METADATA],
+        waits_for=delays(membership) if is_pending else [],
     )
 
 
@@ -301,7 +291,7 @@ async def remove_node(request: Request, response: Response, node_id: str) -> Mem
     if any(row["id"] == node_id and row["up"] for row in seen["members"]):
         return await _submit(request, response, "REMOVE", node_id)
     try:
-        replacement = await _replace(request, response, node_id, "")
+        return await _replace(request, response, node_id, "")
     except Problem as no_successor:
         if no_successor.status != 409:
             raise
@@ -312,7 +302,6 @@ async def remove_node(request: Request, response: Response, node_id: str) -> Mem
                 f"{no_successor.detail}. Removal without a replacement: {problem.detail}"
             )
             raise
-    return replacement if replacement["new"] else seen  # already removed
 
 
 @router.patch("/nodes/{node_id}", responses=_change_responses())
@@ -360,13 +349,7 @@ async def cancel_moves(request: Request, response: Response) -> Members:
 )
 async def plan_rebalance(request: Request) -> Plan:
     """Return the moves that `POST /cluster/rebalance` would make, without making them."""
-    target = await _target(request)
-    try:
-        plan = await run_in_threadpool(target.call_json, _MEMBERS_COMMAND, "PLAN")
-    except Refused as error:
-        raise _refusal(str(error)) from None
-    except Unreachable as error:
-        raise unavailable(str(error)) from None
+    plan = await _run(request, lambda target: target.call_json(_MEMBERS_COMMAND, "PLAN"))
     return Plan(moves=[{"partition": int(each), "to": to} for each, to in plan["moves"].items()])
 
 
@@ -378,54 +361,58 @@ async def rebalance(request: Request, response: Response) -> Members:
 
 async def _submit(request: Request, response: Response, *argv: str) -> Members:
     """Submit an admin request, wait for its commit, and return the member list."""
-    target = await _target(request)
-    try:
-        plan = await run_in_threadpool(
-            submit_change, target, time.monotonic() + COMMIT_TIMEOUT_SECONDS, *argv
-        )
-    except Refused as error:
-        raise _refusal(str(error)) from None
-    except OperationTimeout as error:
-        raise Problem(503, f"{error}. Try again", {"Retry-After": "1"}) from None
-    except Unreachable as error:
-        raise Problem(
-            504, f"{error}. Check GET /cluster/nodes, and try again if the change is not there"
-        ) from None
-    seen = await list_nodes(request)
-    if "warnings" in plan:
-        seen["warnings"] = plan["warnings"]
-    _accept_if_pending(response, seen["is_settled"])
-    return seen
+
+    def submit(target: Target) -> Members:
+        reader = MembershipReader(target)
+        try:
+            earlier = reader.read().get("changing", ())
+            if argv[0] == "REMOVE":
+                reader.avoid([argv[1]])
+            plan = submit_change(reader.target, time.monotonic() + COMMIT_TIMEOUT_SECONDS, *argv)
+            membership = reader.read()
+        except Unreachable as error:
+            advice = "Check GET /cluster/nodes, and try again if the change is not there"
+            raise Problem(504, f"{error}. {advice}") from None
+        is_done = Goal(argv, plan, earlier).is_reached(membership)
+        _accept_if_pending(response, is_done)
+        seen = _listed(membership, not is_done)
+        if "warnings" in plan:
+            seen["warnings"] = plan["warnings"]
+        if "left_out" in plan:
+            seen.setdefault("warnings", []).append(f"some moves were left out: {plan['left_out']}")
+        return seen
+
+    return await _run(request, submit)
 
 
 async def _replace(request: Request, response: Response, old_id: str, new_id: str) -> Replacement:
-    target = await _target(request)
+    def replace(target: Target) -> Replacement:
+        reader, deadline = MembershipReader(target), time.monotonic() + COMMIT_TIMEOUT_SECONDS
+        replacement = NodeReplacement(reader, old_id, new_id, deadline)
+        _accept_if_pending(response, replacement.is_reached(reader.read()))
+        return cast(Replacement, replacement.summary)
 
-    def replace() -> Replacement:
-        successor = submit_replacement(
-            target, old_id, new_id, time.monotonic() + COMMIT_TIMEOUT_SECONDS
-        )
-        phases, partitions = replacement_progress(target, old_id)
-        done = sum([phase == "done" for phase in phases.values()])
-        return Replacement(old=old_id, new=successor, partitions=partitions, done=done)
+    return await _run(request, replace)
 
+
+async def _run(request: Request, work: Callable[[Target], T]) -> T:
+    """Run blocking admin requests, and raise their failure as a `Problem`."""
     try:
-        found = await run_in_threadpool(replace)
+        return await run_in_threadpool(work, await _target(request))
     except Refused as error:
         raise _refusal(str(error)) from None
-    except (Unreachable, OperationTimeout) as error:
-        raise unavailable(str(error)) from None
-    _accept_if_pending(response, not found["new"] or 0 < found["partitions"] == found["done"])
-    return found
+    except (Unreachable, OperationTimeout) as error:  # a change may have been committed
+        raise Problem(503, f"{error}. Try again", {"Retry-After": "1"}) from None
 
 
 async def _target(request: Request) -> Target:
-    """Return this HTTP server's own node, or another node if that one is unreachable."""
+    """Return this HTTP server's own node, unless another one is healthier."""
     nodes = nodes_of(request)
     collector: Collector = request.app.state.collector
-    own = (nodes.host, nodes.port)
-    up = [(row["host"], row["port"]) for row in (await collector.latest())["nodes"] if row["up"]]
-    host, port = own if own in up or not up else up[0]
+    ranks = {(nodes.host, nodes.port): DOWN}
+    for row in (await collector.latest())["nodes"]:
+        ranks[row["host"], row["port"]] = condition_of(row["condition"]).rank + row["up"]
+    host, port = max(ranks, key=ranks.__getitem__)
     user, password = map(os.fsdecode, nodes.login)
     user = "" if nodes.login.user == DEFAULT_USER else user
     return Target(host, port, password, tls=nodes.topology.monitor.tls, user=user)

@@ -42,6 +42,7 @@ async def status(request: Request) -> dict[str, Any]:
         "backup": latest["backup"],
         "nodes": len(latest["nodes"]),
         "nodes_up": sum([node["up"] for node in latest["nodes"]]),
+        "conditions": {node["id"]: node["condition"] for node in latest["nodes"]},
         "partitions": len(latest["partitions"]),
         "partitions_led": sum([row["leader"] is not None for row in latest["partitions"]]),
         "keys": latest["keys"],

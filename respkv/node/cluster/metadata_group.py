@@ -241,7 +241,10 @@ class MetadataGroup:
                     request.answered(error)
             else:
                 self._proposed.append(request)
-        if proposal.encode() == before:
+        is_changed = proposal.encode() != before
+        for request in self._proposed:
+            request.result["version"] = proposal.version + is_changed
+        if not is_changed:
             self._checked = self.topology.version, self._gossip.reports_stored
             self._answer_proposed(True)
             return
@@ -260,6 +263,7 @@ class MetadataGroup:
         elif subcommand == "REPLACE":
             result = self._replace(topology, args[0], args[1], request.joining_nodes)
         elif subcommand == "DRAIN" or (subcommand == "REMOVE" and args[0] not in topology.removed):
+            result["node"] = topology.members[self._member(topology, args[0])].member.node_id
             needed = self._release(topology, args[0], subcommand == "REMOVE")
         elif subcommand == "COPIES":
             topology.set_replication_factor(_number(args[0]))
@@ -320,6 +324,7 @@ class MetadataGroup:
             raise refusal(f"the replica cannot move: {obstacle}")
         left = [at for at in placement.voters if at in members and at not in placement.target()]
         return {
+            "node": members[to].member.node_id,
             "from": members[left[0]].member.node_id if left and is_new else "",
             **topology.plan(),
         }

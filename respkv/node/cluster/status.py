@@ -10,7 +10,7 @@ from respkv.cluster.join import has_address_of, is_quorum_lost
 from respkv.cluster.placement.partition import PartitionPlacement
 from respkv.cluster.planner import NodeReport, missing_quorum
 from respkv.cluster.redirect import ClientEndpoint, address_of
-from respkv.cluster.topology import METADATA
+from respkv.cluster.topology import METADATA, Topology
 from respkv.node.cluster.coordinator import ClusterCoordinator
 from respkv.node.member.rebalancer import replica_condition
 from respkv.replica.replica import Replica
@@ -79,6 +79,8 @@ def members_status(cluster: ClusterCoordinator, client_endpoint: ClientEndpoint)
         "moving": sum(
             [each.may_move or topology.is_misplaced(at) for at, each in enumerate(placements)]
         ),
+        "changing": _changing(topology),
+        "rebalance_due": topology.is_rebalance_due,
         "obstacle": cluster.metadata.planning.obstacle(),
         "repairs": [each._asdict() for each in cluster.metadata.planning.statuses().values()],
         "partitions": topology.partitions,
@@ -98,6 +100,19 @@ def members_status(cluster: ClusterCoordinator, client_endpoint: ClientEndpoint)
             if _leads(cluster, partition)
         },
     }
+
+
+def _changing(topology: Topology) -> dict[int, list[str]]:
+    """Return the nodes that have yet to enter or leave each unsettled group; "" for a removed one."""
+    ids = {number: each.member.node_id for number, each in topology.members.items()}
+    active, found = set(topology.active()), {}
+    for group, each in topology.placements.items():
+        if each.may_move or topology.is_misplaced(group):
+            unreleased = [at for at, epoch in each.others.items() if not epoch]
+            staying = active.intersection(each.voters, each.target())
+            numbers = {*each.voters, *each.wanted, *unreleased} - staying
+            found[group] = [ids.get(at, "") for at in sorted(numbers)]
+    return found
 
 
 def _split_status(cluster: ClusterCoordinator) -> dict[str, Any] | None:

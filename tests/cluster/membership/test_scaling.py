@@ -73,7 +73,7 @@ def test_a_stalled_join_names_the_node_that_is_down(tmp_path: Path) -> None:
         wait_for_log(new_node, "respkv cluster add")
         new_node.kill()
         stalled = cluster_cli(first, "add", address(new_node), "--timeout", "3")
-        assert f"Unreachable: {address(new_node)}; run respkv cluster check" in stalled.stderr
+        assert f"waiting for {address(new_node)}, which is unreachable" in stalled.stderr
         new_node.launch()
         added = cluster_cli(first, "add", address(new_node))
         assert added.returncode == 0, added.stderr

@@ -4,7 +4,8 @@ import json
 
 import pytest
 
-from respkv.admin.members import wait_for_moves
+from respkv.admin.members import wait_for_goal
+from respkv.admin.membership import MembershipReader
 from respkv.cli.cluster import cluster as run
 from respkv.remote.client import Unreachable
 from respkv.remote.target import Target
@@ -32,4 +33,4 @@ def test_partitions_are_shown_planned_and_doubled(tmp_path, capsys):
         partitions("8", "--no-wait")
         cluster.nodes[0].kill()
         with pytest.raises(Unreachable, match="continues in the background"):
-            wait_for_moves(Target("127.0.0.1", port, ""), 0, print)
+            wait_for_goal(MembershipReader(Target("127.0.0.1", port, "")), bool, 0, print)

@@ -165,7 +165,7 @@ export function movesCard() {
     { class: "card moves", "data-id": "moves" },
     h("header", null, h("h2", null, split ? "Splitting partitions" : "Moving replicas"), h("button", { type: "button", onclick: stop }, "Stop")),
     !split && h("progress", { "aria-label": "Partitions moved", max: total || 1, value: total ? done : 1 }),
-    h("p", { class: "hint", role: "status" }, text),
+    h("p", { class: "hint", role: "status" }, [text, ...members.waits_for].join("; ")),
     h("ul", null, members.moves.map(moveRow)),
   );
 }
@@ -188,7 +188,7 @@ async function setCopies(copies) {
 async function rebalance() {
   try {
     const { moves } = await request("cluster/rebalance");
-    if (!moves.length) return toast("The cluster is already balanced");
+    if (!moves.length) return toast("A rebalance would move no replicas");
     const text = `Replicas of ${plural(moves.length, "partition")} move to their positions on the hash ring. This undoes manual moves.`;
     if (await ask("Rebalance the cluster?", text, "Rebalance")) await submit("cluster/rebalance");
   } catch (error) {
@@ -201,7 +201,7 @@ export function copiesCard() {
   if (!members || !isSharded()) return null;
   const { copies } = members;
   const holding = members.members.filter((member) => member.duty === "holding");
-  const areUp = members.members.every((member) => member.up); // otherwise the remaining replicas could be on a lost node
+  const canVote = live.nodes.every((node) => node.abilities.includes("vote")); // otherwise the remaining replicas could be on a lost node
   const button = (text, isPossible, onclick) => h("button", { type: "button", disabled: !isPossible, onclick }, text);
   return h(
     "section",
@@ -210,12 +210,12 @@ export function copiesCard() {
       "p",
       null,
       h("b", null, `Replication factor: ${copies}.`),
-      h("span", { class: "hint" }, areUp ? ` ${tolerance(copies)}` : " The replicas on unreachable nodes give no protection until they return."),
+      h("span", { class: "hint" }, canVote ? ` ${tolerance(copies)}` : " The replicas on failed nodes give no protection until they recover."),
     ),
     h(
       "div",
       { class: "row buttons" },
-      button("Decrease", copies > 1 && areUp, () => setCopies(copies - 1)),
+      button("Decrease", copies > 1 && canVote, () => setCopies(copies - 1)),
       button("Increase", copies < holding.length, () => setCopies(copies + 1)),
       button("Rebalance", true, rebalance),
     ),

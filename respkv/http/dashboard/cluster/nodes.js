@@ -42,7 +42,8 @@ function card(node, overview, redraw) {
   const member = memberOf(node);
   const calls = { ...nodeSeries(node, "calls_per_second"), name: "Commands per second" };
   const problems = overview.problems.filter((problem) => problem.startsWith(`${node.address} `) || problem.includes(`snapshot of ${node.address} `));
-  const [severity, state] = !node.up ? ["down", "unreachable"] : problems.length ? ["degraded", "needs attention"] : ["ok", "up"];
+  const state = node.condition !== "healthy" ? node.condition.replaceAll("_", " ") : problems.length ? "needs attention" : "up";
+  const severity = !node.abilities.length ? "down" : state === "up" ? "ok" : "degraded";
   return h(
     "section",
     { class: `card node ${node.up ? "" : "down"}`, "data-id": node.id },

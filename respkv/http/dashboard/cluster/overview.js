@@ -127,7 +127,7 @@ const zoneOf = (node) => Boolean(node?.zone) && h("small", { class: "hint", titl
 
 function followerChip(node, follower) {
   const lag = !follower.up ? "down" : follower.lag_entries === null ? "?" : count(follower.lag_entries);
-  const behind = !follower.up ? "away" : follower.lag_entries > 1000 ? "late" : "";
+  const behind = !follower.up ? "away" : node && !node.abilities.includes("vote") ? "late" : "";
   return h("span", { class: `follower ${behind}` }, chip(node && { ...node, up: follower.up }), zoneOf(node), h("b", null, lag));
 }
 
