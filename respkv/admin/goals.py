@@ -123,9 +123,9 @@ class Goal:
     def _is_rebalanced(self) -> bool:
         if self._moves.keys() & self._state["changing"]:
             return False
-        self._require_replicas(self._moves)
         if reason := self._plan.get("left_out"):
             raise Refused(f"the cluster is not fully balanced: {reason}")
+        self._require_replicas(self._moves)
         return True
 
     def _require_replicas(self, moves: dict[str, list[str]]) -> None:

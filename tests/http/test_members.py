@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+import respkv
 from tests.harness.http_server import HttpServer
 from tests.harness.local_cluster import LocalNode
 from tests.harness.wait import wait_until
@@ -71,6 +72,23 @@ def test_a_node_is_added_drained_reactivated_and_removed(
     wait_until(lambda: not joining_node.is_running)
     assert http.ask(f"/cluster/nodes/{node_id}", "DELETE")[0] == 200  # removal is idempotent
     assert http.get("/kv/balance") == {"value": 100}
+
+
+def test_a_full_disk_is_a_condition_in_every_report() -> None:
+    with respkv.Cluster(replicated=True) as cluster, HttpServer(cluster.nodes[0].port) as http:
+        leader = cluster.leader_of("key")
+        cluster.fill_disk(next(node for node in cluster.nodes if node is not leader))
+        leader.client().set("key", bytes(100_000))
+        expected = ["disk_full", "healthy", "healthy"]
+
+        def conditions(path: str, field: str) -> list[str]:
+            return sorted(row["condition"] for row in http.get(path)[field])
+
+        wait_until(lambda: sorted(http.get("/status")["conditions"].values()) == expected)
+        wait_until(lambda: conditions("/overview", "nodes") == expected)
+        wait_until(lambda: conditions("/cluster/nodes", "members") == expected)
+        cluster.heal()
+        assert leader.client().info("respkv")["failures_tolerated"] == 1
 
 
 def admin_requester(http: HttpServer, path: str) -> Callable[..., None]:

@@ -112,6 +112,7 @@ def test_a_node_that_does_not_get_its_share_is_no_success(operate, command, reas
         operator.meanwhile(lambda: operator.request("CANCEL"))
     else:
         node.machine.disk.capacity = node.machine.disk.used + 50_000
+        operator.limit_moves(0)
     line = f"add {address(node)}" if command == "add" else command
     assert reason in operator.run(line, status=1).splitlines()[-1]
 
@@ -192,7 +193,7 @@ def test_hung_disks_are_named_and_make_no_quorum(operate, capsys):
     other.hang_disk(3600)
     operator.asked.connect().sendall(b"SET key value\r\n")
     operator.cluster.advance(5)
-    assert "has a hung disk, so it counts as down" in operator.run("rebalance", 1, seconds=1)
+    assert "has a hung disk, so it counts as down" in operator.run("copies 2", 1, seconds=1)
 
 
 def conditions(cluster):
