@@ -175,6 +175,14 @@ def test_a_replacement_ends_if_there_is_nothing_to_copy_or_no_node_to_replace(op
 
 
 @slow
+def test_sharding_ends_at_the_replication_factor(operate):
+    operator = operate(4, replicated=True)
+    operator.run("shard")
+    replicas = json.loads(operator.asked.call("RESPKV.MEMBERS"))["replicas"]
+    assert list(map(len, replicas)) == [3] * 8
+
+
+@slow
 def test_sharding_whose_splits_are_cancelled_fails(operate):
     operator = operate(3, replicated=True)
     operator.meanwhile(lambda: operator.request("CANCEL"), 0.5)
