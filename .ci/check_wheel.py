@@ -1,4 +1,7 @@
-"""Checks that the installed respkv is compiled, and keeps acknowledged writes through a failover."""
+"""Checks that the installed respkv keeps acknowledged writes through a failover.
+
+It must be compiled, unless the argument is `interpreted`.
+"""
 
 import sys
 from pathlib import Path
@@ -6,7 +9,8 @@ from pathlib import Path
 import respkv
 
 assert Path(respkv.__file__).is_relative_to(sys.prefix), f"not installed: {respkv.__file__}"
-assert respkv.is_compiled, "the wheel is not compiled"
+kind = sys.argv[1] if sys.argv[1:] else "compiled"
+assert respkv.is_compiled == (kind == "compiled"), f"the wheel is not {kind}"
 
 with respkv.Cluster(nodes=3) as cluster:
     client = cluster.connect()
@@ -16,4 +20,4 @@ with respkv.Cluster(nodes=3) as cluster:
     assert cluster.leader_of("counter").number != killed.number
     # A script also needs the package's Lua files.
     assert client.eval("return redis.call('INCR', KEYS[1])", 1, "counter") == 101
-print(f"respkv {respkv.__version__} is compiled, and kept its writes through a failover")
+print(f"respkv {respkv.__version__} is {kind}, and kept its writes through a failover")

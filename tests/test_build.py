@@ -10,6 +10,7 @@ from types import CodeType
 
 import pytest
 
+import respkv
 from bench.training import load
 from bench.training.hot_functions import COMPILED
 from bench.training.line_counter import LineCounter
@@ -150,3 +151,9 @@ def test_the_training_runs_every_command_group_without_errors(tmp_path: Path) ->
     trained = {each.group for each in TABLE.values() if b"_%b:" % each.name.lower() in called}
     # Only the training's cluster can answer commands of the group `cluster`.
     assert {each.group for each in TABLE.values()} - trained <= {"cluster", "internal"}
+
+
+def test_an_interpreted_server_names_the_way_to_the_compiled_build(monkeypatch) -> None:
+    monkeypatch.delenv("RESPKV_COMPILED", raising=False)
+    with respkv.Server() as server:
+        assert ("RESPKV_COMPILE=1 pip install" in server.log()) == (not libraries())

@@ -37,3 +37,19 @@ jobs:
       - run: |
           first=$((100000 + GITHUB_RUN_NUMBER * 1000))
           .venv/bin/python -m tests.simulation --seeds "$first..$((first + 999))"
+
+  # This job has not run yet. macOS is unsupported, so a release does not wait for it.
+  macos:
+    if: github.workflow == 'Nightly'
+    runs-on: macos-15
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the released versions are taken from the history
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13"
+      - run: python -m venv .venv && .venv/bin/pip install -q -c .ci/constraints.txt -e '.[test-default]'
+      - run: .venv/bin/python -m pytest -q -n auto

@@ -35,7 +35,8 @@ jobs:
       - uses: actions/upload-artifact@v5
         with:
           name: ${{ matrix.python }}-${{ matrix.arch }}
-          path: ${{ strategy.job-index == 0 && 'dist/*' || 'dist/*.whl' }} # one sdist
+          # The first job also supplies the sdist and the pure Python wheel.
+          path: ${{ strategy.job-index == 0 && 'dist/*' || 'dist/*manylinux*.whl' }}
 
   wheel-tests:
     needs: wheel
@@ -60,7 +61,7 @@ jobs:
       - run: chown -R root . # git refuses a clone that another user owns
       - run: python -m venv .venv && .venv/bin/pip install -q -c .ci/constraints.txt -e '.[test]'
       - run: |
-          .venv/bin/python -m tests.tiers.compiled dist/*.whl
+          .venv/bin/python -m tests.tiers.compiled dist/*manylinux*.whl
           .venv/bin/python -m tests.compare_builds
           .venv/bin/python -m tests.compare_calls
           .venv/bin/python -m pytest -q -n auto

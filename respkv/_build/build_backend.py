@@ -10,6 +10,7 @@ import shutil
 import sys
 import sysconfig
 import tomllib
+from contextlib import suppress
 from pathlib import Path
 
 from library_cache import CACHE
@@ -48,13 +49,22 @@ def build_wheel(wheel_directory, config_settings=None, metadata_directory=None):
         return build()
     from library import with_library
 
+    _tell("compiling respkv, which takes a few minutes. RESPKV_COMPILE=0 skips this")
     try:
         return with_library(build, with_profile=COMPILE_SETTING == "pgo")
     except (Exception, SystemExit) as error:
         if MUST_COMPILE:
             raise
-        print(f"not compiled, so respkv will be slower: {error}", file=sys.stderr)
+        _tell(f"not compiled, so respkv will be slower: {error}")
         return build()
+
+
+def _tell(message: str) -> None:
+    """Print a message, also on the terminal: installers hide the output of a successful build."""
+    print(message, file=sys.stderr)
+    if not sys.stderr.isatty():
+        with suppress(OSError), open(os.open("/dev/tty", os.O_WRONLY), "w") as terminal:
+            print(f"\n{message}", file=terminal)
 
 
 def _remove_output() -> None:

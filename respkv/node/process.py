@@ -312,8 +312,9 @@ class Process(LifeCycle):
         gc.freeze()
         if not is_compiled and os.environ.get("RESPKV_COMPILED") != "no":
             logger.info(
-                "this build of respkv is not compiled: reinstall it with a C compiler and the "
-                "Python headers to make it about twice as fast"
+                "this build of respkv is not compiled. For about twice the speed, install a C "
+                "compiler and Python's headers, and run `RESPKV_COMPILE=1 pip install .` in a "
+                "clone of respkv"
             )
         ports = " and ".join(map(str, self._ports.numbers))
         address = f"{self._config['bind']} port {ports}" if ports else self._config["unixsocket"]
