@@ -67,6 +67,15 @@ def test_a_collection_that_exceeds_the_cache_displaces_nothing() -> None:
     assert pair.stored.budget.used_bytes == 0
 
 
+def test_cached_members_do_not_divide_the_reads_of_a_view(monkeypatch) -> None:
+    pair = reopened(FILLS["S"], cache_bytes=50_000)
+    pair.run("SMISMEMBER a " + " ".join(ITEMS.split()[::3]))
+    view, reads = pair.stored.keyspace.lookup(b"a").view(), []
+    monkeypatch.setattr(pair.stored.disk, "check_read", lambda: reads.append(1))
+    assert view.all() == ITEMS.encode().split()
+    assert 0 < len(reads) < 10
+
+
 @pytest.mark.parametrize(
     "change", ["SREM a item:0", "HSET a 7 new", "ZADD a -1 7", "LSET a 7 new", "XDEL a 7-1"]
 )

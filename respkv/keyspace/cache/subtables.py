@@ -285,7 +285,8 @@ class Subtable(Cache):
                 start += 1
                 continue
             stop = max(stop, start + 1)
-            while stop < end and self._cached_at(stop) is None:
+            # Stopping at each row that the source has cached would make many short reads.
+            while stop < end and stop not in self.by_position:
                 stop += 1
             for body in self._scan(start, stop):
                 keys.append(key_in(body))
@@ -310,7 +311,7 @@ class Subtable(Cache):
             len(bodies), SLACK_BYTES_MAX
         ):
             for at, body in enumerate(bodies, start):
-                if at not in owner.by_position and self.table.shares_record(owner.table, at):
+                if owner._cached_at(at) is None and self.table.shares_record(owner.table, at):
                     owner._admit_record(key_in(body), at, body).is_used = True
         return bodies
 
