@@ -1,5 +1,6 @@
 """The table of data types, and the operations that take a value of any type."""
 
+from io import SEEK_END, BytesIO
 from typing import Final
 
 from respkv.errors import BadDataFormat
@@ -137,7 +138,11 @@ def dump_value(value: Neutral, version: int = REDIS_7_0) -> bytes:
     """Serialize a neutral value for `load_value`; state that the version lacks is dropped."""
     if value[0] == "stream":  # this needs no pass to count the listpacks
         return dump_stream(value[1], version)
-    return b"".join(TYPES[value[0]].rdb_parts(value[1], version))
+    parts = TYPES[value[0]].rdb_parts(value[1], version)
+    dump = BytesIO(next(parts))  # a sole part is not copied
+    dump.seek(0, SEEK_END)
+    dump.writelines(parts)  # `join` would hold all of them, and leave the heap that much larger
+    return dump.getvalue()
 
 
 def estimate_payload_memory(payload: bytes) -> int:
