@@ -206,6 +206,8 @@ class Database:
         cache = self.cache
         cached = cache.by_key.get(key)
         if cached is not None:
+            if key not in self.uncounted and isinstance(cached.value, Container):
+                return cached.size - len(key)
             value = cached.value
             if isinstance(value, Stream) and len(value.groups) > 1:  # visits none of them
                 return max(cached.size, value.nodes.memory_bytes())

@@ -958,7 +958,8 @@ class Keyspace:
 
     def counter(self, db: int, key: bytes) -> int:
         """Return a number that differs after any change of `key` of `db`."""
-        return self.counters[counter_of(db, key)]
+        number = self.counter_number(key) if db == self.db_index else counter_of(db, key)
+        return self.counters[number]
 
     def watched(self, db: int, key: bytes) -> Watched:
         """Return the WATCH state of a key, for a later `has_changed`."""

@@ -3,6 +3,8 @@
 from collections.abc import Callable
 from typing import Any, Final
 
+from mypy_extensions import mypyc_attr
+
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv
 
@@ -23,6 +25,7 @@ class AnsweredRead:
         self.start = self.end = start
 
 
+@mypyc_attr(free_list_len=1)
 class Pipeline:
     """What is known in advance about a pipeline's commands, and how far they have come.
 

@@ -423,6 +423,9 @@ class Table:
     def swap(self, first: int, second: int) -> None:
         """Exchange two positions. Neither may end up higher than it was before `may_swap`."""
         self.swaps += 1
+        if not self.address(second):  # as for a key that was just appended
+            self._move(first, second)
+            return
         self._move(first, self.count)
         self._move(second, first)
         self._move(self.count, second)

@@ -75,9 +75,10 @@ def count_at_once(first: Operand, others: list[Operand], limit: int) -> tuple[in
     if limit >= LONG_ITEMS or any([operand.is_on_disk() for operand in [first, *others]]):
         return 0, 0
     value, found, examined = first.load(), 0, 0
-    step = min(limit + FIRST_CANDIDATES, value.part_items())
+    part = value.part_items()
+    step = min(limit + FIRST_CANDIDATES, part)
     while found < limit and examined < min(first.size, LONG_ITEMS):
-        if examined:
+        if examined and examined % part < step:  # once a part, as it costs a system call
             first.note_progress()
         end = min(examined + step, first.size, LONG_ITEMS)
         found += len(filtered(value.rows(examined, end)[0], others, True))

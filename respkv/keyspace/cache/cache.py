@@ -383,24 +383,26 @@ class Cache:
         last = self.table.count - 1
         moved = None if cached.position == last else self.by_position.get(last)
         if moved is not None:
-            self._write_if_pending(moved)
-            self.by_position.remove(last)
-            moved.position = cached.position
-            self.by_position.add(moved.position, moved)
+            self._move(moved, cached.position, False)
         self.table.remove(cached.position)
 
     def swap(self, first: int, second: int) -> None:
         """Exchange the positions of two keys."""
-        moved: list[CachedKey] = []
-        for at in first, second:
-            if at in self.by_position:
-                moved.append(self.by_position[at])
-                self.by_position.remove(at)
-        for cached in moved:
-            self._write_if_pending(cached)
-            cached.position = first + second - cached.position
-            self.by_position.add(cached.position, cached)
+        one, other = self.by_position.get(first), self.by_position.get(second)
+        if one is not None:
+            self._move(one, second, other is not None)
+        if other is not None:
+            self._move(other, first, one is not None)
         self.table.swap(first, second)
+
+    def _move(self, cached: CachedKey, position: int, is_exchange: bool) -> None:
+        self._write_if_pending(cached)
+        if is_exchange:  # the cached key at `position` takes this one's place
+            self.by_position.replace(position, cached)
+        else:
+            self.by_position.remove(cached.position)
+            self.by_position.add(position, cached)
+        cached.position = position
 
     # --- admission and eviction --------------------------------------------------------------
 

@@ -22,15 +22,16 @@ class Origins:
         self.removed: dict[bytes, int] = {}
         # Only for the keys that are not at their origins:
         self._by_position: dict[int, int] = {}
-        self._positions: dict[int, int] = {}
-        self._has_moves = False  # saves the lookups while those are empty
+        self._positions: dict[int, int] | None = None  # the inverse, from the first scan on
 
     def at(self, position: int) -> int:
         """Return the origin of the key at a position."""
-        return self._by_position.get(position, position) if self._has_moves else position
+        return self._by_position.get(position, position) if self._by_position else position
 
     def position_of(self, origin: int, size: int) -> int:
         """Return the position of the key with this origin; -1 if it has been removed."""
+        if self._positions is None:
+            self._positions = {moved: at for at, moved in self._by_position.items()}
         is_in_place = origin < size and origin not in self._by_position
         return origin if is_in_place else self._positions.get(origin, -1)
 
@@ -42,9 +43,11 @@ class Origins:
 
     def claim(self, key: bytes) -> int:
         """Return the origin of a key that is being added."""
-        origin = self.removed.pop(key, self.end)
-        if origin == self.end:
+        origin = self.removed.get(key)  # compiled, `pop` costs more than two lookups
+        if origin is None:
             self.end += 1
+            return self.end - 1
+        del self.removed[key]
         return origin
 
     def take(self, position: int) -> int:
@@ -52,12 +55,13 @@ class Origins:
         origin = self.at(position)
         if origin != position:
             del self._by_position[position]
-            del self._positions[origin]
+            if self._positions is not None:
+                del self._positions[origin]
         return origin
 
     def put(self, position: int, origin: int) -> None:
         """Note the origin of the key that has arrived at a position."""
         if origin != position:
             self._by_position[position] = origin
-            self._positions[origin] = position
-            self._has_moves = True
+            if self._positions is not None:
+                self._positions[origin] = position

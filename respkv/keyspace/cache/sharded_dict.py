@@ -37,6 +37,10 @@ class ShardedDict(Generic[K, V]):
         self._shard(key)[key] = value
         self._sharded += 1
 
+    def replace(self, key: K, value: V) -> None:
+        """Store a key that is present."""
+        (self._shard(key) if self._sharded and key not in self._first else self._first)[key] = value
+
     def remove(self, key: K) -> None:
         """Remove a key that is present."""
         if self._sharded and key not in self._first:
