@@ -102,7 +102,7 @@ _declare_counted(
     NO_COUNT,
     flags=ADDS_UP,
 )
-_declare_counted(b"LINDEX", selections.by_index, REPLIES, NO_COUNT, flags=ADDS_UP)
+_declare_counted(b"LINDEX", selections.at_index, REPLIES, NO_COUNT, flags=ADDS_UP)
 _declare_counted(b"SPOP", selections.counted, REPLIES, 3, 1, ADDS_UP)
 _declare_counted(b"XREADGROUP", selections.stream_read, STREAMS)
 _declare_counted(b"XAUTOCLAIM", selections.claimed, STREAMS)

@@ -158,10 +158,18 @@ def scanned(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
 
 
 def by_index(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
-    """Select as LRANGE, LINDEX and GETRANGE do."""
+    """Select as LRANGE and GETRANGE do."""
     size = sizes.of(keys[0])
-    start, end = bounds(size.count, parse_int64(argv[2]), parse_int64(argv[-1]))
+    start, end = bounds(size.count, parse_int64(argv[2]), parse_int64(argv[3]))
     return size.between(start, end)
+
+
+def at_index(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
+    """Select as LINDEX does."""
+    size, index = sizes.of(keys[0]), parse_int64(argv[2])
+    if isinstance(size.value, List) and -size.count <= index < size.count:
+        return Size(1, len(size.value.get(index % size.count)))
+    return size.part(1)
 
 
 def sorted_range(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
