@@ -20,7 +20,7 @@ from respkv.node.frontend.buffers.pacing import (
 )
 from respkv.node.frontend.buffers.query_buffer import CHUNK_BYTES
 from respkv.node.frontend.input import BLOCKED, DEFERRED, RUNNING, STREAMING
-from respkv.node.frontend.lookahead import asks_peers, uses_keyspace
+from respkv.node.frontend.lookahead import asks_peers, until_blocking, uses_keyspace
 from respkv.node.frontend.output import COUNTED_BYTES_MIN, ConnectionOutput
 from respkv.node.frontend.prefetch import probe_requests
 from respkv.node.node import Node
@@ -374,7 +374,7 @@ class Connection(ConnectionOutput):
                 self._waiting = waiting
                 return
         self.begin_input()
-        if waiting and not self._gathers and self._needs_pacing(waiting):
+        if waiting and not self._gathers and self._needs_pacing(until_blocking(waiting)):
             self._dispatch_paced(waiting)
         elif waiting or self._gathers:
             self._dispatch_all(waiting)

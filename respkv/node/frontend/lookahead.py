@@ -3,6 +3,7 @@
 from typing import Final
 
 from respkv.acl.prepared import PreparedPermissions
+from respkv.commands.common.blocking import may_wait
 from respkv.commands.generic.sort import is_logged
 from respkv.commands.routing import slot_of_command
 from respkv.commands.table import (
@@ -75,9 +76,27 @@ def describe(runs: list[Run]) -> Pipeline:
             writes = True
         elif not is_queued:
             pipeline.has_reads = True
+        if len(runs) > COMMANDS_MAX and not is_queued and _suspends(command, argvs[0]):
+            break
     pipeline.size = size
     pipeline.is_short = max(commands, len(runs)) <= COMMANDS_MAX and size <= BYTES_MAX
     return pipeline
+
+
+def until_blocking(runs: list[Run]) -> list[Run]:
+    """Return the runs up to an early blocking call, after which the connection resumes anew."""
+    for position in range(min(len(runs) - 1, COMMANDS_MAX)):
+        argv = runs[position][0][0]
+        command = lookup(argv[0])
+        if command is None or command.name == b"MULTI":
+            break
+        if _suspends(command, argv):
+            return runs[: position + 1]
+    return runs
+
+
+def _suspends(command: Command, argv: Argv) -> bool:
+    return command.flags & BLOCKING != 0 and command.accepts(len(argv)) and may_wait(command, argv)
 
 
 def has_publishing_script(argvs: list[Argv]) -> bool:
