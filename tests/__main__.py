@@ -17,6 +17,7 @@ GROUPS = {
     "Simulations": {
         "simulation": "tests.simulation.__main__",
         "gray": "tests.simulation.gray.__main__",
+        "health": "tests.simulation.health.seeds",
         "directed": "tests.simulation.gray.directed",
         "growth": "tests.simulation.growth",
         "many-nodes": "tests.cluster.placement.many_nodes",

@@ -110,7 +110,7 @@ BUGS = [
     PlantedBug(
         "planner: a live voter goes while a dead one stays",
         "consensus/reconfiguration.py",
-        [("    if is_down_staying and", "    if False and")],
+        [("rank(at) < rank(gone)", "False")],
         test="tests/consensus/test_reconfiguration.py",
     ),
     PlantedBug(

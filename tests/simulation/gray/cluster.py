@@ -74,9 +74,9 @@ class GrayCluster(Cluster):
     nodes: dict[int, GrayNode]  # type: ignore[assignment]
 
     def __init__(
-        self, seed: int, shapes: Sequence[Shape], scenario: Callable[["GrayCluster"], None]
+        self, seed: int, shapes: Sequence[Shape], scenario: Callable[[Any], None], spares: int = 0
     ) -> None:
-        super().__init__(seed, shapes=shapes, calm=True)
+        super().__init__(seed, shapes=shapes, spares=spares, calm=True)
         self.nodes = {number: GrayNode(self, number) for number in self.nodes}
         self._scenario = scenario
         self._probes: list[Probe] = []

@@ -39,22 +39,31 @@ SUBCOMMANDS = (
 class ScalingCluster(Cluster):
     """A cluster that receives random admin requests."""
 
-    def __init__(self, seed: int, shapes: Sequence[Shape] = ()) -> None:
-        super().__init__(seed, SPARES, shapes)
+    members_min = 3
+
+    def __init__(
+        self, seed: int, shapes: Sequence[Shape] = (), spares: int = SPARES, calm: bool = False
+    ) -> None:
+        super().__init__(seed, spares, shapes, calm)
         self.faults.wipes = self.faults.with_bit_flips = False
         self.faults.destructions = 0
-        self.world.after(FIRST_REQUEST, self._send_admin_request)
+        self.world.after(FIRST_REQUEST, self._keep_requesting)
 
-    def _send_admin_request(self) -> None:
+    def _keep_requesting(self) -> None:
         world = self.world
         if self.faults.over:
             return
-        world.after(world.between(*BETWEEN_REQUESTS_MS) * MILLISECOND, self._send_admin_request)
+        world.after(world.between(*BETWEEN_REQUESTS_MS) * MILLISECOND, self._keep_requesting)
+        self.send_admin_request()
+
+    def send_admin_request(self, subcommands: Sequence[str] = SUBCOMMANDS) -> None:
+        """Send one of these requests to a random node, with random arguments."""
+        world = self.world
         running = [node for node in self.nodes.values() if node.booted and not node.paused]
         if not running:
             return
         contact = running[world.rng.below(len(running))]
-        subcommand = SUBCOMMANDS[world.rng.below(len(SUBCOMMANDS))]
+        subcommand = subcommands[world.rng.below(len(subcommands))]
         members = contact.member.topology.members
         words = []
         if subcommand == "ADD":
@@ -79,11 +88,12 @@ class ScalingCluster(Cluster):
         contact.handle(lambda: contact.coordinator.metadata.submit(order, self._answered))
 
     def _may_remove(self, contact: SimulatedNode, number: int) -> bool:
-        """Return whether the node is up and three members would remain.
+        """Return whether the node is up and enough members would remain.
 
         The metadata leader may still consider it lost, and remove it without moving its replicas.
         """
-        return contact.member.view.nodes[number].up and len(self.topology().members) > 3
+        is_up = contact.member.view.nodes[number].up
+        return is_up and len(self.topology().members) > self.members_min
 
     def _answered(self, reply: Reply) -> None:
         self.world.count(

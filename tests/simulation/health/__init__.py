@@ -1,0 +1,1 @@
+"""Lasting gray failures under a random operator; `seeds.py` describes the run."""
