@@ -2,6 +2,7 @@
 
 A leader's report names the index that it has applied. The *lag* is the age of the oldest such index
 that a local voter has not yet stored and applied, or else the time that the report was on its way.
+A node that gets the reports of all its peers late lags too, even if it follows none of them.
 """
 
 import json
@@ -30,6 +31,7 @@ class HealthExchange:
         self._due_ms = 0
         self._pending: dict[int, list[tuple[int, int]]] = {}  # (time, index), by partition
         self._delay_ms: dict[int, int] = {}  # of the last report, by partition
+        self._peer_delay_ms: dict[int, int] = {}  # likewise, by sender
         self._peers: dict[int, tuple[int, int]] = {}  # the time of its last report, and its lag
         partitions.node_calls.handlers[HEALTH] = self._handle_report
 
@@ -39,7 +41,8 @@ class HealthExchange:
 
     def measure_lag(self, unavailable: set[int]) -> None:
         """Update `lag_ms`. A partition that is `unavailable` has no leader to lag behind."""
-        now_ms, self.lag_ms = self._runtime.monotonic_ms(), 0
+        now_ms, peers = self._runtime.monotonic_ms(), self._view.reachable_peers()
+        self.lag_ms = min([self._peer_delay_ms.get(at, 0) for at in peers], default=0)
         for partition, pending in list(self._pending.items()):
             replica = self._partitions.replicas.get(partition)
             if replica is None or partition in unavailable:
@@ -93,6 +96,7 @@ class HealthExchange:
         if sender in self._view.nodes:
             self._view.nodes[sender].report = HealthReport(*report[: len(HealthReport._fields)])
             self._peers[sender] = sent_ms, lag_ms
+            self._peer_delay_ms[sender] = now_ms - sent_ms
             self._note_indexes(sender, sent_ms, indexes)
 
     def _note_indexes(self, sender: int, sent_ms: int, indexes: list[tuple[int, int]]) -> None:

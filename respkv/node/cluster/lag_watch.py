@@ -15,6 +15,7 @@ class LagWatch:
 
     def __init__(self, node: Node) -> None:
         self.is_lagging = False
+        self.kept_pace_ms = 0  # when the lag was last below half the limit
         self._node = node
         self._late_ticks = 0
         self._good_ticks = 0
@@ -37,6 +38,8 @@ class LagWatch:
         has_just_stalled = self._stalled_ms is not None and now_ms - self._stalled_ms < 2 * limit_ms
         self._late_ticks = self._late_ticks + 1 if lag_ms >= limit_ms and not is_stalled else 0
         self._good_ticks = 0 if is_stalled or 2 * lag_ms >= limit_ms else self._good_ticks + 1
+        if 2 * lag_ms < limit_ms:
+            self.kept_pace_ms = now_ms
         if is_stalled and has_just_stalled and not self._was_stalled:
             self.is_lagging, self._needed_ticks = True, LEAVE_TICKS * limit_ms // LIMIT_MS_MIN
         elif self.is_lagging:
