@@ -68,10 +68,10 @@ class ScalingCluster(Cluster):
         words = []
         if subcommand == "ADD":
             waiting = [node for node in self.nodes.values() if node.alive and not node.booted]
-            chosen = [node.announced_id for node in waiting if node.announced_id]
+            chosen = [node.discovery.membership.node_id for node in waiting]
             chosen += [each.member.node_id for each in members.values() if each.state == DRAINED]
             for node in waiting:
-                self.machine_of[joined_node_number(node.announced_id or "0")] = node.id
+                self.machine_of[joined_node_number(node.discovery.membership.node_id)] = node.id
             if not chosen:
                 return
             words = [chosen[world.rng.below(len(chosen))]]
