@@ -72,6 +72,7 @@ class ClusterCoordinator:
         self._clocks.tick()
         self._read_reports.tick()
         self.early_replacement.tick()
+        member.retry_topology()
         member.rebalancer.tick(self.topology)
         member.children.tick(member.gossip.reports)
         member.splits.tick(self.topology, member.gossip.reports)

@@ -59,6 +59,7 @@ class ClusterMember(ClusterService):
             raise InvariantViolation("a confirmed membership without an initial cluster")
         self.member_list = MemberList(initial_cluster, membership.replacements)
         self.topology = topology = membership.stored_topology()
+        self._unsaved_topology: Topology | None = None  # the disk was full
         own_number = topology.number_of(node_id)
         if not own_number:
             raise ForeignDirectory(REMOVED.format(directory=discovery.directory, node_id=node_id))
@@ -185,7 +186,13 @@ class ClusterMember(ClusterService):
     def learn_topology(self, topology: Topology) -> None:
         """Apply a topology if its version is newer than the current one."""
         if topology.version > self.topology.version:
-            self._apply_topology(topology)
+            newest = max(topology, self._unsaved_topology or topology, key=lambda at: at.version)
+            self._unsaved_topology = None if self._apply_topology(newest) else newest
+
+    def retry_topology(self) -> None:
+        """Apply a topology for which the disk had no space. Peers do not announce it again."""
+        if self._unsaved_topology is not None:
+            self.learn_topology(self._unsaved_topology)
 
     def _apply_topology(self, topology: Topology) -> bool:
         """Persist a topology and apply it; return False if the disk is full."""
