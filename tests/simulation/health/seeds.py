@@ -144,6 +144,8 @@ def _check_repair(cluster: HealthCluster) -> None:
     if cluster.network.cut or [node.fault for node in failed] not in ([HUNG], [FULL]):
         return
     node, topology = failed[0], cluster.topology()
+    if node.fault == FULL and node.readiness != LAGGING:
+        return  # it still stores the log
     if len(set(topology.active()) - {node.number}) >= topology.replication_factor:
         cluster.world.count("repairs required")
         cluster.wait(lambda: not cluster.is_voter(node), SETTLE_MS, f"no repair of a {node.fault}")
