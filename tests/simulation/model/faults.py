@@ -78,6 +78,8 @@ class Faults:
         if pick(2) and not calm:
             self.limits.attached_elements = 4
             self.limits.saves_pages = self.world.seed % 11 > 3
+        if not calm and self.world.seed % 23 < 15:  # flat values instead of packed ones
+            self.limits.small_elements = 0
         self.cluster.workload.shares_counters = not calm and self.world.seed % 17 < 12
         if not calm and self.world.seed % 17 in (10, 11):  # it overflows, which may abort
             self.limits.changes_kept, self.cluster.workload.exact_watch_from = 8, NEVER

@@ -5,9 +5,11 @@ import sys
 from respkv.cluster import topology
 from respkv.consensus import raft
 from respkv.keyspace import keyspace, lazyfree
-from respkv.keyspace.cache import value_records
+from respkv.keyspace.cache import cache, value_records
 from respkv.keyspace.slots import PARTITIONS_MAX
 from respkv.keyspace.snapshots import unsaved
+from respkv.keyspace.types import hash as hash_type
+from respkv.keyspace.types import values, zset
 from respkv.keyspace.watch import recent_changes
 from respkv.node.admission import round_size
 from respkv.node.split import leader
@@ -39,6 +41,7 @@ class Limits:
         self.snapshot_chunk_bytes = SNAPSHOT_CHUNK_BYTES
         self.entry_bytes = ENTRY_BYTES
         self.attached_elements = ATTACHED_ELEMENTS
+        self.small_elements = values.SMALL_ELEMENTS  # larger hashes and sorted sets may be flat
         self.freed_at_once = FREED_AT_ONCE  # larger collections are freed lazily
         self.saves_pages = True  # False: collections are saved whole, as before `cluster upgrade`
         self.partitions = PARTITIONS_MAX
@@ -56,6 +59,8 @@ class Limits:
         for module in (writes, execution):
             vars(module)["ENTRY_BYTES_MAX"] = self.entry_bytes
         vars(value_records)["ATTACHED_ELEMENTS"] = self.attached_elements
+        for module in (cache, value_records, hash_type, zset):
+            vars(module)["SMALL_ELEMENTS"] = self.small_elements
         vars(lazyfree)["ELEMENTS_AT_ONCE"] = self.freed_at_once
         for module in (checkpointer, unsaved):
             vars(module)["PAGES_SEMANTICS"] = PAGES_SEMANTICS if self.saves_pages else sys.maxsize
