@@ -206,7 +206,7 @@ class HealthMonitor:
 
         def ended(has_succeeded: bool) -> None:
             self._reads.pop(partition, None)
-            if has_succeeded and runtime.monotonic_ms() - began_ms <= self._timeout_ms:
+            if has_succeeded and runtime.monotonic_ms() - began_ms <= self._lag.limit_ms / 2:
                 self._behind.discard(partition)
                 self.update_readiness()
 
