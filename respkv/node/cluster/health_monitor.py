@@ -233,7 +233,9 @@ class HealthMonitor:
             self._yields = False
         elif self._yields:
             self._yields = exchange.has_ready_peer() or not exchange.is_supported
-        elif exchange.has_ready_peer(fresh_ms, lag.limit_ms / 2) or not exchange.is_supported:
+        elif not lag.is_recovering and (
+            exchange.has_ready_peer(fresh_ms, lag.limit_ms / 2) or not exchange.is_supported
+        ):
             self._yields = True
             if lag.is_lagging:
                 self._node.tracking.invalidate_all()

@@ -27,6 +27,11 @@ class LagWatch:
     def limit_ms(self) -> int:
         return max(LIMIT_MS_MIN, 2 * int(self._node.config["cluster-election-timeout-ms"]))
 
+    @property
+    def is_recovering(self) -> bool:
+        """Whether the node keeps pace again, and only the hysteresis makes it lagging."""
+        return self.is_lagging and self._good_ticks > 0
+
     def tick(self, lag_ms: int, is_catching_up: bool) -> None:
         """A lag that began with a start or an outage ends as soon as the node has caught up."""
         alarms, limit_ms, now_ms = (
