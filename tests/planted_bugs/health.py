@@ -94,4 +94,52 @@ BUGS = [
         [('"lsn": lsn,', '"lsn": self._node.runtime.wal.next_lsn - 1,')],
         scenario="unsynced-tail",
     ),
+    PlantedBug(
+        "health: a hung disk counts as a voter",
+        "cluster/health.py",
+        [("Condition(DISK_STALLED, 0, DOWN", "Condition(DISK_STALLED, VOTE | RECEIVE, GOOD")],
+        simulation="tests health --fault hung",
+    ),
+    PlantedBug(
+        "health: a hung disk is not repaired",
+        "cluster/health.py",
+        [("worst.rank == DOWN or", "UNREACHABLE in names or")],
+        simulation="tests health --fault hung",
+    ),
+    PlantedBug(
+        "health: a full disk counts towards tolerance",
+        "cluster/health.py",
+        [("Condition(DISK_FULL, SERVE,", "Condition(DISK_FULL, VOTE | SERVE,")],
+        simulation="tests health --fault full",
+    ),
+    PlantedBug(
+        "health: both ends of a cut link count",
+        "cluster/health.py",
+        [("names.append(LINK_CUT)", "pass")],
+        simulation="tests health --fault cut",
+    ),
+    PlantedBug(
+        "health: late reports keep a node ready",
+        "node/cluster/health_monitor.py",
+        [("min(fresh_ms, lag.kept_pace_ms + 2 * INTERVAL_MS)", "fresh_ms")],
+        simulation="tests health --fault falling",
+    ),
+    PlantedBug(
+        "health: all lagging nodes are unready",
+        "node/cluster/health_monitor.py",
+        [("LAGGING if self._yields else OVERLOADED", "LAGGING")],
+        simulation="tests health --fault all",
+    ),
+    PlantedBug(
+        "health: ready between the stalls of a disk",
+        "node/cluster/lag_watch.py",
+        [("self._good_ticks < self._needed_ticks", "False")],
+        simulation="tests health --fault stalling",
+    ),
+    PlantedBug(
+        "health: a slow node is never promoted",
+        "node/cluster/health_monitor.py",
+        [("began_ms <= self._lag.limit_ms / 2", "began_ms <= TICK_MS")],
+        simulation="tests health --fault distant",
+    ),
 ]

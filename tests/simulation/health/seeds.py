@@ -32,6 +32,7 @@ KINDS = (*FAULTS, HUNG, CUT, ALL_BEHIND)
 SECONDS_MAX = 150  # virtual; a seed usually ends after 20 to 30 s
 DETECTION_MS = {BEHIND: 10_000, STALLING: 8000}
 OTHER_DETECTION_MS = 3000
+RECOVERY_MS = 5000
 SAMPLE_MS = 100
 MOVES_MS = 30_000
 REPLICATED_SUBCOMMANDS = ("ADD", "ADD", "REMOVE", "REMOVE", "REMOVE", "CANCEL")
@@ -78,6 +79,13 @@ def all_behind(cluster: HealthCluster) -> None:
         cluster.sleep(SAMPLE_MS)
         states = [node.readiness for node in members]
         expect("ready" in states, f"lag alone makes all nodes unready: {states}")
+    for node in members:
+        node.recover()
+    cluster.sleep(1000)
+    ready = [node for node in members if node.readiness == "ready"]
+    for _ in range(RECOVERY_MS // SAMPLE_MS):
+        cluster.sleep(SAMPLE_MS)
+        expect(all(at.readiness == "ready" for at in ready), "readiness flaps after an overload")
     _heal(cluster)
 
 
@@ -98,6 +106,8 @@ def _check_readiness(cluster: HealthCluster, duration_ms: int) -> None:
         shown = f"node {node.id} ({node.fault or 'no fault'}): {[at for at, _ in groupby(states)]}"
         outages = sum(not is_ready for is_ready, _ in groupby(states, "ready".__eq__))
         expect(outages <= 2, f"readiness flaps at {shown}")  # the first stall may be the only one
+        if LAGGING in states and node.fault in (STALLING, BEHIND) and node.id not in cut:
+            expect("ready" not in states[states.index(LAGGING) :], f"readiness flaps at {shown}")
         if node.fault in (HUNG, STALLING, BEHIND):
             expect(
                 states[-1] != "ready" or node.id in cut, f"cannot keep pace, but is ready: {shown}"
