@@ -70,12 +70,19 @@ def lasting_faults(cluster: HealthCluster) -> None:
 
 
 def all_behind(cluster: HealthCluster) -> None:
-    """Every node lags, as under overload: some node stays ready."""
-    members = cluster.members()
+    """Every node lags, as under overload: some node stays ready.
+
+    Writes keep arriving at the leaders. An idle group would lose its leader once a round trip takes
+    longer than the election timeout, and its nodes would rightly be unready.
+    """
+    members, partitions = cluster.members(), range(cluster.partitions)
+    probes = {cluster.new_key(at): cluster.connect(cluster.leader(at)) for at in partitions}
     for node in cluster.shuffled(members):
         node.inject(BEHIND, node)
         cluster.sleep(0, 300)
     for _ in range(DETECTION_MS[BEHIND] // SAMPLE_MS):
+        for key, probe in probes.items():
+            probe.send(f"SET {key} value")
         cluster.sleep(SAMPLE_MS)
         states = [node.readiness for node in members]
         expect("ready" in states, f"lag alone makes all nodes unready: {states}")
