@@ -206,7 +206,7 @@ class HealthMonitor:
 
         def ended(has_succeeded: bool) -> None:
             self._reads.pop(partition, None)
-            if has_succeeded and runtime.monotonic_ms() - began_ms <= self._timeout_ms:
+            if has_succeeded and runtime.monotonic_ms() - began_ms <= self._lag.limit_ms / 2:
                 self._behind.discard(partition)
                 self.update_readiness()
 
@@ -227,11 +227,15 @@ class HealthMonitor:
         exchange, lag = self._exchange, self._lag
         exchange.measure_lag(self._unavailable)
         lag.tick(exchange.lag_ms, is_catching_up=bool(self._behind))
+        if lag.is_lagging:  # reports may be as late as the log
+            fresh_ms = min(fresh_ms, lag.kept_pace_ms + 2 * INTERVAL_MS)
         if not (lag.is_lagging or (self._has_only_stalled and self._behind)):
             self._yields = False
         elif self._yields:
             self._yields = exchange.has_ready_peer() or not exchange.is_supported
-        elif exchange.has_ready_peer(fresh_ms, lag.limit_ms / 2) or not exchange.is_supported:
+        elif not lag.is_recovering and (
+            exchange.has_ready_peer(fresh_ms, lag.limit_ms / 2) or not exchange.is_supported
+        ):
             self._yields = True
             if lag.is_lagging:
                 self._node.tracking.invalidate_all()
