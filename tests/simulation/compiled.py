@@ -51,7 +51,7 @@ SIMULATOR_MODULES = sorted(
     path.relative_to(ROOT).as_posix()
     for path in Path(__file__).parent.rglob("[!_]*.py")
     if not path.name.startswith("test_")
-    and path.parent.name not in ("gray", "resending")
+    and path.parent.name not in ("gray", "health", "resending")
     and path.stem
     not in (
         "commands",
