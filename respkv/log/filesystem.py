@@ -20,6 +20,18 @@ LEFT_BEHIND_SECONDS: Final = 60.0
 _NO_DIRECTORY_SYNC: Final = (errno.EACCES, errno.EPERM, errno.EINVAL, errno.EROFS)
 
 
+def wait_for_lock(fd: int) -> str:
+    """Take a directory's lock, or return its owner. A killed server holds it for a moment longer."""
+    began = time.monotonic()
+    while not system.try_lock(fd):
+        owner = system.read_at(fd, 32, 0).decode(errors="replace").strip()
+        has_exited = owner.isdigit() and not system.is_alive(int(owner))
+        if time.monotonic() - began > (LEFT_BEHIND_SECONDS if has_exited else KILLED_SECONDS):
+            return owner or "unknown"
+        time.sleep(0.01)
+    return ""
+
+
 class RealFileSystem:
     """The operating system's file system."""
 
@@ -51,18 +63,12 @@ class RealFileSystem:
     def lock(self, directory: str) -> None:
         """Lock the directory until `unlock` or process exit."""
         fd = system.open(os.path.join(directory, "lock"), os.O_RDWR | os.O_CREAT)
-        began = time.monotonic()
-        while not system.try_lock(fd):
-            owner = system.read_at(fd, 32, 0).decode(errors="replace").strip()
-            has_exited = owner.isdigit() and not system.is_alive(int(owner))
-            timeout_seconds = LEFT_BEHIND_SECONDS if has_exited else KILLED_SECONDS
-            if time.monotonic() - began > timeout_seconds:
-                os.close(fd)
-                raise DirectoryLocked(
-                    f"{directory} is in use by another server (process {owner or 'unknown'} or one "
-                    "of its children): stop that server, or choose another directory with --dir"
-                )
-            time.sleep(0.01)
+        if owner := wait_for_lock(fd):
+            os.close(fd)
+            raise DirectoryLocked(
+                f"{directory} is in use by another server (process {owner} or one "
+                "of its children): stop that server, or choose another directory with --dir"
+            )
         os.ftruncate(fd, 0)
         system.write_at(fd, b"%d\n" % os.getpid(), 0)
         self._locks[directory] = fd

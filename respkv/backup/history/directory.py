@@ -25,7 +25,7 @@ from respkv.log.directory import has_identity, holds_data, refuse_missing_log, s
 from respkv.log.entry_index import EntryIndex
 from respkv.log.file_io import RealFile
 from respkv.log.files import join
-from respkv.log.filesystem import RealFileSystem
+from respkv.log.filesystem import RealFileSystem, wait_for_lock
 from respkv.log.records import (
     BATCH_HEADER,
     Batch,
@@ -194,7 +194,7 @@ class DataDirectory:
         except FileNotFoundError:
             return
         resources.callback(os.close, fd)
-        if not system.try_lock(fd):
+        if wait_for_lock(fd):
             raise BackupError(
                 f"{self.path} is in use by a running server: stop it first, or copy its data with "
                 "respkv backup create"
