@@ -49,17 +49,17 @@ def build_wheel(wheel_directory, config_settings=None, metadata_directory=None):
         return build()
     from library import with_library
 
-    _tell("compiling respkv, which takes a few minutes. RESPKV_COMPILE=0 skips this")
+    _print_notice("compiling respkv, which takes a few minutes. RESPKV_COMPILE=0 skips this")
     try:
         return with_library(build, with_profile=COMPILE_SETTING == "pgo")
     except (Exception, SystemExit) as error:
         if MUST_COMPILE:
             raise
-        _tell(f"not compiled, so respkv will be slower: {error}")
+        _print_notice(f"not compiled, so respkv will be slower: {error}")
         return build()
 
 
-def _tell(message: str) -> None:
+def _print_notice(message: str) -> None:
     """Print a message, also on the terminal: installers hide the output of a successful build."""
     print(message, file=sys.stderr)
     if not sys.stderr.isatty():
