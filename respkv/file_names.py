@@ -29,6 +29,8 @@ ENGINE_FILE: Final = re.compile(
 KEPT_LOG: Final = re.compile(f"backup-log-({_NUMBER})-({_HEX_16})-({_HEX_16})")
 SEARCH_INDEX: Final = re.compile(r"search-[0-9a-f]{32}(?:\.tmp)?")  # by content
 PROCESS_DIRECTORY: Final = re.compile("process-([1-9][0-9]*)")
+SHARED_DIRECTORY: Final = ".respkv-shared"  # see `embedded/shared/files.py`
+SHARED_USER: Final = re.compile(f"user-{_HEX_16}")  # in that directory
 
 # A state that is being written, received or deleted. Each drop of its partition adds a suffix.
 UNFINISHED_STATE: Final = re.compile(rf"{_STATE}(?:(?:\.(?:old|export|{_HEX}))?\.new)+")

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from functools import partial
-from typing import Any
+from typing import Any, Literal, overload
 
 import redis.asyncio
 import redis.asyncio.cluster
@@ -27,9 +27,21 @@ from respkv.client.url import CONNECT_SECONDS, probe_settings, shows_cluster_mod
 from respkv.client.versions import check_redis_py
 
 
+@overload
+async def connect_async(
+    url: str, *, cluster: Literal[False], retry_seconds: float = ..., **settings: Any
+) -> redis.asyncio.Redis: ...
+@overload
+async def connect_async(
+    url: str, *, cluster: Literal[True], retry_seconds: float = ..., **settings: Any
+) -> redis.asyncio.RedisCluster: ...
+@overload
+async def connect_async(
+    url: str, *, cluster: bool | None = None, retry_seconds: float = ..., **settings: Any
+) -> redis.asyncio.Redis | redis.asyncio.RedisCluster: ...
 async def connect_async(
     url: str, *, cluster: bool | None = None, retry_seconds: float = RETRY_SECONDS, **settings: Any
-) -> Any:
+) -> redis.asyncio.Redis | redis.asyncio.RedisCluster:
     """Like `respkv.connect`, for `redis.asyncio`. Close the client with `await client.aclose()`."""
     check_redis_py()
     if cluster is None:
@@ -47,10 +59,11 @@ async def connect_async(
     kind = connection_class(manager.connection_kwargs["connection_class"], retries, Rotation([]))
     manager.connection_kwargs["connection_class"] = kind
     manager.startup_nodes.clear()
-    return await _run(Request(retries), client.initialize)
+    initialized: RedisCluster = await _run(Request(retries), client.initialize)
+    return initialized
 
 
-def _plain(url: str, retries: Retries, settings: dict[str, Any]) -> Any:
+def _plain(url: str, retries: Retries, settings: dict[str, Any]) -> redis.asyncio.Redis:
     url, addresses = split_url(url)
     settings = {**parse_url(url), **settings}
     base = settings.get("connection_class", redis.asyncio.Connection)

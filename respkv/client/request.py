@@ -12,6 +12,7 @@ from redis import exceptions
 
 from respkv.client.commands import SCRIPTS, Kind, kind_of
 from respkv.client.errors import MARKED_ID_SUFFIX, is_transient
+from respkv.client.real_time import real_seconds
 
 RETRY_SECONDS: Final = 30.0  # from the first failure
 PAUSE_SECONDS_MAX: Final = 0.5
@@ -213,8 +214,8 @@ class Request:
     def _is_overdue(self) -> bool:
         """Return whether the time for retries is over. The first call starts it."""
         if self._deadline:
-            return time.monotonic() >= self._deadline
-        self._deadline = time.monotonic() + self.retries.seconds
+            return real_seconds() >= self._deadline
+        self._deadline = real_seconds() + self.retries.seconds
         return False
 
     def _step_of(self, name: Name) -> int:

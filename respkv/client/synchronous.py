@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable
 from contextlib import closing
 from functools import partial
-from typing import Any
+from typing import Any, Literal, overload
 
 import redis
 import redis.cluster
@@ -29,9 +29,21 @@ from respkv.client.url import CONNECT_SECONDS, probe_settings, shows_cluster_mod
 from respkv.client.versions import check_redis_py
 
 
+@overload
+def connect(
+    url: str, *, cluster: Literal[False], retry_seconds: float = ..., **settings: Any
+) -> redis.Redis: ...
+@overload
+def connect(
+    url: str, *, cluster: Literal[True], retry_seconds: float = ..., **settings: Any
+) -> redis.RedisCluster: ...
+@overload
+def connect(
+    url: str, *, cluster: bool | None = None, retry_seconds: float = ..., **settings: Any
+) -> redis.Redis | redis.RedisCluster: ...
 def connect(
     url: str, *, cluster: bool | None = None, retry_seconds: float = RETRY_SECONDS, **settings: Any
-) -> Any:
+) -> redis.Redis | redis.RedisCluster:
     """Return a `redis.Redis` or `redis.RedisCluster` that applies each write once, despite retries.
 
     Args:
@@ -64,7 +76,9 @@ def connect(
         settings.pop(name, None)
     nodes = [redis.cluster.ClusterNode(*address) for address in addresses[1:]]
     settings.setdefault("dynamic_startup_nodes", False)
-    client = _run(Request(retries), partial(RedisCluster, url=url, startup_nodes=nodes, **settings))
+    client: RedisCluster = _run(
+        Request(retries), partial(RedisCluster, url=url, startup_nodes=nodes, **settings)
+    )
     client.retries = retries
     return client
 

@@ -4,16 +4,20 @@ import contextlib
 import json
 import os
 import subprocess
+import time
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
+from respkv.client.real_time import real_seconds
 from respkv.embedded.resources import HOST, kill_child, start_child
+from respkv.embedded.time_shift import TimeShift
 from respkv.keywords import directives
 from respkv.own_modules import run_module
 
 LOG_BYTES_SHOWN: Final = 1 << 20
+EXIT_POLL_SECONDS: Final = 0.004
 _WILDCARD_TO_LOOPBACK: Final = {"*": HOST, "0.0.0.0": HOST, "::*": "::1", "::": "::1"}
 
 
@@ -89,18 +93,18 @@ class Child:
         """Whether the node is running without any injected fault."""
         return self.is_responsive and not any(self.faults().values())
 
-    def launch(self) -> None:
+    def launch(self, shift: TimeShift) -> None:
         """Start the process, without waiting until it is ready."""
         self.end()
         with self._log.open("ab") as log:
             self.process = start_child(run_module("respkv.embedded.inside"), log)
-        self._write([self._arguments, self.faults()])
+        self._write([self._arguments, self.faults(), shift])
 
     def end(self, seconds: float = 0) -> None:
         """Wait up to `seconds` for the process to exit, then kill it."""
-        if self.process is not None:
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                self.process.wait(seconds)
+        deadline = real_seconds() + seconds
+        while self.is_alive and real_seconds() < deadline:
+            time.sleep(EXIT_POLL_SECONDS)
         if self.is_alive:
             with contextlib.suppress(OSError), self._log.open("a") as log:
                 print("killed by the parent process", file=log)
@@ -109,9 +113,10 @@ class Child:
             kill_child(process)
 
     def send(self, *request: object) -> None:
-        """Send a control request. Any request other than "pause" also resumes the node."""
+        """Send a control request. All but "pause" and "shift_time" also resume the node."""
         self._request_id += 1
-        self.is_paused = request[0] == "pause"
+        if request[0] != "shift_time":
+            self.is_paused = request[0] == "pause"
         self._write([self._request_id, *request])
 
     def read_reply(self) -> Any:

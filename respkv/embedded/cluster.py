@@ -6,15 +6,16 @@ import os
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, Self
+from typing import TYPE_CHECKING, Any, Final, Self, cast
 
 from respkv.embedded.child import Address, Child
-from respkv.embedded.group import LOG_LINES, TIMEOUT_SECONDS, Error, Group, leader
+from respkv.embedded.group import LOG_LINES, TIMEOUT_SECONDS, Error, Group
 from respkv.embedded.resources import HOST
 from respkv.embedded.service import Service
+from respkv.embedded.views import leader
 
 if TYPE_CHECKING:
-    import redis
+    import redis.asyncio
 
 PORTS_FILE: Final = "ports.json"  # ports are reused, so that the nodes' addresses stay the same
 URL_PORT_FILE: Final = "url-port"  # so that `url` stays the same too
@@ -86,6 +87,8 @@ class Cluster(Service):
         super().__init__(dir, options)
         if nodes < 1:
             raise ValueError(f"nodes={nodes}: a cluster needs at least one node")
+        if self._options.pop("shared", False):
+            raise ValueError("a Cluster cannot be shared: use a Server, or `respkv dev-cluster`")
         for name in DERIVED_OPTIONS:
             if name in self._options:
                 raise ValueError(f"{name} is derived from `nodes` and `replicated`; leave it out")
@@ -179,17 +182,19 @@ class Cluster(Service):
     def _client_target(self) -> Address | list[Child]:
         return self._address if self._is_replicated else self._group.children
 
-    def client(self, **settings: Any) -> Any:
+    def client(self, **settings: Any) -> "redis.Redis | redis.RedisCluster":
         """Return a new `redis.RedisCluster`, which is closed when the cluster stops.
 
         `settings` are passed to redis-py. With `replicated` the client is a `redis.Redis` that
         connects to `url`.
         """
-        return self._client(self._client_target, False, settings)
+        client = self._client(self._client_target, False, settings)
+        return cast("redis.Redis | redis.RedisCluster", client)
 
-    def async_client(self, **settings: Any) -> Any:
+    def async_client(self, **settings: Any) -> "redis.asyncio.Redis | redis.asyncio.RedisCluster":
         """Return an asyncio client like that of `client`. The caller must close it."""
-        return self._client(self._client_target, True, settings)
+        client = self._client(self._client_target, True, settings)
+        return cast("redis.asyncio.Redis | redis.asyncio.RedisCluster", client)
 
     def leader_of(self, key: str | bytes, timeout: float = TIMEOUT_SECONDS) -> Node:
         """Return the leader of a key, waiting until there is one that can reach a majority.
@@ -231,7 +236,9 @@ class Cluster(Service):
         return node
 
     def start(self, node: Node | int | None = None) -> Self:
-        """Start one node, or all nodes that are down, and wait until they accept commands.
+        """Start one node, or all nodes that are down, and wait until they are ready.
+
+        If a fault prevents that, such as a missing majority, wait until they have loaded their data.
 
         Raises:
             Error: an option is invalid, or a port or the directory is in use.

@@ -1,22 +1,21 @@
 """Fault injection inside an embedded node: cut links, latency, clock jumps and a full disk."""
 
 import asyncio
-import time
 from collections import defaultdict, deque
 from collections.abc import Callable
 from typing import Any
 
+from respkv.embedded.node_time import WallClock
 from respkv.log.spares import SPARES_TARGET
 from respkv.network.peer.transport import AcceptedProtocol
 from respkv.node.node import Node
-
-_real_time_ns = time.time_ns
 
 
 class Faults:
     """The active faults of this node. Peers are identified by their client ports."""
 
-    def __init__(self) -> None:
+    def __init__(self, wall: WallClock) -> None:
+        self._wall = wall
         self.disk_is_full = False
         self._clock_ns = 0
         self._cut: list[int] = []
@@ -34,10 +33,8 @@ class Faults:
                 connection.transport.abort()  # the peer reconnects and retransmits
         if self._cut or self._delays_ms:
             node.fault_hook.intercept = self._pass
-        self._clock_ns = round(wanted["clock_seconds"] * 1e9)
-        if self._clock_ns:
-            time.time_ns = lambda: _real_time_ns() + self._clock_ns
-            time.time = lambda: time.time_ns() / 1e9
+        before_ns, self._clock_ns = self._clock_ns, round(wanted["clock_seconds"] * 1e9)
+        self._wall.move(self._clock_ns - before_ns)
         self.disk_is_full = wanted["disk_is_full"] and not node.loading
         if self.disk_is_full:
             for _ in range(

@@ -7,63 +7,39 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any, Final, TypeVar
 
+from respkv.client.real_time import real_seconds
 from respkv.embedded.balancer import Balancer, usable_nodes
-from respkv.embedded.child import Child
+from respkv.embedded.child import Address, Child
 from respkv.embedded.resources import TempResources
+from respkv.embedded.time_shift import TimeShift
+from respkv.embedded.views import Settling, Views, are_led, can_be_ready, leader, partitions
 
 TIMEOUT_SECONDS: Final = 60.0
 POLL_SECONDS: Final = 0.004  # between polls
 STOP_SECONDS: Final = 30.0
 LOG_LINES: Final = 20
+CORRECTION_MS_MIN: Final = 5_000  # leaders log such a change of the time, and slew a small one
 
 Found = TypeVar("Found")
-Views = dict[Child, dict[str, Any]]  # see `ControlHandler.view`
 
 
 class Error(Exception):
     """An embedded server or cluster operation failed; the message gives the cause."""
 
 
-def _row(view: dict[str, Any], partition: int) -> dict[str, Any]:
-    """Return what a node knows of a partition; it may have missed the split that created it."""
-    rows: list[dict[str, Any]] = view["partitions"]
-    return rows[partition] if partition < len(rows) else {"leader": None, "voters": []}
-
-
-def _partitions(views: Views) -> range:
-    return range(max([len(view["partitions"]) for view in views.values()], default=1))
-
-
-def _majority(child: Child, partition: int, views: Views) -> list[Child]:
-    """Return the voters that `child` can reach, itself included; empty if not a majority."""
-    voters = _row(views[child], partition)["voters"]
-    reached = [other for other in views if other.port in voters and other.port not in child.cut]
-    return reached if child in reached and 2 * len(reached) > len(voters) else []
-
-
-def leader(partition: int, views: Views) -> Child | None:
-    """Return the partition's leader, if it is stable and known to every node that it reaches."""
-    for child, view in views.items():
-        voters = _majority(child, partition, views)
-        reached = [views[other] for other in views if other.port not in child.cut]
-        is_known = all(_row(seen, partition)["leader"] == child.port for seen in reached)
-        will_transfer = child.disk_is_full and not all(voter.disk_is_full for voter in voters)
-        if partition in view["serving"] and voters and is_known and not will_transfer:
-            return child
-    return None
-
-
 class Group:
     """The node processes of one `Service`. Fill `children` before calling `start`."""
 
-    def __init__(self, is_temporary: bool) -> None:
-        self.resources = TempResources()
+    def __init__(self, is_temporary: bool, shift: TimeShift, ports: Sequence[int] = ()) -> None:
+        self.resources = TempResources(ports)
+        self.shift = shift
         self.children: list[Child] = []
         self._balancer: Balancer | None = None
         self.is_temporary = is_temporary  # the data is deleted on stop
         self.needs_rebuild = False  # a flush is not enough: `reset` must rebuild the nodes
         self._partitions = 1
         self._request_lock = threading.Lock()
+        self._shift_lock = threading.RLock()
 
     def request(self, children: Sequence[Child], *request: object) -> list[Any]:
         """Send a control request to several nodes concurrently, and return their replies."""
@@ -76,6 +52,10 @@ class Group:
         """Return the nodes that are running and not paused."""
         return [child for child in self.children if child.is_responsive]
 
+    def addresses(self) -> list[Address]:
+        """Return each node's own address."""
+        return [child.address for child in self.children]
+
     def log(self, lines: int = LOG_LINES) -> str:
         """Return the last lines of each node's log."""
         return "\n".join(
@@ -84,22 +64,26 @@ class Group:
         )
 
     def wait(
-        self, check: Callable[[Views], Found | None], what: str, seconds: float = TIMEOUT_SECONDS
+        self,
+        check: Callable[[Views], Found | None],
+        what: str,
+        seconds: float = TIMEOUT_SECONDS,
+        request: str = "view",
     ) -> Found:
         """Poll the views of the ready nodes until `check` returns a true value; return it."""
-        deadline = time.monotonic() + seconds
+        deadline = real_seconds() + seconds
         while True:
-            found = check(self._poll())
+            found = check(self._poll(request))
             if found:
                 return found
-            if time.monotonic() > deadline:
+            if real_seconds() > deadline:
                 raise Error(f"timed out after {seconds:g} s waiting for {what}\n{self.log()}")
             time.sleep(POLL_SECONDS)
 
-    def _poll(self) -> Views:
+    def _poll(self, request: str = "view") -> Views:
         """Return the views of the ready nodes, and point the balancer at the usable ones."""
         asked = self.responsive()
-        replies = zip(asked, self.request(asked, "view"), strict=True)
+        replies = zip(asked, self.request(asked, request), strict=True)
         views = {child: view for child, view in replies if view}
         if self._balancer is not None:
             self._balancer.route(usable_nodes(self.children, leader(0, views)))
@@ -118,9 +102,9 @@ class Group:
             raise Error(f"the load balancer cannot listen on port {port}; free it: {reason}")
 
     def start(self, children: Sequence[Child]) -> None:
-        """Start the given nodes, and wait until they accept commands."""
+        """Start the given nodes, and wait until they are ready, unless a fault prevents that."""
 
-        def are_ready(views: Views) -> bool:
+        def have_loaded(views: Views) -> bool:
             for child in children:
                 if not child.is_alive:
                     raise Error(
@@ -131,13 +115,34 @@ class Group:
                     self._partitions = len(views[child]["partitions"])
             return all(child in views for child in children)
 
-        for child in children:
-            child.launch()
-        # Loading persistent data can take arbitrarily long.
-        self.wait(
-            are_ready, "the nodes to start", TIMEOUT_SECONDS if self.is_temporary else float("inf")
-        )
+        def awaited(views: Views) -> list[dict[str, Any]]:
+            return [views[child] for child in children if can_be_ready(child, views)]
+
+        def have_indexed(views: Views) -> bool:
+            return have_loaded(views) and not any(view["is_indexing"] for view in awaited(views))
+
+        def are_ready(views: Views) -> bool:
+            return have_loaded(views) and all(
+                view["is_ready"] and are_led(views) for view in awaited(views)
+            )
+
+        with self._shift_lock:
+            for child in children:
+                child.launch(self.shift)
+            # Loading persistent data can take arbitrarily long.
+            seconds = TIMEOUT_SECONDS if self.is_temporary else float("inf")
+            self.wait(have_indexed, "the nodes to start", seconds)
         self.send_faults()
+        self.wait(are_ready, "the nodes to become ready")
+
+    def start_stopped(self) -> None:
+        """Start the nodes that are not running."""
+        if stopped := [child for child in self.children if not child.is_alive]:
+            self.start(stopped)
+
+    def kill(self) -> None:
+        """Kill all nodes."""
+        self.end(self.children, gracefully=False)
 
     def end(self, children: Sequence[Child], gracefully: bool) -> None:
         """Stop the given nodes, either gracefully or as `kill -9` does."""
@@ -167,14 +172,6 @@ class Group:
 
     def wait_for_successors(self) -> None:
         """Wait until every partition that still has a majority has a leader."""
-
-        def are_led(views: Views) -> bool:
-            return all(
-                leader(partition, views) or not _majority(child, partition, views)
-                for child in views
-                for partition in _partitions(views)
-            )
-
         self.wait(are_led, "new leaders")
 
     def wait_until_healthy(self, seconds: float = TIMEOUT_SECONDS) -> None:
@@ -184,7 +181,7 @@ class Group:
         """
 
         def is_healthy(views: Views) -> bool:
-            leaders = [leader(partition, views) for partition in _partitions(views)]
+            leaders = [leader(partition, views) for partition in partitions(views)]
             if not all(child.is_fault_free for child in self.children):
                 return all(leaders)
             ports = [each and each.port for each in leaders]
@@ -196,6 +193,38 @@ class Group:
             )
 
         self.wait(is_healthy, "a leader for every key, which needs a majority of nodes", seconds)
+
+    # --- time --------------------------------------------------------------------------------
+
+    def advance_time(self, ms: int) -> None:
+        """Let time pass on all nodes, and wait for the effects."""
+        with self._shift_lock:
+            self._shift_time(self.shift.advanced(ms))
+
+    def restore_time(self) -> None:
+        """Set the wall clocks back to the real time. Keys keep their remaining TTL."""
+        with self._shift_lock:
+            if 0 < self.shift.wall_ms < CORRECTION_MS_MIN:
+                self._shift_time(self.shift._replace(wall_ms=-CORRECTION_MS_MIN))
+            self._shift_time(self.shift._replace(wall_ms=0))
+
+    def _shift_time(self, shift: TimeShift) -> None:
+        if shift == self.shift:
+            return
+        if os.getpid() != self.resources.owner:
+            raise Error("a fork cannot change the time of a server that is not shared")
+        self.request(self.responsive(), "finish_in_flight")
+        self.shift, self.needs_rebuild = shift, True
+        try:
+            self.request([child for child in self.children if child.is_alive], "shift_time", *shift)
+        finally:  # all event loops are held now, until the next request
+            self.request(self.responsive(), "settle")
+        settling = Settling()
+        self.wait(
+            lambda views: len(views) == len(self.responsive()) and settling.is_done(views),
+            "the new time to take effect",
+            request="settle",
+        )
 
     # --- healing and resetting ---------------------------------------------------------------
 
@@ -211,7 +240,7 @@ class Group:
             child.clear_faults()
             child.is_paused = False
         self.send_faults()
-        self.start([child for child in self.children if not child.is_alive])
+        self.start_stopped()
         self.wait_until_healthy()
 
     def reset(self) -> None:
@@ -227,6 +256,7 @@ class Group:
             # Rename first: a child process of the killed node may still write for a moment.
             gone = self.resources.directory / os.urandom(8).hex()
             shutil.rmtree(child.directory.rename(gone), ignore_errors=True)
+        self.shift = TimeShift()
         self.start(self.children)
         self.wait_until_healthy()
         self.needs_rebuild = False

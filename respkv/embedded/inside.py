@@ -24,11 +24,13 @@ from functools import partial
 from typing import IO, Any, Final
 
 from respkv.cli.server import server
-from respkv.cluster.health import SERVE, VOTE, condition_of
+from respkv.cluster.health import INDEXING, SERVE, VOTE, condition_of
 from respkv.commands.table import resolve_logged
 from respkv.config.options import OPTIONS
 from respkv.embedded.faults import Faults
 from respkv.embedded.full_disk import FullDisk
+from respkv.embedded.node_time import NodeTime, WallClock
+from respkv.embedded.time_shift import TimeShift
 from respkv.keyspace.positions.forgotten import TIMESTAMP_MIN
 from respkv.keyspace.slots import slot_of
 from respkv.log.filesystem import RealFileSystem
@@ -48,33 +50,43 @@ FLUSH: Final = [b"FLUSHALL"]
 class ControlHandler:
     """Each public coroutine handles the control request of its name, on the node's event loop."""
 
-    def __init__(self, node: Node, faults: Faults) -> None:
+    def __init__(self, node: Node, faults: Faults, time: NodeTime) -> None:
+        self._time = time
         self._node = node
         self._faults = faults
         self._loop = asyncio.get_running_loop()
         self._resumed = threading.Event()
+        self._resumed.set()
         self._settings_at_start: object = None
 
     def run(self, requests: IO[bytes], replies: IO[bytes]) -> None:
-        """Handle requests until the parent is gone, then exit. Any request ends a pause."""
+        """Handle requests until the parent is gone, then exit."""
         try:
             for line in requests:
                 number, name, *arguments = json.loads(line)
-                self._resumed.set()
-                answer = None
-                # Or the node is stopping
-                with contextlib.suppress(TimeoutError, RuntimeError, CancelledError):
-                    work = getattr(self, name)(*arguments)
-                    answer = asyncio.run_coroutine_threadsafe(work, self._loop).result(
-                        REQUEST_TIMEOUT_SECONDS
-                    )
-                if name == "pause":
-                    self._hold_loop()
+                answer = self._handle(name, arguments)
                 replies.write(json.dumps([number, answer]).encode() + b"\n")
         except Exception:
             logger.exception("a control request from the parent process failed")
         finally:
             os._exit(1)
+
+    def _handle(self, name: str, arguments: list[Any]) -> object:
+        """Run a request. "shift_time" holds the event loop, and any other request resumes it."""
+        answer = None
+        # Or the node is stopping
+        with contextlib.suppress(TimeoutError, RuntimeError, CancelledError):
+            if name == "shift_time":
+                if self._resumed.is_set():
+                    self._hold_loop()
+                self._time.wanted = TimeShift(*arguments)
+                return None
+            self._resumed.set()
+            work = asyncio.run_coroutine_threadsafe(getattr(self, name)(*arguments), self._loop)
+            answer = work.result(REQUEST_TIMEOUT_SECONDS)
+        if name == "pause":
+            self._hold_loop()
+        return answer
 
     def _hold_loop(self) -> None:
         """Block the event loop; unlike SIGSTOP, this is portable and notices the parent's exit."""
@@ -84,17 +96,27 @@ class ControlHandler:
         def hold() -> None:
             is_held.set()
             resumed.wait()
+            self._time.apply()  # before any message of a peer that has the new time
 
         self._loop.call_soon_threadsafe(hold)
         is_held.wait(REQUEST_TIMEOUT_SECONDS)
 
     async def pause(self) -> None:
-        """Log the pause; `run` then blocks the event loop until the next request."""
+        """Log the pause; `_handle` then blocks the event loop until the next request."""
         logger.warning("paused by the parent process")
 
     async def set_faults(self, faults: dict[str, Any]) -> None:
         """Replace the active faults."""
         self._faults.apply(self._node, faults)
+
+    async def finish_in_flight(self) -> None:
+        """Prepare for "shift_time"."""
+        await self._time.finish_in_flight()
+
+    async def settle(self) -> dict[str, Any] | None:
+        """Return the `view`, with the progress of what "shift_time" has made due."""
+        view = await self.view()
+        return view and view | self._time.settle()
 
     async def stop(self) -> None:
         """Shut down gracefully: finish pending work, sync, and exit with status 0."""
@@ -133,6 +155,8 @@ class ControlHandler:
             "serving": [replica.partition for replica in node.replicas() if replica.serving],
             "reached": reached,
             "reclaims": node.cluster is None or node.cluster.view.reclaims_leadership,
+            "is_ready": not node.readiness.reason(False),
+            "is_indexing": INDEXING in node.readiness.conditions(False),
             "working_nodes": working,
             "password": node.users.credentials(follows_acl=False).login,
         }
@@ -170,21 +194,23 @@ class ControlHandler:
 
 
 def main() -> int:
-    """Run the server with the options and faults from the first line of input."""
+    """Run the server with the options, faults and time shift from the first line of input."""
     # Not sys.stdin: a thread blocked on it would keep the interpreter from exiting.
     requests, replies = os.fdopen(os.dup(0), "rb"), os.fdopen(os.dup(1), "wb", buffering=0)
     os.dup2(2, 1)  # output of the HTTP process goes to the log
     with open(os.devnull, "rb") as nothing:
         os.dup2(nothing.fileno(), 0)
-    arguments, wanted = json.loads(requests.readline())
+    arguments, wanted, totals = json.loads(requests.readline())
     for name in list(os.environ):  # these variables are meant for other servers, such as production
         if name.startswith("RESPKV_") and name != "RESPKV_COMPILED":
             del os.environ[name]
-    faults = Faults()
+    wall, shift = WallClock(), TimeShift(*totals)
+    wall.move(1_000_000 * shift.wall_ms)
+    faults = Faults(wall)
 
     def begun(node: Node) -> None:
         faults.apply(node, wanted)
-        run = ControlHandler(node, faults).run
+        run = ControlHandler(node, faults, NodeTime(node, wall, shift)).run
         threading.Thread(target=run, args=(requests, replies), daemon=True).start()
 
     disk = FullDisk(RealFileSystem(), lambda: faults.disk_is_full)

@@ -8,12 +8,15 @@ import socket
 import subprocess
 import sys
 import tempfile
+from collections.abc import Sequence
 from pathlib import Path
 from typing import IO, Final
 
 HOST: Final = "127.0.0.1"
 # Below the ephemeral range, so that no outgoing connection takes a port while its node is down.
 PORTS: Final = range(12_000, 32_000)
+
+_LAUNCHER: Final = "import os, subprocess, sys; child = subprocess.Popen(sys.argv[1:]); os._exit(0)"
 
 _children: set["subprocess.Popen[bytes]"] = set()
 
@@ -30,6 +33,13 @@ def start_child(command: list[str], errors: IO[bytes] | int) -> "subprocess.Pope
     )
     _children.add(child)
     return child
+
+
+def start_detached(command: list[str]) -> str:
+    """Start a program that is not our child and may outlive us; return its output, once closed."""
+    launcher = start_child([sys.executable, "-ISc", _LAUNCHER, *command], subprocess.STDOUT)
+    _children.discard(launcher)
+    return launcher.communicate()[0].decode(errors="replace")
 
 
 def kill_child(child: "subprocess.Popen[bytes]") -> None:
@@ -55,7 +65,9 @@ if hasattr(os, "register_at_fork"):
 class TempResources:
     """A temporary directory and port reservations, held until `close`."""
 
-    def __init__(self) -> None:
+    def __init__(self, ports: Sequence[int]) -> None:
+        self.ports = list(ports)  # the results of `free_port`, in order
+        self._ports_used = 0
         self.owner = os.getpid()
         self.directory = Path(tempfile.gettempdir(), f"respkv-{os.urandom(8).hex()}")
         sweeper = [sys.executable, "-IS", str(Path(__file__).with_name("sweeper.py"))]
@@ -63,20 +75,35 @@ class TempResources:
         self._claims: list[socket.socket] = []
         self.directory.mkdir(0o700)
 
-    def free_port(self) -> int:
-        """Return a free TCP port, reserved against other callers in any process.
+    def reserve(self, port: int) -> bool:
+        """Reserve a TCP port against other callers in any process; return False if it is taken.
 
         The reservation is a bound UDP socket with the same number, so it holds while a node is
         down.
         """
         claim = socket.socket(type=socket.SOCK_DGRAM)
+        try:
+            claim.bind((HOST, port))
+            socket.create_server((HOST, port)).close()
+        except OSError:
+            claim.close()
+            return False
         self._claims.append(claim)
+        return True
+
+    def free_port(self) -> int:
+        """Return a reserved port: the next of an earlier start, or else a free one."""
+        if self._ports_used < len(self.ports):
+            self.reserve(self.ports[self._ports_used])  # if it is taken, the node reports that
+        else:
+            self.ports.append(self._reserve_any())
+        self._ports_used += 1
+        return self.ports[self._ports_used - 1]
+
+    def _reserve_any(self) -> int:
         rng = random.SystemRandom()  # tests may seed the global rng identically in all workers
         for _ in PORTS:
-            port = rng.choice(PORTS)
-            with socket.socket() as probe, contextlib.suppress(OSError):
-                probe.bind((HOST, port))
-                claim.bind((HOST, port))
+            if self.reserve(port := rng.choice(PORTS)):
                 return port
         raise OSError(f"no free port from {PORTS[0]} to {PORTS[-1]}; choose one with port=")
 

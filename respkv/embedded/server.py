@@ -1,14 +1,16 @@
 """`respkv.Server`: an embedded standalone server."""
 
 import os
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from respkv.embedded.child import Child
-from respkv.embedded.group import Group
-from respkv.embedded.service import Service
+from respkv.embedded.group import Error, Group
+from respkv.embedded.service import Nodes, Service
 
 if TYPE_CHECKING:
     import redis.asyncio
+
+_LOCKED: Final = "is in use by another server"  # in the log, from `DirectoryLocked`
 
 
 class Server(Service):
@@ -18,11 +20,36 @@ class Server(Service):
             server.client().set("key", "value")
 
     `options` are those of `respkv server`, with `_` for `-`. Without `dir` the data is temporary,
-    and without `port` a free port is chosen.
+    and without `port` a free port is chosen. With `shared`, all processes that name the same `dir`
+    use one server, which stops after the last of them.
     """
 
-    def __init__(self, *, dir: str | os.PathLike[str] | None = None, **options: Any) -> None:  # noqa: A002
+    def __init__(
+        self,
+        *,
+        dir: str | os.PathLike[str] | None = None,  # noqa: A002
+        shared: bool = False,
+        **options: Any,
+    ) -> None:
         super().__init__(dir, options)
+        if shared and dir is None:
+            raise ValueError("shared=True needs `dir`, by which the processes find the server")
+        self._is_shared = shared
+
+    def _start_nodes(self) -> Nodes:
+        try:
+            if self._is_shared and self._directory is not None:
+                from respkv.embedded.shared.user import SharedServer
+
+                return SharedServer(self._directory, self._options)
+            return super()._start_nodes()
+        except Error as error:
+            if _LOCKED not in str(error):
+                raise
+            raise Error(
+                f"{error}\nTo use one server from several processes, pass shared=True to every "
+                "respkv.Server with this dir."
+            ) from None
 
     def _children(self, group: Group) -> list[Child]:
         resources = group.resources
@@ -41,6 +68,14 @@ class Server(Service):
         client = self._client(self._address, True, settings)
         return cast("redis.asyncio.Redis", client)
 
+    def connect(self, **settings: Any) -> "redis.Redis":
+        """Return a `respkv.connect` client, which is closed with the server."""
+        return cast("redis.Redis", super().connect(**settings))
+
+    async def connect_async(self, **settings: Any) -> "redis.asyncio.Redis":
+        """Return a `respkv.connect_async` client. The caller must close it."""
+        return cast("redis.asyncio.Redis", await super().connect_async(**settings))
+
     def kill(self) -> None:
         """Kill the process as `kill -9` does. `start` restarts it with the same data and port."""
-        self._group.end(self._group.children, gracefully=False)
+        self._nodes.kill()

@@ -3,12 +3,30 @@
 import os
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
+from datetime import timedelta
 from pathlib import Path
-from typing import Any, Self
+from typing import TYPE_CHECKING, Any, Protocol, Self, cast
 from weakref import WeakSet
 
 from respkv.embedded.child import Address, Child
 from respkv.embedded.group import LOG_LINES, Error, Group
+from respkv.embedded.time_shift import TimeShift, duration_ms
+
+if TYPE_CHECKING:
+    import redis.asyncio
+
+
+class Nodes(Protocol):
+    """The nodes of a started service: a `Group`, which documents the methods, or a shared server."""
+
+    def addresses(self) -> list[Address]: ...
+    def log(self, lines: int) -> str: ...
+    def start_stopped(self) -> None: ...
+    def kill(self) -> None: ...
+    def heal(self) -> None: ...
+    def advance_time(self, ms: int) -> None: ...
+    def restore_time(self) -> None: ...
+    def close(self) -> None: ...
 
 
 class Service(ABC):
@@ -25,7 +43,8 @@ class Service(ABC):
         }
         if "daemonize" in self._options:
             raise ValueError("daemonize is not supported for an embedded server; leave it out")
-        self._running: Group | None = None
+        self._running: Nodes | None = None
+        self._previous: Group | None = None  # the next start reuses its ports and its time
         self._ran_before: list[bool] = []  # one item per open `with` block
         self._clients: WeakSet[Any] = WeakSet()
 
@@ -35,6 +54,11 @@ class Service(ABC):
 
     @property
     def _group(self) -> Group:
+        """The nodes of a service that is not shared."""
+        return cast(Group, self._nodes)
+
+    @property
+    def _nodes(self) -> Nodes:
         if self._running is None:
             raise Error(f"this {type(self).__name__} is not running: use `with`, or call start()")
         return self._running
@@ -47,13 +71,13 @@ class Service(ABC):
     @property
     def _address(self) -> Address:
         """The address in `url`."""
-        return self._group.children[0].address
+        return self._nodes.addresses()[0]
 
     @property
     def _host_and_port(self) -> Address:
         # These options describe the nodes' listeners, which the balancer does not stand in for.
         is_chosen = self._options.get("port") or self._options.get("bind")
-        return self._group.children[0].address if is_chosen else self._address
+        return self._nodes.addresses()[0] if is_chosen else self._address
 
     @property
     def host(self) -> str:
@@ -73,39 +97,49 @@ class Service(ABC):
         """
         return self._address.url
 
-    def connect(self, **settings: Any) -> Any:
+    def connect(self, **settings: Any) -> "redis.Redis | redis.RedisCluster":
         """Return a `respkv.connect` client of all nodes, which is closed when they stop."""
         from respkv.client.synchronous import connect
 
-        client = connect(self._url_of_all, **settings)
+        client: redis.Redis | redis.RedisCluster = connect(self._url_of_all, **settings)
         self._clients.add(client)
         return client
 
-    async def connect_async(self, **settings: Any) -> Any:
+    async def connect_async(
+        self, **settings: Any
+    ) -> "redis.asyncio.Redis | redis.asyncio.RedisCluster":
         """Return a `respkv.connect_async` client of all nodes. The caller must close it."""
         from respkv.client.asynchronous import connect_async
 
-        return await connect_async(self._url_of_all, **settings)
+        client: redis.asyncio.Redis | redis.asyncio.RedisCluster
+        client = await connect_async(self._url_of_all, **settings)
+        return client
 
     @property
     def _url_of_all(self) -> str:
-        first, *others = [child.address for child in self._group.children]
+        first, *others = self._nodes.addresses()
         return ",".join([first.url, *[address.location for address in others]])
 
     def log(self, lines: int = LOG_LINES) -> str:
         """Return the last lines of each node's log."""
-        return self._group.log(lines)
+        return self._nodes.log(lines)
 
     def start(self) -> Self:
-        """Start the nodes that are not running, and wait until they accept commands.
+        """Start the nodes that are not running, and wait until they are ready.
 
         Raises:
             Error: an option is invalid, or the port or the directory is in use.
         """
-        if self._running is not None:
-            self._running.start([each for each in self._running.children if not each.is_alive])
-            return self
-        group = Group(is_temporary=self._directory is None)
+        if self._running is None:
+            self._running = self._start_nodes()
+        else:
+            self._running.start_stopped()
+        return self
+
+    def _start_nodes(self) -> Nodes:
+        previous, is_temporary = self._previous, self._directory is None
+        shift = TimeShift() if previous is None or is_temporary else previous.shift
+        group = Group(is_temporary, shift, previous.resources.ports if previous else ())
         try:
             group.children = self._children(group)
             group.start(group.children)
@@ -113,8 +147,8 @@ class Service(ABC):
         except BaseException:
             group.close()
             raise
-        self._running = group
-        return self
+        self._previous = group
+        return group
 
     def stop(self) -> None:
         """Stop the nodes and close the clients. The data is deleted unless `dir` was given."""
@@ -126,11 +160,28 @@ class Service(ABC):
                 group.close()
 
     def heal(self) -> None:
-        """Undo all faults and wait until the nodes are healthy. The data is preserved."""
-        self._group.heal()
+        """Undo all faults and wait until the nodes are healthy. The data and the time stay."""
+        self._nodes.heal()
+
+    def advance_time(self, seconds: float | timedelta) -> None:
+        """Let time pass at once on all nodes, for TIME, TTLs, idle times and blocked calls.
+
+        When this returns, expired keys are removed, and their events and the timeouts are sent.
+
+        Raises:
+            ValueError: the duration is negative, or the total would exceed 100 years.
+        """
+        ms = duration_ms(seconds)
+        self._nodes.advance_time(ms)
+
+    def restore_time(self) -> None:
+        """Return to the real time after `advance_time`. Keys keep their remaining TTL."""
+        self._nodes.restore_time()
 
     def reset(self) -> None:
-        """Remove all keys, indexes, scripts, functions, users and faults. The addresses remain.
+        """Remove all keys, indexes, scripts, functions, users and faults.
+
+        The nodes keep their addresses, and have the real time again.
 
         Raises:
             Error: `dir` was given, so the data is not temporary.

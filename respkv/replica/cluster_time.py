@@ -28,6 +28,13 @@ class ClusterTime:
         # The size of a recent forward jump of cluster time, which a partition may not have logged
         # yet.
         self.recent_jump_ms = 0
+        self.skipped_ms = 0  # counts as elapsed, although the monotonic clock has not seen it
+
+    def advance(self, elapsed_ms: int, wall_ms: int) -> None:
+        """Skip some time, while the wall clocks of all nodes move by `wall_ms`; for tests."""
+        self.skipped_ms += elapsed_ms
+        self._origin_ms += wall_ms
+        self.peer_origins_ms = [each + wall_ms for each in self.peer_origins_ms]
 
     def await_agreement(self) -> None:
         """Require a majority to confirm the wall clock, because this node has peers."""

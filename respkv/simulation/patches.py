@@ -27,6 +27,7 @@ def _calls_in(world: World) -> dict[str, Callable[..., Any]]:
         "time": lambda: wall_ns() / 1e9,
         "time_ns": wall_ns,
         **dict.fromkeys(("monotonic", "perf_counter"), lambda: world.now / SECOND),
+        "clock_gettime": lambda _: world.now / SECOND,
         **dict.fromkeys(("monotonic_ns", "perf_counter_ns"), lambda: world.now * 1000),
         "sleep": lambda seconds: world.run_until(world.now + max(1, round(seconds * SECOND))),
         "urandom": rng.randbytes,  # used by uuid4 and `secrets`

@@ -14,6 +14,10 @@ from typing import TYPE_CHECKING, Any, Final
 import pytest
 
 if TYPE_CHECKING:
+    import redis.asyncio
+
+    from respkv.embedded.cluster import Cluster
+    from respkv.embedded.server import Server
     from respkv.testing.session import Session
 
 # Each is `--respkv-NAME` on the command line, and `respkv_NAME` in the configuration file.
@@ -78,7 +82,9 @@ def pytest_configure(config: pytest.Config) -> None:
 
     class ForAsyncio:
         @fixture  # type: ignore[untyped-decorator]
-        async def respkv_async_client(self, _respkv_chosen: Any) -> AsyncIterator[Any]:
+        async def respkv_async_client(
+            self, _respkv_chosen: Any
+        ) -> AsyncIterator[redis.asyncio.Redis | redis.asyncio.RedisCluster]:
             """An asyncio client like respkv_client. Needs pytest-asyncio or anyio."""
             async with _respkv_chosen.async_client() as client:
                 yield client
@@ -87,19 +93,19 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 @pytest.fixture
-def respkv_server(pytestconfig: pytest.Config) -> Iterator[Any]:
+def respkv_server(pytestconfig: pytest.Config) -> Iterator[Server]:
     """An empty respkv.Server. Function-scoped; the process is reused between tests."""
     yield from _session(pytestconfig).lend("server")
 
 
 @pytest.fixture
-def respkv_cluster(pytestconfig: pytest.Config) -> Iterator[Any]:
+def respkv_cluster(pytestconfig: pytest.Config) -> Iterator[Cluster]:
     """An empty respkv.Cluster in cluster mode, three nodes by default. Faults are allowed."""
     yield from _session(pytestconfig).lend("cluster")
 
 
 @pytest.fixture
-def respkv_replicated(pytestconfig: pytest.Config) -> Iterator[Any]:
+def respkv_replicated(pytestconfig: pytest.Config) -> Iterator[Cluster]:
     """An empty respkv.Cluster in replicated mode, three nodes by default. Faults are allowed."""
     yield from _session(pytestconfig).lend("replicated")
 
@@ -110,49 +116,49 @@ def _respkv_chosen(request: pytest.FixtureRequest) -> Any:
 
 
 @pytest.fixture
-def respkv_client(_respkv_chosen: Any) -> Iterator[Any]:
+def respkv_client(_respkv_chosen: Any) -> Iterator[redis.Redis | redis.RedisCluster]:
     """A redis-py client for the test's only server or cluster fixture, else for --respkv-kind."""
     with _respkv_chosen.client() as client:
         yield client
 
 
 @pytest.fixture
-def respkv_server_factory(pytestconfig: pytest.Config) -> Iterator[Callable[..., Any]]:
+def respkv_server_factory(pytestconfig: pytest.Config) -> Iterator[Callable[..., Server]]:
     """A factory with the arguments of respkv.Server. Its servers stop when the test ends."""
     yield from _session(pytestconfig).factory("server")
 
 
 @pytest.fixture
-def respkv_cluster_factory(pytestconfig: pytest.Config) -> Iterator[Callable[..., Any]]:
+def respkv_cluster_factory(pytestconfig: pytest.Config) -> Iterator[Callable[..., Cluster]]:
     """A factory with the arguments of respkv.Cluster. Its clusters stop when the test ends."""
     yield from _session(pytestconfig).factory("cluster")
 
 
 @pytest.fixture(scope="session")
-def respkv_session_server(pytestconfig: pytest.Config) -> Iterator[Any]:
+def respkv_session_server(pytestconfig: pytest.Config) -> Iterator[Server]:
     """A respkv.Server for the whole session. It is not emptied between tests."""
     yield from _session(pytestconfig).keep("server")
 
 
 @pytest.fixture(scope="session")
-def respkv_session_cluster(pytestconfig: pytest.Config) -> Iterator[Any]:
+def respkv_session_cluster(pytestconfig: pytest.Config) -> Iterator[Cluster]:
     """A respkv.Cluster in cluster mode for the whole session. Its data and faults stay."""
     yield from _session(pytestconfig).keep("cluster")
 
 
 @pytest.fixture(scope="session")
-def respkv_session_replicated(pytestconfig: pytest.Config) -> Iterator[Any]:
+def respkv_session_replicated(pytestconfig: pytest.Config) -> Iterator[Cluster]:
     """A respkv.Cluster in replicated mode for the whole session. Its data and faults stay."""
     yield from _session(pytestconfig).keep("replicated")
 
 
 @pytest.fixture(scope="session")
-def respkv_session_server_factory(pytestconfig: pytest.Config) -> Iterator[Callable[..., Any]]:
+def respkv_session_server_factory(pytestconfig: pytest.Config) -> Iterator[Callable[..., Server]]:
     """Like respkv_server_factory, but its servers stop when the session ends."""
     yield from _session(pytestconfig).factory("server")
 
 
 @pytest.fixture(scope="session")
-def respkv_session_cluster_factory(pytestconfig: pytest.Config) -> Iterator[Callable[..., Any]]:
+def respkv_session_cluster_factory(pytestconfig: pytest.Config) -> Iterator[Callable[..., Cluster]]:
     """Like respkv_cluster_factory, but its clusters stop when the session ends."""
     yield from _session(pytestconfig).factory("cluster")

@@ -17,6 +17,8 @@ from respkv.simulation.world import SECOND, World
 OVERTIME_SECONDS: Final = 300  # after the last fault; a scenario that takes longer hangs
 POLL_SECONDS: Final = 0.02
 
+Client = redis.asyncio.Redis | redis.asyncio.RedisCluster
+
 
 class Simulation:
     """The argument of a scenario: a new, empty simulated cluster under one seed's faults."""
@@ -30,16 +32,16 @@ class Simulation:
         self.url = f"redis://127.0.0.1:{ANY_NODE}"  # each connection goes to a random live node
         self._stage = stage
         self._kind: Any = redis.asyncio.Redis if is_replicated else redis.asyncio.RedisCluster
-        self._clients: list[Any] = []
+        self._clients: list[Client] = []
 
-    def client(self, **settings: Any) -> Any:
+    def client(self, **settings: Any) -> Client:
         """Return a new `redis.asyncio.Redis` or `RedisCluster`; `settings` go to redis-py."""
         self._clients.append(self._kind(host="127.0.0.1", port=ANY_NODE, **settings))
         return self._clients[-1]
 
-    async def connect(self, **settings: Any) -> Any:
+    async def connect(self, **settings: Any) -> Client:
         """Return a new `respkv.connect_async` client, whose writes count once despite retries."""
-        client = await connect_async(self.url, **settings)
+        client: Client = await connect_async(self.url, **settings)
         self._clients.append(client)
         return client
 

@@ -72,7 +72,7 @@ class Session:
             raise pytest.UsageError(str(error)) from None
         return self._in_use[-1].url
 
-    def lend(self, kind: str) -> Iterator[Service]:
+    def lend(self, kind: str) -> Iterator[Any]:
         """Implement the fixture of one kind: yield the shared service after a reset."""
         service = self._as_new(kind)
         self._in_use.append(service)
@@ -82,12 +82,12 @@ class Session:
         if service in self._in_use and service.is_started:
             service.heal()
 
-    def keep(self, kind: str) -> Iterator[Service]:
+    def keep(self, kind: str) -> Iterator[Any]:
         """Implement a session fixture. Its service is not the shared one, which tests reset."""
         with contextmanager(self.factory)(kind) as make:
             yield make()
 
-    def factory(self, kind: str) -> Generator[Callable[..., Service], None, None]:
+    def factory(self, kind: str) -> Generator[Callable[..., Any], None, None]:
         """Implement a factory fixture, whose services stop when its scope ends."""
 
         def make(*nodes: int, **options: Any) -> Service:
@@ -107,11 +107,25 @@ class Session:
         if outcome.excinfo is None and outcome.get_result().failed:
             outcome.get_result().sections += self._logs()
 
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtest_teardown(self) -> Generator[None, Any, None]:
+        """Give the real time back to the services that the next test may use without a reset."""
+        yield
+        for service in self._in_use:
+            if service.is_started:
+                service.restore_time()
+
     def _logs(self) -> list[tuple[str, str]]:
         shown = [
             each for each in dict.fromkeys(self._in_use) if each.is_started and self._log_lines
         ]
-        return [("Captured respkv log", service.log(self._log_lines)) for service in shown]
+        return [("Captured respkv log", self._log_of(service)) for service in shown]
+
+    def _log_of(self, service: Service) -> str:
+        try:
+            return service.log(self._log_lines)
+        except Error as error:  # a shared server whose supervisor is gone
+            return str(error)
 
     def close(self) -> None:
         """Stop all shared services."""

@@ -36,6 +36,15 @@ def test_the_nodes_share_the_default_cache(cluster):
         assert client.info("storage")["cache_limit_bytes"] >> 20 == max(whole // 3 >> 20, 128)
 
 
+def test_a_started_node_is_ready_unless_it_has_no_majority(cluster):
+    for node in cluster.nodes:
+        cluster.kill(node)
+    assert cluster.start(1).nodes[0].client().info()["ready"] == 0
+    for node in cluster.nodes[1:]:
+        cluster.start(node)
+        assert node.client().info()["ready"] == 1
+
+
 def test_client_keeps_working_whichever_node_is_killed(cluster):
     client = cluster.client()
     client.set("key", "value")

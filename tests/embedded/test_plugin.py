@@ -37,7 +37,22 @@ def test_as_new(respkv_cluster, respkv_client, again):
     assert [node.state for node in respkv_cluster.nodes] == ["running"] * 3
     assert [respkv_client.incr(f"order:{number}") for number in range(30)] == [1] * 30
 """
-    run(examples("pytest.md") + afterwards, "-p", "asyncio").assert_outcomes(passed=6)
+    run(examples("pytest.md") + afterwards, "-p", "asyncio").assert_outcomes(passed=9)
+
+
+def test_the_next_test_has_the_real_time_whatever_the_scope(run):
+    tests = """
+        import os, time, pytest, redis
+        @pytest.mark.parametrize("again", range(2))
+        def test_advances(respkv_server, respkv_session_server, again):
+            for server in (respkv_server, respkv_session_server):
+                assert abs(server.client().time()[0] - time.time()) < 60
+                server.advance_time(3600)
+            assert respkv_session_server.client().incr("tests") == again + 1
+        def test_without_a_fixture():
+            assert abs(redis.from_url(os.environ["URL"]).time()[0] - time.time()) < 60
+    """
+    run(tests, "--respkv-env=URL").assert_outcomes(passed=3)
 
 
 def test_run_that_does_not_use_the_plugin_imports_almost_nothing(run):

@@ -85,6 +85,25 @@ async def test_a_start_that_is_cancelled_leaves_nothing(left_behind):
     wait_until(lambda: not left_behind())
 
 
+@pytest.mark.parametrize("kind", ["persistent", "temporary", "cluster"])
+def test_stop_and_start_keep_the_address(kind, tmp_path):
+    server = respkv.Server(dir=tmp_path if kind == "persistent" else None)
+    with respkv.Cluster(1, replicated=True) if kind == "cluster" else server as service:
+        url, client = service.url, respkv.connect(service.url)
+        client.incr("starts")
+    with service, client:
+        assert (service.url, client.incr("starts")) == (url, 2 if kind == "persistent" else 1)
+
+
+def test_a_restarted_server_has_built_its_search_indexes():
+    with respkv.Server() as server:
+        client = server.client()
+        client.eval("for n = 1, 3000 do redis.call('hset', n, 'text', 'word ' .. n) end", 0)
+        client.execute_command("FT.CREATE", "index", "SCHEMA", "text", "TEXT")
+        server.kill()
+        assert server.start().client().info()["ready"] == 1
+
+
 FORKS = """
 import os, respkv
 with respkv.Server() as server:

@@ -51,6 +51,11 @@ class ReplicationWaits:
         """Return whether a client is blocked in WAIT or WAITAOF."""
         return client in self._calls
 
+    def timer_of(self, client: Session) -> Timer | None:
+        """Return the timer of a client that is blocked with a timeout."""
+        call = self._calls.get(client)
+        return None if call is None else call.timer
+
     def end(self, client: Session, reason: bytes) -> bool:
         """Unblock a client for b"TIMEOUT" or b"ERROR". Return whether it was blocked in WAIT."""
         call = self._calls.get(client)

@@ -61,6 +61,7 @@ class ClockMonitor:
         self._before_jump_ms = 0  # cluster time before its last jump forward, as an origin
         self._jump_ends_ms = 0
         self._skewed_since_ms: int | None = None
+        self._restarted_ms: int | None = None
         calls.handlers[CLOCK] = self._handle_request
         self._time.await_agreement()
 
@@ -77,6 +78,12 @@ class ClockMonitor:
                 self._calls.call([number], argv, partial(self._handle_replies, now_ms))
         self._compare()
 
+    def restart(self, moved_ms: int) -> None:
+        """Discard all readings, also those in flight, because all wall clocks have been moved."""
+        self._readings.clear()
+        self._before_jump_ms += moved_ms
+        self._restarted_ms = self._clock.monotonic_ms()
+
     def _handle_request(self, _: int, argv: Argv, answered: Answered) -> None:
         cluster_ms = before_jump_ms = self._time.now_ms() if self._time.is_agreed else 0
         now_ms = self._clock.monotonic_ms()
@@ -89,6 +96,8 @@ class ClockMonitor:
         now_ms = self._clock.monotonic_ms()
         if now_ms - asked_ms > 2 * SKEW_MAX_MS:
             return  # too imprecise: it would agree with clocks that are skewed
+        if self._restarted_ms is not None and asked_ms <= self._restarted_ms:
+            return
         middle_ms = (asked_ms + now_ms) // 2
         for number, reply in replies.items():
             match reply:

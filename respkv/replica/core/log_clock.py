@@ -110,6 +110,10 @@ class LogClock:
             self._offset_ms = parent._offset_ms
             self._set(parent.now_ms())
 
+    def advance(self, elapsed_ms: int) -> None:
+        """Skip the time that `ClusterTime.advance` has just skipped."""
+        self._tenths_ms += 10 * elapsed_ms
+
     def begin_term(self) -> None:
         """Prepare the clock for a term in which this replica leads."""
         self._offset_index = 0
@@ -172,7 +176,7 @@ class LogClock:
         last_ms = self._raft.log_time_ms
         by_wall_ms = self.cluster_time.estimate_ms(last_ms + self._offset_ms) - self._offset_ms
         origin_ms: int = self.marks[LOG_TIME_ORIGIN]
-        by_monotonic_ms = origin_ms + self._clock.monotonic_ms()
+        by_monotonic_ms = origin_ms + self._clock.monotonic_ms() + self.cluster_time.skipped_ms
         if not origin_ms or by_monotonic_ms < last_ms - SLEW_MAX_MS:
             return by_wall_ms
         if by_wall_ms < last_ms or by_wall_ms > by_monotonic_ms + SLEW_MAX_MS:
@@ -190,4 +194,5 @@ class LogClock:
 
     def _persist_origin(self, now_ms: int) -> None:
         """Store the clock's origin in the apply marks, for the next process to measure downtime."""
-        self.marks[LOG_TIME_ORIGIN] = max(0, now_ms - self._monotonic_ms)
+        origin_ms = now_ms - self._monotonic_ms - self.cluster_time.skipped_ms
+        self.marks[LOG_TIME_ORIGIN] = max(0, origin_ms)

@@ -1,0 +1,1 @@
+"""`Server(shared=True)`: one server for all processes that use its directory."""

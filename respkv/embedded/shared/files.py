@@ -1,0 +1,107 @@
+"""The files and locks through which the users of a shared server reach its supervisor."""
+
+import json
+import os
+import stat
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Any, Final
+
+from respkv.embedded.group import POLL_SECONDS, Error
+from respkv.file_names import SHARED_DIRECTORY, SHARED_USER
+from respkv.system import system
+
+MUTEX: Final = "mutex"  # locked to join, to leave, to test the users' locks, and for a request
+SUPERVISOR: Final = "supervisor"  # locked while the supervisor runs
+ADDRESS: Final = "address"  # the port and the generated password, which later servers reuse
+OPTIONS: Final = "options"  # those of the first user
+SHIFT: Final = "time-shift"  # exists once the server has started for the current users
+REQUEST: Final = "request"
+REPLY: Final = "reply"
+
+_brief_locks: set[int] = set()
+
+
+def _drop_brief_locks() -> None:
+    """After a fork, close the locks of other threads, which nothing would ever release."""
+    while _brief_locks:
+        os.close(_brief_locks.pop())
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_drop_brief_locks)
+
+
+class SharedFiles:
+    """A subdirectory of the data directory that only its owner can read."""
+
+    def __init__(self, data_directory: Path) -> None:
+        self.path = data_directory / SHARED_DIRECTORY
+
+    def create(self) -> None:
+        """Create the directory; raise `Error` if something else has its name."""
+        self.path.parent.mkdir(0o700, parents=True, exist_ok=True)
+        with suppress(FileExistsError):
+            self.path.mkdir(0o700)
+        status = self.path.lstat()
+        if not stat.S_ISDIR(status.st_mode):
+            raise Error(f"{self.path} is not a directory: move it away, or choose another dir")
+        if hasattr(os, "geteuid") and status.st_uid != os.geteuid():
+            raise Error(f"{self.path} belongs to another user: run all processes as that user")
+        self.path.chmod(0o700)  # a copy may have lost the mode
+
+    def open(self, name: str) -> int:
+        """Return a descriptor of a file, which is created if necessary."""
+        return system.open(str(self.path / name), os.O_RDWR | os.O_CREAT)
+
+    def read(self, name: str) -> Any:
+        """Return the value in a file; None if it is missing or only partly written."""
+        try:
+            with open(system.open(str(self.path / name), os.O_RDONLY), "rb") as file:
+                return json.load(file)
+        except (FileNotFoundError, ValueError):
+            return None
+
+    def write(self, name: str, value: object) -> None:
+        """Store a list or a dict."""
+        with open(self.open(name), "w") as file:
+            file.truncate()
+            file.write(json.dumps(value))
+
+    def remove(self, *names: str) -> None:
+        """Delete those of the files that exist."""
+        for name in names:
+            (self.path / name).unlink(missing_ok=True)
+
+    @contextmanager
+    def lock(self, name: str, waits: bool = True) -> Iterator[bool]:
+        """Lock a file for the duration of the block; yield whether that has succeeded."""
+        _brief_locks.add(fd := self.open(name))
+        try:
+            while not (is_locked := system.try_lock(fd)) and waits:
+                time.sleep(POLL_SECONDS)
+            yield is_locked
+        finally:
+            _brief_locks.discard(fd)
+            os.close(fd)
+
+    def is_locked(self, name: str) -> bool:
+        """Return whether a file is locked. This briefly takes its lock, so it needs the mutex."""
+        with self.lock(name, waits=False) as was_free:
+            return not was_free
+
+    def users(self) -> list[str]:
+        """Return the names of the users' files."""
+        return list(filter(SHARED_USER.fullmatch, os.listdir(self.path)))
+
+    def add_user(self) -> int:
+        """Return a descriptor that counts as a user while it is open. Needs the mutex."""
+        fd = self.open(f"user-{os.urandom(8).hex()}")
+        system.try_lock(fd)
+        return fd
+
+    def remove_former_users(self) -> None:
+        """Delete the files of the users that have left or died. Needs the mutex."""
+        self.remove(*[name for name in self.users() if not self.is_locked(name)])

@@ -1,0 +1,185 @@
+"""`respkv.Server(shared=True)`, used by several processes."""
+
+import contextlib
+import os
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+import redis
+
+import respkv
+from tests.harness.wait import wait_until
+
+pytestmark = pytest.mark.system
+
+USER = """
+import os, sys, respkv
+server = respkv.Server(dir="data", shared=True).start()
+print(server.url, flush=True)
+exec(sys.stdin.readline())
+"""
+
+
+@pytest.fixture(autouse=True)
+def user(tmp_path, monkeypatch, left_behind):
+    """Yield a function that starts a process which uses the server; then check for leftovers."""
+    monkeypatch.chdir(tmp_path)
+    pipes = dict.fromkeys(["stdin", "stdout", "stderr"], subprocess.PIPE)
+    with contextlib.ExitStack() as stack:
+        yield lambda: stack.enter_context(
+            subprocess.Popen(
+                [sys.executable, "-c", USER], text=True, bufsize=1, start_new_session=True, **pipes
+            )
+        )
+    wait_until(lambda: not left_behind(), lambda: str(left_behind()))
+
+
+def shared(**options):
+    return respkv.Server(dir="data", shared=True, **options)
+
+
+def url_of(process):
+    return process.stdout.readline().strip() or pytest.fail(process.stderr.read())
+
+
+def process_at(url):
+    with redis.from_url(url) as client:
+        return client.info()["process_id"]
+
+
+def status_of(process_id):
+    """Return a process's state and parent; "Z" is that of one that has exited."""
+    with contextlib.suppress(OSError):
+        return Path(f"/proc/{process_id}/stat").read_text().rpartition(")")[2].split()[:2]
+    return ["Z", "0"]
+
+
+def test_racing_starts_give_one_server_that_ends_after_the_last_user_is_killed(user):
+    users = [user() for _ in range(4)]
+    (url,) = set(map(url_of, users))
+    first = process_at(url)
+    for each in users:
+        with shared() as server:
+            assert process_at(server.url) == first
+        each.kill()
+        each.wait()
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
+def test_it_outlives_the_first_users_process_group_and_the_last_stop_waits(user, number):
+    process_id = process_at(url_of(first := user()))
+    with shared() as server:
+        os.killpg(first.pid, number)
+        first.communicate()  # the server holds none of its pipes
+        assert process_at(server.start().url) == process_id
+    assert status_of(process_id)[0] == "Z"
+
+
+def test_a_start_right_after_the_last_exit_keeps_the_data_and_the_address(user):
+    url = url_of(last := user())
+    assert last.communicate("server.client().incr('visits')\n") == ("", "")
+    with shared(maxmemory="9mb") as server:
+        assert (server.url, server.client().incr("visits")) == (url, 2)
+        port = server.port
+    with socket.create_server(("127.0.0.1", port)), shared() as server:
+        assert server.client().incr("visits") == 3
+
+
+def test_a_user_that_is_killed_during_its_start_blocks_nobody(user):
+    first = user()
+    wait_until(Path("data/.respkv-shared/address").exists)
+    first.kill()
+    with shared() as server:
+        assert server.client().ping()
+
+
+def test_a_fork_is_a_user_of_its_own(user):
+    process_id = process_at(url_of(parent := user()))
+    parent.stdin.write("server.stop() if os.fork() else sys.stdin.read()\n")
+    assert parent.wait() == 0
+    with shared() as server:
+        assert process_at(server.url) == process_id
+
+
+def test_a_notebook_cell_can_run_again_and_again(user):
+    url_of(notebook := user())
+    cell = "respkv.Server(dir='data', shared=True).start().client().incr('runs')"
+    count = "len(os.listdir('/dev/fd'))"
+    line = f"del server; runs = [{cell} for _ in range(20)]; import gc; gc.collect(); "
+    assert notebook.communicate(f"{line}print(runs[-1], {count} < 10)\n") == ("20 True\n", "")
+
+
+def test_errors_name_the_options_but_no_secret():
+    with pytest.raises(respkv.Error, match="did you mean --maxmemory"):
+        shared(max_memory=1).start()
+    with shared(maxmemory="9mb", requirepass="hunter2", databases=2) as server:
+        with pytest.raises(respkv.Error, match=r"options: maxmemory, requirepass\.") as raised:
+            shared(requirepass="hunter3", databases="2").start()
+        assert "hunter" not in str(raised.value)
+        with pytest.raises(respkv.Error, match="pass shared=True"):
+            respkv.Server(dir="data").start()
+        assert server.client().ping()
+    assert not any("hunter" in each.read_text() for each in Path("data/.respkv-shared").iterdir())
+    with pytest.raises(ValueError, match="needs `dir`"):
+        respkv.Server(shared=True)
+    with pytest.raises(ValueError, match="cannot be shared"):
+        respkv.Cluster(dir="data", shared=True)
+
+
+def test_only_the_owner_of_the_directory_learns_the_password(left_behind):
+    folder = Path("data/.respkv-shared")
+    folder.parent.mkdir(0o755)
+    folder.write_text("mine")
+    with pytest.raises(respkv.Error, match="move it away"):
+        shared().start()
+    folder.unlink()
+    with shared() as server:
+        assert not any(each.stat().st_mode & 0o077 for each in [folder, *folder.iterdir()])
+        password = server.client().get_connection_kwargs()["password"]
+        assert password not in str(left_behind()) + server.log()
+        with pytest.raises(redis.AuthenticationError):
+            server.client(password=None, retry=None).get("key")
+
+
+def test_any_user_can_advance_kill_and_restart_it_for_all():
+    with shared() as one:
+        with shared() as other:
+            one.client().set("key", 1, ex=3600)
+            other.advance_time(3600)
+            assert one.client().get("key") is None
+            with pytest.raises(respkv.Error, match="would destroy"):
+                other.reset()
+            other.kill()
+            assert "killed by" in one.log()
+            one.start()
+            for victim in (lambda node: node, lambda node: int(status_of(node)[1])):
+                os.kill(victim(node := process_at(one.url)), signal.SIGKILL)
+                wait_until(lambda node=node: status_of(node)[0] == "Z")
+                other.start()
+        assert one.client().time()[0] > time.time() + 3000
+    with one:
+        assert one.client().time()[0] <= time.time()
+
+
+def test_the_server_ends_if_its_directory_is_deleted(left_behind):
+    with shared() as server:
+        shutil.rmtree(Path("data").rename("gone"), ignore_errors=True)
+        wait_until(lambda: not left_behind())
+        with pytest.raises(respkv.Error, match="No such file"):
+            server.log()
+
+
+@pytest.mark.parametrize("system", ["macos", "windows"])
+def test_it_needs_only_the_apis_of_another_system(system, user, monkeypatch):
+    monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parent / "other_system"), os.pathsep)
+    monkeypatch.setenv("LIKE_SYSTEM", system)
+    one, other = user(), user()
+    assert url_of(one) == url_of(other)
+    for each in (one, other):
+        assert each.communicate("server.advance_time(1); server.stop()\n") == ("", "")
