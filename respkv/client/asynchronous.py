@@ -1,5 +1,7 @@
 """`respkv.connect_async`: the asyncio twin of `synchronous.py`."""
 
+# mypy: allow-untyped-calls
+
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import closing

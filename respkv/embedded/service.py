@@ -101,9 +101,9 @@ class Service(ABC):
         """Return a `respkv.connect` client of all nodes, which is closed when they stop."""
         from respkv.client.synchronous import connect
 
-        client: redis.Redis | redis.RedisCluster = connect(self._url_of_all, **settings)
+        client = connect(self._url_of_all, **settings)
         self._clients.add(client)
-        return client
+        return cast("redis.Redis | redis.RedisCluster", client)
 
     async def connect_async(
         self, **settings: Any

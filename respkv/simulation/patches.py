@@ -23,11 +23,14 @@ def _calls_in(world: World) -> dict[str, Callable[..., Any]]:
     def wall_ns() -> int:
         return (WALL_AT_START_MS * 1000 + world.now) * 1000
 
+    def clock_gettime(clock: int) -> float:
+        return wall_ns() / 1e9 if clock == time.CLOCK_REALTIME else world.now / SECOND
+
     return {
         "time": lambda: wall_ns() / 1e9,
         "time_ns": wall_ns,
         **dict.fromkeys(("monotonic", "perf_counter"), lambda: world.now / SECOND),
-        "clock_gettime": lambda _: world.now / SECOND,
+        **({"clock_gettime": clock_gettime} if hasattr(time, "clock_gettime") else {}),
         **dict.fromkeys(("monotonic_ns", "perf_counter_ns"), lambda: world.now * 1000),
         "sleep": lambda seconds: world.run_until(world.now + max(1, round(seconds * SECOND))),
         "urandom": rng.randbytes,  # used by uuid4 and `secrets`

@@ -145,6 +145,9 @@ def test_only_the_owner_of_the_directory_learns_the_password(left_behind):
         assert password not in str(left_behind()) + server.log()
         with pytest.raises(redis.AuthenticationError):
             server.client(password=None, retry=None).get("key")
+        server.client().config_set("requirepass", "changed")
+        with shared() as later:
+            assert later.client().ping()
 
 
 def test_any_user_can_advance_kill_and_restart_it_for_all():

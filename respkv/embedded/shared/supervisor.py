@@ -82,7 +82,10 @@ class Supervisor:
         group = self._group
         group.children = group.children or [self._new_child()]
         group.start_stopped()
-        return group.children[0].address
+        (child,), (view,) = group.children, group.request(group.children, "view")
+        if view:
+            child.password = view["password"]  # CONFIG SET may have changed it
+        return child.address
 
     def _new_child(self) -> Child:
         files, resources = self._files, self._group.resources
