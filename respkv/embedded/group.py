@@ -220,11 +220,12 @@ class Group:
         finally:  # all event loops are held now, until the next request
             self.request(self.responsive(), "settle")
         settling = Settling()
-        self.wait(
-            lambda views: len(views) == len(self.responsive()) and settling.is_done(views),
-            "the new time to take effect",
-            request="settle",
-        )
+        while not settling.is_done:  # a mass expiry may outlast one timeout
+            self.wait(
+                lambda views: len(views) == len(self.responsive()) and settling.update(views),
+                "the new time to take effect",
+                request="settle",
+            )
 
     # --- healing and resetting ---------------------------------------------------------------
 

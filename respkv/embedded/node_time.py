@@ -87,10 +87,12 @@ class NodeTime:
     def settle(self) -> dict[str, Any]:
         """Work on what the last step has made due, and return the progress."""
         replicas = self._node.replicas()
+        leaders = [each for each in replicas if each.serving]
+        settled = [each.partition for each in leaders if self._has_settled(each)]
+        stats = [each.keyspace.local.stats for each in leaders if each.partition not in settled]
         return {
-            "settled": [
-                each.partition for each in replicas if each.serving and self._has_settled(each)
-            ],
+            "settled": settled,
+            "expired": sum(each.expired + each.expired_fields for each in stats),
             "applied": [(each.partition, each.applied_index) for each in replicas],
             "has_overdue_calls": self._timeouts.has_overdue(),
             "is_busy": any(each.refusals.busy for each in replicas),

@@ -70,10 +70,17 @@ class Settling:
     """
 
     def __init__(self) -> None:
+        self.is_done = False
+        self._expired = 0
         self._indexes: dict[int, int] = {}  # by partition: the entry that completes the effects
 
-    def is_done(self, views: Views) -> bool:
-        """Take the next replies into account, and return whether the wait is over."""
+    def update(self, views: Views) -> bool:
+        """Take the next replies into account, and return whether they show progress."""
+        before, self._expired = self._expired, sum(view["expired"] for view in views.values())
+        self.is_done = self._has_settled(views)
+        return self.is_done or self._expired != before
+
+    def _has_settled(self, views: Views) -> bool:
         if any(view["is_busy"] for view in views.values()):
             return True
         applied = {child: dict(view["applied"]) for child, view in views.items()}

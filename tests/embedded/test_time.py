@@ -31,6 +31,10 @@ def new(kind, **options):
 @pytest.fixture(scope="module", params=[*CLUSTERS, "server"])
 def running(request):
     with new(request.param) as service:
+        if request.param != "server":  # the first election of the metadata group follows the start
+            wait_until(
+                lambda: len(re.findall("metadata group: .* is the leader", service.log(200))) >= 3
+            )
         yield service
 
 
