@@ -111,9 +111,8 @@ class Service(ABC):
         """Return a `respkv.connect_async` client of all nodes. The caller must close it."""
         from respkv.client.asynchronous import connect_async
 
-        client: redis.asyncio.Redis | redis.asyncio.RedisCluster
         client = await connect_async(self._url_of_all, **settings)
-        return client
+        return cast("redis.asyncio.Redis | redis.asyncio.RedisCluster", client)
 
     @property
     def _url_of_all(self) -> str:

@@ -60,7 +60,7 @@ def status_of(process_id):
     return ["Z", "0"]
 
 
-def test_racing_starts_give_one_server_that_ends_after_the_last_user_is_killed(user):
+def test_racing_starts_give_a_single_server_that_ends_after_the_last_user_is_killed(user):
     users = [user() for _ in range(4)]
     (url,) = set(map(url_of, users))
     first = process_at(url)

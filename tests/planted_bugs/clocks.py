@@ -48,7 +48,7 @@ BUGS = [
     PlantedBug(
         "clock: jump counts as downtime after a restart",
         "replica/core/log_clock.py",
-        [("= max(0, now_ms - self._monotonic_ms)", "= 0")],
+        [("= max(0, origin_ms)", "= 0")],
         scenario="clock-restart",
     ),
     PlantedBug(
