@@ -66,7 +66,7 @@ class Goal:
         row = next((each for each in rows if each["id"] == self._node), {})
         if row and duties and row["duty"] not in duties:
             now = "active again" if row["duty"] == ACTIVE else row["duty"]
-            raise Refused(f"cancelled by another command or by repair: {row['address']} is {now}")
+            raise Refused(f"cancelled by another command: {row['address']} is {now}")
         return row
 
     def _is_changing(self, node_id: str) -> bool:
@@ -81,6 +81,8 @@ class Goal:
     def _is_added(self) -> bool:
         state, left_out = self._state, self._plan.get("left_out")
         first = self._at_first = self._at_first or self._member()
+        if any(each["id"] == self._node for each in state.get("repairs", [])):
+            return False  # it gets its share when it returns, even after a repair
         # A replacement inherits the duty of the lost node.
         row = self._member(ACTIVE, first.get("duty", "") if self._kind == "REPLACE" else ACTIVE)
         if not row:

@@ -29,12 +29,15 @@ class NodeReplacement:
         self._goal = Goal(["REPLACE"], plan)
 
     def is_reached(self, membership: dict[str, Any]) -> bool:
-        """Like `Goal.is_reached`; also update `summary`."""
+        """Like `Goal.is_reached`; also update `summary`. The new node may be replaced in turn."""
         summary = self.summary
         if membership["version"]:
-            for row in membership["members"]:
-                if row["id"] == summary["new"]:
-                    summary.update(partitions=row["copies"] + row["coming"], done=row["copies"])
+            rows = {each["id"]: each for each in membership["members"]}
+            while successor := membership.get("replaced", {}).get(summary["new"]):
+                summary["new"] = successor
+                self._goal = Goal(["REPLACE"], {"new": successor, "version": membership["version"]})
+            if row := rows.get(summary["new"]):
+                summary.update(partitions=row["copies"] + row["coming"], done=row["copies"])
             return self._goal.is_reached(membership)
         phases: dict[str, str] = {}  # without a metadata group, only the leaders know the voters
         for node in self._reader.best.live_nodes():

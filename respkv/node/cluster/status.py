@@ -69,6 +69,7 @@ def members_status(cluster: ClusterCoordinator, client_endpoint: ClientEndpoint)
         "copies": len(topology.members) if topology.on_every_node else topology.replication_factor,
         "members": members,
         "waiting": waiting,
+        "replaced": {old: new for old, new in topology.removed.items() if new},
         "wiped": list(wiped.values()),
         "quorum_lost": is_quorum_lost(topology, set(wiped)),
         "crowded": topology.count_zone_violations(),
