@@ -30,7 +30,10 @@ DELETE_GRACE_TICKS: Final = 20  # grace period for the clients of a replica that
 def replica_condition(health: Health, leader: Replica, number: int) -> Condition:
     """Return the condition of a node's replica. Its leader sees a lag before the node reports it."""
     condition, raft = health.of(number, leader.partition), leader.raft
-    is_behind = number != raft.node_id and not raft.has_caught_up(number)
+    if number == raft.node_id:
+        is_behind = raft.persisted_index < raft.configuration_index
+    else:
+        is_behind = not raft.has_caught_up(number)
     return condition_of(CATCHING_UP) if is_behind and condition.abilities & VOTE else condition
 
 
@@ -59,10 +62,12 @@ class Rebalancer:
         self._followed: Topology | None = None  # a topology that the local replicas already match
         self._ticks = 0
         self._released: dict[tuple[int, int], int] = {}  # by partition and epoch: tick first seen
+        self._probed: set[int] = set()  # partitions whose disks were tested for the current move
 
     def tick(self, topology: Topology) -> None:
         """Advance the reconfiguration of partitions led here, and open or delete local replicas."""
         self._ticks += 1
+        self._probed = {at for at in self._probed if topology.placements[at].wanted}
         for replica in self._partitions.unsettled(topology):
             split = replica.keyspace.split
             if split.halves is None and split.partitions <= topology.partitions:
@@ -100,6 +105,12 @@ class Rebalancer:
             lambda number: bool(replica_condition(health, replica, number).abilities & VOTE),
         )
         if next_config is None:
+            return
+        dropped = set(current.voters).difference(next_config.all_voters())
+        if placement.wanted and partition not in self._probed and dropped & health.up():
+            # An idle disk hangs unnoticed. Only voters that store this entry count as caught up.
+            if self.propose(partition, replica, current):
+                self._probed.add(partition)
             return
         own = self._view.own_number
         if own not in next_config.all_voters():

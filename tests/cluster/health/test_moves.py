@@ -92,3 +92,14 @@ def test_sentinel_offers_no_hung_follower():
         cluster.advance(0.5)
         assert "NOQUORUM" in str(leader.call("SENTINEL", "CKQUORUM", "mymaster"))
         assert "NOGOODSLAVE" in str(leader.call("SENTINEL", "FAILOVER", "mymaster"))
+
+
+@pytest.mark.parametrize("policy", ["always", "everysec"])
+def test_a_removal_does_not_leave_the_quorum_to_a_disk_that_hung_while_idle(policy):
+    with SimulatedReplicatedCluster("--appendfsync", policy) as cluster:
+        leader, hung, healthy = leader_first(cluster)
+        cluster.advance(2)
+        hung.hang_disk(3600)
+        assert order(leader, "REMOVE", id_of(healthy))["leaving"]
+        cluster.advance(3)
+        assert leader.call("INCR", "n") == 1
