@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from respkv.cluster.health import DOWN, LEAD
 from respkv.commands.arguments import parse_int64
 from respkv.commands.generic.scan import needs_steps
 from respkv.commands.introspection.help import declare_help
@@ -262,6 +263,9 @@ def cluster_failover(session: Connection, argv: Argv) -> Reply:
         followed = [partition for partition in followed if view.live_leader(partition)]
         if not followed:
             raise CommandError(b"ERR Master is down or failed, please use CLUSTER FAILOVER FORCE")
+    own = view.health().of(view.own_number)
+    if own.rank == DOWN or (own.has_failed and not own.abilities & LEAD and not forced):
+        raise CommandError(f"ERR this node cannot lead, because it {own.description}".encode())
     for partition in followed:
         cluster.transfer(partition, view.own_number, forced)
     return OK

@@ -103,3 +103,11 @@ def test_a_removal_does_not_leave_the_quorum_to_a_disk_that_hung_while_idle(poli
         assert order(leader, "REMOVE", id_of(healthy))["leaving"]
         cluster.advance(3)
         assert leader.call("INCR", "n") == 1
+
+
+@pytest.mark.parametrize(("fault", "cause"), [(hang, "hung disk"), (fill_disk, "no disk space")])
+def test_a_node_that_cannot_lead_refuses_a_failover(fault, cause):
+    with SimulatedCluster("--cluster-partitions", "1") as cluster:
+        failed = next(node for node in cluster.nodes if not node.machine.led)
+        fault(cluster, failed)
+        assert cause in str(failed.call("CLUSTER", "FAILOVER"))
