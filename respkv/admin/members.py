@@ -15,6 +15,7 @@ from respkv.remote.refusals import code_of, is_brief
 from respkv.remote.slot_map import parse_moved
 from respkv.remote.target import Target
 
+QUIET_SECONDS = 3  # a shorter wait, as for an election, needs no explanation
 GRACE_POLLS = 10  # for the queried node to learn of the result, which the next command expects
 
 
@@ -31,6 +32,7 @@ def submit_change(
     quorum = QuorumWatch(target, show)
     is_replace = request[0] == "REPLACE"  # without a metadata group, partition 0 commits it
     argv = ["RESPKV.REPLACE", *request[1:]] if is_replace else ["RESPKV.MEMBERS", *request]
+    shown, quiet_until = "", time.monotonic() + QUIET_SECONDS
     while True:
         quorum.check()
         try:
@@ -48,6 +50,9 @@ def submit_change(
             if recipient is target:
                 raise
             recipient, reason = target, str(error)
+        if show and not quorum.obstacle and reason != shown and time.monotonic() > quiet_until:
+            shown = reason
+            show(f"waiting: {reason.removeprefix('TRYAGAIN ')}")
         sleep_before_retry(deadline, f"the change was not committed: {quorum.obstacle or reason}")
 
 

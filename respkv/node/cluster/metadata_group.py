@@ -30,7 +30,8 @@ from respkv.wire.run import Argv
 logger = logging.getLogger("respkv")
 
 ADMIN_REQUEST: Final = b"ORDER"  # the RPC that forwards an admin request to the group's leader
-ADMIN_REQUEST_TIMEOUT_SECONDS: Final = 5.0
+ADMIN_REQUEST_TIMEOUT_SECONDS: Final = 6.0
+COMMIT_TIMEOUT_SECONDS: Final = 5.0  # after this the leader answers with what delays the request
 JOINING_NODE_TICKS: Final = 20  # how long the leader waits to learn of a node that is to be added
 
 ARGUMENT_COUNTS: Final = {  # by subcommand
@@ -172,6 +173,18 @@ class MetadataGroup:
             self._requests.append(request)
 
         self.planning.reports.collect(queue)
+        self._own.node.call_later(COMMIT_TIMEOUT_SECONDS, lambda: self._time_out(request))
+
+    def _time_out(self, request: _AdminRequest) -> None:
+        """Answer a request that still waits, as it does while most voters cannot store entries."""
+        for waiting in (self._requests, self._proposed):
+            if request in waiting:
+                waiting.remove(request)
+                text = "TRYAGAIN the metadata group has not committed the request, but still may"
+                health, nodes = self._view.health(), self._view.nodes
+                for at in self.planning.reports.failed():
+                    text += f"; node {nodes[at].node_id} {health.of(at).description}"
+                request.answered(CommandError(text.encode()))
 
     def _answer_proposed(self, is_decided: bool) -> None:
         proposed, self._proposed = self._proposed, []

@@ -215,3 +215,17 @@ def test_the_tools_blame_one_end_of_a_cut_link(operate):
     operator.cluster.advance(3)
     assert conditions(operator.cluster) == ["healthy", "healthy", "link_cut"]
     assert operator.run("nodes").count(" link_cut ") == 1
+
+
+def test_a_change_that_full_disks_cannot_commit_names_them(operate):
+    operator = operate(3, replicated=True)
+    nodes = operator.cluster.nodes
+    operator.cluster.advance(2)
+    for node in nodes:
+        node.machine.disk.capacity = node.machine.disk.used
+    operator.asked.connect().sendall(b"SET key %b\r\n" % (b"x" * 30_000))
+    operator.cluster.advance(2)
+    new = operator.cluster.start_joining_node()
+    operator.cluster.advance(1)
+    first = operator.run(f"add {new}", status=1, seconds=4).splitlines()[0]
+    assert first.startswith("waiting: ") and "has no disk space" in first
