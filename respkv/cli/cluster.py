@@ -269,7 +269,7 @@ def cluster(arguments: list[str]) -> int:
                 semantics, unknown = fetch_semantics(client)
                 result.update(semantics)
                 result.update(fetch_health(target, result))
-                output, is_ok = _format_status(result, unknown), result["state"] == "ok"
+                output, is_ok = _format_status(result, unknown), result["health"] != "down"
             elif options.subcommand == "nodes":
                 (result, output), is_ok = _list_nodes(client), True
             else:

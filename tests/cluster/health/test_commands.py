@@ -2,6 +2,7 @@
 
 import json
 import socket
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import pytest
@@ -36,7 +37,7 @@ class Operator:
         self.spares = [at for at in cluster.nodes if id_of(at) not in holding]
 
     def run(self, line, status=0, seconds=30):
-        timeout = [] if line == "nodes" else ["--timeout", str(seconds)]
+        timeout = [] if line in ("nodes", "status") else ["--timeout", str(seconds)]
         found = cluster_command([*line.split(), *timeout, "--port", str(self.asked.port)])
         output = "".join(self._capsys.readouterr())
         assert found == status, output
@@ -68,6 +69,8 @@ def operate(monkeypatch, capsys):
             return next(at for at in cluster.nodes if at.port == where[1]).connect(seconds)
 
         monkeypatch.setattr(socket, "create_connection", connect)
+        # The simulated world runs in one thread at a time.
+        monkeypatch.setattr(ThreadPoolExecutor, "map", staticmethod(map))
         return Operator(cluster, capsys)
 
     with ExitStack() as stack:
@@ -202,6 +205,7 @@ def test_hung_disks_are_named_and_make_no_quorum(operate, capsys):
     operator.asked.connect().sendall(b"SET key value\r\n")
     operator.cluster.advance(5)
     assert "has a hung disk, so it counts as down" in operator.run("copies 2", 1, seconds=1)
+    assert "health down" in operator.run("status", status=1)
 
 
 def conditions(cluster):
