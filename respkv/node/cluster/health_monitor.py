@@ -55,6 +55,7 @@ class HealthMonitor:
         self._has_seen_leader = False
         self._behind = set(partitions.replicas)  # not yet shown to have caught up
         self._reads: dict[int, InternalClient] = {}  # by partition: the linearizable read in flight
+        self._caught_up_ms = 0  # when such a read last completed promptly
         self._ticked_ms = node.runtime.monotonic_ms()
         self._exchange = HealthExchange(node, partitions)
         self._lag = LagWatch(node)
@@ -186,10 +187,15 @@ class HealthMonitor:
         replicas = self._partitions.replicas
         self._behind.intersection_update(replicas)
         for partition, replica in replicas.items():
-            if replica.state.needs_snapshot:
+            # In replicated mode a learner has clients too, but only the lag of voters is measured.
+            raft, needs_snapshot = replica.raft, replica.state.needs_snapshot
+            is_joining = raft.node_id in raft.learners and not self._node.in_cluster_mode
+            is_late = is_joining and self._ticked_ms - self._caught_up_ms > self._lag.limit_ms
+            if needs_snapshot or is_late:
                 self._behind.add(partition)
                 self._has_only_stalled = False
-            elif partition in self._behind and partition not in self._reads and replica.follows:
+            can_read = replica.follows and not needs_snapshot and partition not in self._reads
+            if can_read and (is_joining or partition in self._behind):
                 self._read(replica)
 
     def _read(self, replica: Replica) -> None:
@@ -207,6 +213,7 @@ class HealthMonitor:
         def ended(has_succeeded: bool) -> None:
             self._reads.pop(partition, None)
             if has_succeeded and runtime.monotonic_ms() - began_ms <= self._lag.limit_ms / 2:
+                self._caught_up_ms = runtime.monotonic_ms()
                 self._behind.discard(partition)
                 self.update_readiness()
 

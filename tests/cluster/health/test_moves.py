@@ -111,3 +111,22 @@ def test_a_node_that_cannot_lead_refuses_a_failover(fault, cause):
         failed = next(node for node in cluster.nodes if not node.machine.led)
         fault(cluster, failed)
         assert cause in str(failed.call("CLUSTER", "FAILOVER"))
+
+
+def test_a_joining_node_whose_disk_fills_is_not_ready_until_it_has_caught_up():
+    with SimulatedReplicatedCluster() as cluster:
+        leader = cluster.leader()
+        cluster.use_default_page_limits()
+        write_all(cluster, 30_000)
+        node_id = cluster.start_joining_node()
+        cluster.advance(2)
+        new, disk = cluster.nodes[-1], cluster.nodes[-1].machine.disk
+        capacity, disk.capacity = disk.capacity, disk.used + 50_000
+        order(leader, "ADD", node_id)
+        cluster.advance(2)
+        write_all(cluster)
+        cluster.advance(4)
+        assert new.info("respkv")["ready"] == "0"
+        disk.capacity = capacity
+        assert holds_within(cluster, 15, lambda: row(leader, new)["copies"])
+        assert new.info("respkv")["ready"] == "1"
