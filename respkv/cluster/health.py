@@ -44,9 +44,7 @@ class Condition(NamedTuple):
     rank: int
     description: str
     advice: str = "wait; if this persists, check that node's log"
-    needs_repair: bool = (
-        False  # it stores no entries, so automatic repair rebuilds it if this lasts
-    )
+    needs_repair: bool = False  # it stores no entries, and is rebuilt if this lasts
 
     @property
     def has_failed(self) -> bool:

@@ -31,8 +31,7 @@ class HealthExchange:
         self._due_ms = 0
         self._pending: dict[int, list[tuple[int, int]]] = {}  # (time, index), by partition
         self._delay_ms: dict[int, int] = {}  # of the last report, by partition
-        self._peer_delay_ms: dict[int, int] = {}  # likewise, by sender
-        self._peers: dict[int, tuple[int, int]] = {}  # the time of its last report, and its lag
+        self._peers: dict[int, tuple[int, int, int]] = {}  # the last report's delay, time and lag
         partitions.node_calls.handlers[HEALTH] = self._handle_report
 
     @property
@@ -42,7 +41,7 @@ class HealthExchange:
     def measure_lag(self, unavailable: set[int]) -> None:
         """Update `lag_ms`. A partition that is `unavailable` has no leader to lag behind."""
         now_ms, peers = self._runtime.monotonic_ms(), self._view.reachable_peers()
-        self.lag_ms = min([self._peer_delay_ms.get(at, 0) for at in peers], default=0)
+        self.lag_ms = min([self._peers.get(at, (0, 0, 0))[0] for at in peers], default=0)
         for partition, pending in list(self._pending.items()):
             replica = self._partitions.replicas.get(partition)
             if replica is None or partition in unavailable:
@@ -57,7 +56,7 @@ class HealthExchange:
     def has_ready_peer(self, since_ms: int = 0, lag_ms_max: float = float("inf")) -> bool:
         """Return whether a peer has reported since then that it is ready, with at most this lag."""
         for number in self._peers.keys() & self._view.reachable_peers():
-            sent_ms, lag_ms = self._peers[number]
+            _, sent_ms, lag_ms = self._peers[number]
             names = self._view.nodes[number].report.conditions
             is_ready = condition_of(*names).abilities & SERVE and OVERLOADED not in names
             if is_ready and sent_ms >= since_ms and lag_ms <= lag_ms_max:
@@ -95,8 +94,7 @@ class HealthExchange:
         sent_ms = min(sent_ms or now_ms, now_ms)
         if sender in self._view.nodes:
             self._view.nodes[sender].report = HealthReport(*report[: len(HealthReport._fields)])
-            self._peers[sender] = sent_ms, lag_ms
-            self._peer_delay_ms[sender] = now_ms - sent_ms
+            self._peers[sender] = now_ms - sent_ms, sent_ms, lag_ms
             self._note_indexes(sender, sent_ms, indexes)
 
     def _note_indexes(self, sender: int, sent_ms: int, indexes: list[tuple[int, int]]) -> None:

@@ -36,9 +36,6 @@ REPLAY_STALLED_MS: Final = 1_500
 
 IF_DATA_IS_LOST: Final = "If most replicas have lost their data, see docs/backup.md#lost-quorum"
 
-CUT_OFF_ALARM: Final = "no_quorum"
-LEADERLESS_ALARM: Final = "no_leader"
-
 
 class HealthMonitor:
     """Updates `node.readiness` and the alarms about replication on each tick."""
@@ -164,22 +161,22 @@ class HealthMonitor:
         alarms, view = self._node.alarms, self._view
         if self._cut_off_ticks:
             alarms.set(
-                CUT_OFF_ALARM,
+                NO_QUORUM,
                 f"the node has no quorum because it reaches {len(view.reachable_peers())} of "
                 f"{len(view.nodes) - 1} other nodes; start them, or repair the network between "
                 f"them. {IF_DATA_IS_LOST}",
             )
         else:
-            alarms.clear(CUT_OFF_ALARM)
+            alarms.clear(NO_QUORUM)
         if self._unavailable and not self._cut_off_ticks:
             alarms.set(
-                LEADERLESS_ALARM,
+                NO_LEADER,
                 f"no known leader for {len(self._unavailable)} of {view.partitions} partitions; "
                 "start the nodes that hold their replicas, or repair the network between them. "
                 f"{IF_DATA_IS_LOST}",
             )
         else:
-            alarms.clear(LEADERLESS_ALARM)
+            alarms.clear(NO_LEADER)
 
     # --- catching up -------------------------------------------------------------------------
 
@@ -202,9 +199,7 @@ class HealthMonitor:
         """Start a linearizable read on a follower; it has caught up if that completes promptly."""
         partition, runtime = replica.partition, self._node.runtime
         calls = self._partitions.calls
-        if (
-            self._node.in_cluster_mode and not calls.is_supported
-        ):  # the leader may be of release 0.1.0
+        if self._node.in_cluster_mode and not calls.is_supported:  # the leader may run 0.1.0
             if replica.applied_index == replica.raft.commit_index:
                 self._behind.discard(partition)
             return

@@ -34,11 +34,8 @@ class LagWatch:
 
     def tick(self, lag_ms: int, is_catching_up: bool) -> None:
         """A lag that began with a start or an outage ends as soon as the node has caught up."""
-        alarms, limit_ms, now_ms = (
-            self._node.alarms,
-            self.limit_ms,
-            self._node.runtime.monotonic_ms(),
-        )
+        alarms, limit_ms = self._node.alarms, self.limit_ms
+        now_ms = self._node.runtime.monotonic_ms()
         is_stalled = DISK_STALLED in alarms.active
         has_just_stalled = self._stalled_ms is not None and now_ms - self._stalled_ms < 2 * limit_ms
         self._late_ticks = self._late_ticks + 1 if lag_ms >= limit_ms and not is_stalled else 0
