@@ -232,4 +232,5 @@ def test_a_change_that_full_disks_cannot_commit_names_them(operate):
     new = operator.cluster.start_joining_node()
     operator.cluster.advance(1)
     first = operator.run(f"add {new}", status=1, seconds=4).splitlines()[0]
-    assert first.startswith("waiting: ") and "has no disk space" in first
+    assert first.startswith("waiting: ")
+    assert "has no disk space" in first
