@@ -1,6 +1,7 @@
 """The base class of `Server` and `Cluster`: life cycle, addresses and clients."""
 
 import os
+import threading
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from datetime import timedelta
@@ -47,6 +48,11 @@ class Service(ABC):
         self._previous: Group | None = None  # the next start reuses its ports and its time
         self._ran_before: list[bool] = []  # one item per open `with` block
         self._clients: WeakSet[Any] = WeakSet()
+        self._locks: dict[int, threading.RLock] = {}
+
+    def _lock(self) -> "threading.RLock":
+        """Return the lock for starts and stops: one per process, as a fork may inherit it held."""
+        return self._locks.setdefault(os.getpid(), threading.RLock())
 
     @abstractmethod
     def _children(self, group: Group) -> list[Child]:
@@ -129,10 +135,11 @@ class Service(ABC):
         Raises:
             Error: an option is invalid, or the port or the directory is in use.
         """
-        if self._running is None:
-            self._running = self._start_nodes()
-        else:
-            self._running.start_stopped()
+        with self._lock():
+            if self._running is None:
+                self._running = self._start_nodes()
+            else:
+                self._running.start_stopped()
         return self
 
     def _start_nodes(self) -> Nodes:
@@ -151,12 +158,13 @@ class Service(ABC):
 
     def stop(self) -> None:
         """Stop the nodes and close the clients. The data is deleted unless `dir` was given."""
-        group, self._running = self._running, None
-        if group is not None:
-            try:
-                self._close_clients()
-            finally:
-                group.close()
+        with self._lock():
+            group, self._running = self._running, None
+            if group is not None:
+                try:
+                    self._close_clients()
+                finally:
+                    group.close()
 
     def heal(self) -> None:
         """Undo all faults and wait until the nodes are healthy. The data and the time stay."""
@@ -211,17 +219,19 @@ class Service(ABC):
             self._clients.pop().close()
 
     def __enter__(self) -> Self:
-        runs = self.is_started
-        if not runs:
-            self.start()
-        self._ran_before.append(runs)
+        with self._lock():
+            runs = self.is_started
+            if not runs:
+                self.start()
+            self._ran_before.append(runs)
         return self
 
     def __exit__(self, *_: object) -> None:
-        if self._ran_before.pop() and self.is_started:
-            self.heal()
-        else:
-            self.stop()
+        with self._lock():
+            if self._ran_before.pop() and self.is_started:
+                self.heal()
+            else:
+                self.stop()
 
     async def __aenter__(self) -> Self:
         import asyncio

@@ -8,6 +8,7 @@ import socket
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -105,6 +106,16 @@ def test_a_fork_is_a_user_of_its_own(user):
     assert parent.wait() == 0
     with shared() as server:
         assert process_at(server.url) == process_id
+
+
+@pytest.mark.parametrize("is_shared", [True, False])
+def test_threads_that_start_one_object_need_only_one_stop(is_shared):
+    server = respkv.Server(dir="data", shared=is_shared)
+    with ThreadPoolExecutor() as pool:
+        (url,) = set(pool.map(lambda _: server.start().url, range(3)))
+    process_id = process_at(url)
+    server.stop()
+    assert status_of(process_id)[0] == "Z"
 
 
 def test_a_notebook_cell_can_run_again_and_again(user):
