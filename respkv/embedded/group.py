@@ -5,7 +5,7 @@ import shutil
 import threading
 import time
 from collections.abc import Callable, Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final, NoReturn, TypeVar
 
 from respkv.client.real_time import real_seconds
 from respkv.embedded.balancer import Balancer, usable_nodes
@@ -40,6 +40,9 @@ class Group:
         self._partitions = 1
         self._request_lock = threading.Lock()
         self._shift_lock = threading.RLock()
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError("cannot pickle a running server that is not shared: pass its `url` instead")
 
     def request(self, children: Sequence[Child], *request: object) -> list[Any]:
         """Send a control request to several nodes concurrently, and return their replies."""

@@ -218,6 +218,13 @@ class Service(ABC):
         while self._clients:
             self._clients.pop().close()
 
+    def __getstate__(self) -> dict[str, Any]:
+        """Leave out what belongs to this process. The nodes decide whether they can be pickled."""
+        return dict(vars(self), _previous=None, _ran_before=[], _clients=None, _locks={})
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update(state, _clients=WeakSet())
+
     def __enter__(self) -> Self:
         with self._lock():
             runs = self.is_started

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import pickle
 import shutil
 import signal
 import socket
@@ -115,6 +116,15 @@ def test_threads_that_start_one_object_need_only_one_stop(is_shared):
         (url,) = set(pool.map(lambda _: server.start().url, range(3)))
     process_id = process_at(url)
     server.stop()
+    assert status_of(process_id)[0] == "Z"
+
+
+def test_a_pickled_copy_is_a_user_of_its_own():
+    with shared(maxmemory="9mb") as server, server.client() as client:
+        process_id = client.info()["process_id"]
+        copy = pickle.loads(pickle.dumps(server))
+    assert process_at(copy.url) == process_id
+    copy.stop()
     assert status_of(process_id)[0] == "Z"
 
 

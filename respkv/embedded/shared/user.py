@@ -39,6 +39,7 @@ class SharedServer:
     def __init__(self, directory: Path, options: Mapping[str, object]) -> None:
         """Join the users of a directory, and start its server if necessary."""
         self._directory = directory
+        self._options = options
         self._files = files = SharedFiles(directory)
         with self._mutex(creates=True):
             if self._has_ended():
@@ -56,6 +57,10 @@ class SharedServer:
                 raise
         self._finalizer = weakref.finalize(self, _keep_until_exit, directory, self._lock)
         self._finalizer.atexit = False
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Make a copy join as a new user: the lock's descriptor means nothing in its process."""
+        return SharedServer, (self._directory, self._options)
 
     def addresses(self) -> list[Address]:
         return [self._address]
