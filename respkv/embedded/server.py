@@ -48,7 +48,8 @@ class Server(Service):
                 raise
             raise Error(
                 f"{error}\nTo use one server from several processes, pass shared=True to every "
-                "respkv.Server with this dir."
+                "respkv.Server with this dir. If the running server is not shared, stop it first: "
+                "call its stop(), or end its program, such as the notebook's kernel."
             ) from None
 
     def _children(self, group: Group) -> list[Child]:

@@ -128,6 +128,14 @@ def test_a_pickled_copy_is_a_user_of_its_own():
     assert status_of(process_id)[0] == "Z"
 
 
+def test_errors_say_what_to_do_about_a_server_that_is_not_shared():
+    with respkv.Server(dir="data") as earlier:
+        with pytest.raises(respkv.Error, match="not shared, stop it first"):
+            shared().start()
+        with pytest.raises(TypeError, match="pass its `url`"):
+            pickle.dumps(earlier)
+
+
 def test_a_notebook_cell_can_run_again_and_again(user):
     url_of(notebook := user())
     cell = "respkv.Server(dir='data', shared=True).start().client().incr('runs')"
