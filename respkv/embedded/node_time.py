@@ -11,6 +11,7 @@ from typing import Any, Final, cast
 
 from respkv.commands.streams.idle_claims import claimable_keys
 from respkv.embedded.time_shift import TimeShift
+from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.node.clients.session import Session
 from respkv.node.life_cycle import LifeCycle
 from respkv.node.node import Node
@@ -72,6 +73,7 @@ class NodeTime:
             return
         elapsed_ms = self._shift.elapsed_ms - before.elapsed_ms
         wall_ms = self._shift.wall_ms - before.wall_ms
+        self._track_idle_times()
         self._wall.move(1_000_000 * wall_ms)
         node.cluster_time.advance(elapsed_ms, wall_ms)
         node.turn_time = node.runtime.now_ms() / 1000
@@ -83,6 +85,13 @@ class NodeTime:
             replica.log_clock.advance(elapsed_ms)
         self._entries.clear()
         self._timeouts.shorten(elapsed_ms)
+
+    def _track_idle_times(self) -> None:
+        """Start what the first OBJECT IDLETIME would start too late to see the advance."""
+        for replica in self._node.replicas():
+            if replica.keyspace.local.accesses is None and replica.log_clock.is_set:
+                since_ms = replica.log_clock.now_ms()
+                replica.keyspace.track_accesses(AccessTracker(False, 0, 0, since_ms))
 
     def settle(self) -> dict[str, Any]:
         """Work on what the last step has made due, and return the progress."""

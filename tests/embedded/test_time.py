@@ -83,6 +83,13 @@ def blocked(client, *command):
     connection.disconnect()
 
 
+def test_the_first_object_idletime_includes_the_advance(service):
+    service.connect().set("key", 1)
+    service.advance_time(HOUR)
+    for client in serving(service, "key"):
+        assert client.object("idletime", "key") == about(HOUR)
+
+
 def test_ttls_and_idle_times_move_at_every_node(service):
     client = service.connect()
     client.set("{a}session", 1, ex=HOUR)
