@@ -52,10 +52,12 @@ class Session:
 
     def _as_new(self, kind: str) -> Service:
         service = self._shared.get(kind)
-        if service is not None and service.is_started:  # a test may have stopped it
-            service.reset()
-        else:
+        if service is None:
             service = self._shared[kind] = self._new(kind)
+        elif service.is_started:
+            service.reset()
+        else:  # a test has stopped it
+            service.start()
         return service
 
     def fixture_for(self, fixtures: Sequence[str]) -> str:
@@ -79,7 +81,9 @@ class Session:
         yield service
         self._in_use.remove(service)
         # The next test may use it without a reset
-        if service in self._in_use and service.is_started:
+        if service in self._in_use:
+            if not service.is_started:
+                service.start()
             service.heal()
 
     def keep(self, kind: str) -> Iterator[Any]:

@@ -40,6 +40,23 @@ def test_as_new(respkv_cluster, respkv_client, again):
     run(examples("pytest.md") + afterwards, "-p", "asyncio").assert_outcomes(passed=9)
 
 
+@pytest.mark.parametrize("arguments", [[], ["--respkv-env=THE_URL"]])
+def test_a_server_that_a_test_stops_returns_at_the_same_address(run, arguments):
+    tests = """
+        import os, redis
+        urls = []
+        def test_stops(respkv_server, respkv_client):
+            urls.append(respkv_server.url)
+            respkv_client.set("key", 1)
+            respkv_server.stop()
+        def test_later(request):
+            if "THE_URL" not in os.environ:
+                request.getfixturevalue("respkv_server")
+            assert redis.from_url(urls[0]).dbsize() == 0
+    """
+    run(tests, *arguments).assert_outcomes(passed=2)
+
+
 def test_the_next_test_has_the_real_time_whatever_the_scope(run):
     tests = """
         import os, time, pytest, redis
