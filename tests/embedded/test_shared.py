@@ -203,8 +203,10 @@ def test_the_server_ends_if_its_directory_is_deleted(left_behind):
     with shared() as server:
         shutil.rmtree(Path("data").rename("gone"), ignore_errors=True)
         wait_until(lambda: not left_behind())
-        with pytest.raises(respkv.Error, match="No such file"):
+        with pytest.raises(respkv.Error, match=r"No such file.*call stop\(\) and then start"):
             server.log()
+        server.stop()
+        assert server.start().client().dbsize() == 0
 
 
 @pytest.mark.parametrize("system", ["macos", "windows"])

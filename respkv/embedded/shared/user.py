@@ -105,7 +105,9 @@ class SharedServer:
             with self._files.lock(MUTEX):
                 yield
         except OSError as error:
-            raise Error(f"cannot share a server in {self._directory}: {error}") from None
+            is_deleted = isinstance(error, FileNotFoundError) and not creates
+            advice = ". For a new, empty server, call stop() and then start()" if is_deleted else ""
+            raise Error(f"cannot share a server in {self._directory}: {error}{advice}") from None
 
     # --- with the mutex ----------------------------------------------------------------------
 
