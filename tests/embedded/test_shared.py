@@ -2,12 +2,14 @@
 
 import contextlib
 import os
+import pickle
 import shutil
 import signal
 import socket
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -107,6 +109,33 @@ def test_a_fork_is_a_user_of_its_own(user):
         assert process_at(server.url) == process_id
 
 
+@pytest.mark.parametrize("is_shared", [True, False])
+def test_threads_that_start_one_object_need_only_one_stop(is_shared):
+    server = respkv.Server(dir="data", shared=is_shared)
+    with ThreadPoolExecutor() as pool:
+        (url,) = set(pool.map(lambda _: server.start().url, range(3)))
+    process_id = process_at(url)
+    server.stop()
+    assert status_of(process_id)[0] == "Z"
+
+
+def test_a_pickled_copy_is_a_user_of_its_own():
+    with shared(maxmemory="9mb") as server, server.client() as client:
+        process_id = client.info()["process_id"]
+        copy = pickle.loads(pickle.dumps(server))
+    assert process_at(copy.url) == process_id
+    copy.stop()
+    assert status_of(process_id)[0] == "Z"
+
+
+def test_errors_say_what_to_do_about_a_server_that_is_not_shared():
+    with respkv.Server(dir="data") as earlier:
+        with pytest.raises(respkv.Error, match="not shared, stop it first"):
+            shared().start()
+        with pytest.raises(TypeError, match="pass its `url`"):
+            pickle.dumps(earlier)
+
+
 def test_a_notebook_cell_can_run_again_and_again(user):
     url_of(notebook := user())
     cell = "respkv.Server(dir='data', shared=True).start().client().incr('runs')"
@@ -174,8 +203,10 @@ def test_the_server_ends_if_its_directory_is_deleted(left_behind):
     with shared() as server:
         shutil.rmtree(Path("data").rename("gone"), ignore_errors=True)
         wait_until(lambda: not left_behind())
-        with pytest.raises(respkv.Error, match="No such file"):
+        with pytest.raises(respkv.Error, match=r"No such file.*call stop\(\) and then start"):
             server.log()
+        server.stop()
+        assert server.start().client().dbsize() == 0
 
 
 @pytest.mark.parametrize("system", ["macos", "windows"])
