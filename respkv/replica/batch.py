@@ -83,6 +83,7 @@ class Batch:
         # Write forwarding; see core/forwarding.py.
         self.number = 0  # on a follower: its sequence number at the leader of `term`
         self.may_have_crashed_leader = False  # the leader began its scripts, and did not finish
+        self.has_lost_leader = False  # that has happened before, and its scripts were refused
         self.results: Origin | None = None  # on a follower: the header of its committed entry
         self.origin: Forward | None = None  # on the leader: the follower's message that carried it
         self.sent_messages: SentMessages | None = None  # on a follower, while it is SENT

@@ -40,7 +40,7 @@ from respkv.replica.batch import (
 )
 from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaParts
-from respkv.replica.core.forwarding import Forwarder
+from respkv.replica.core.forwarding import Forwarder, refuse_lost_scripts
 from respkv.replica.core.late_writes import drop_late_writes
 from respkv.replica.core.message_forwarding import (
     discard_messages,
@@ -51,7 +51,7 @@ from respkv.replica.core.message_forwarding import (
 from respkv.replica.core.proposing import ProposalPath
 from respkv.replica.legacy.script_marks import ScriptMarks
 from respkv.replica.prefetch import look_ahead, probe_entry
-from respkv.replica.protocol.forward import LOST_WITH_SCRIPT, Forward, ForwardAnswer
+from respkv.replica.protocol.forward import Forward, ForwardAnswer
 from respkv.scripts.preemption import Task
 from respkv.storage.damage import RecordDamaged
 from respkv.storage.store import Store
@@ -793,17 +793,17 @@ class Replica(ProposalPath):
         """Requeue the in-flight batches of terms before `term`, now that `term` has been applied.
 
         They can no longer commit, so they are proposed again, here or through the new leader. A
-        batch whose script may have crashed the previous leader is refused instead.
+        script that may have crashed the previous leader is refused instead.
         """
-        for batch in self.proposals.sealed:
+        for batch in self.proposals.sealed.copy():
             if not batch.is_in_flight or batch.term >= term:
                 continue
             batch.requeue()
             if batch.origin is not None or batch.is_abandoned:
                 batch.items, batch.origin = [], None
-            elif batch.may_have_crashed_leader:
-                batch.refuse(LOST_WITH_SCRIPT)
             self._blocked.withdraw_cancelled(self, batch)
+            if batch.may_have_crashed_leader:
+                refuse_lost_scripts(self.proposals, batch)
             self.proposals.has_unproposed = True
         if self.proposals.has_older_term:  # a follower does this when it forwards
             drop_late_writes(self, self.proposals.unproposed())

@@ -17,6 +17,7 @@ from respkv.consensus.messages import (
 from respkv.entry import FORWARDED, NOOP, VOID, Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.protocol.forward import (
+    BEGUN,
     MISSING,
     RESENT_AFTER_TICKS,
     UNPACED_MAX,
@@ -130,6 +131,17 @@ def test_a_batch_is_applied_once_although_the_refusal_of_the_one_before_is_lost(
     assert accepted.replies == [b":5\r\n"]
     node.elect()
     assert node.forwarded() == []
+
+
+def test_a_plain_write_that_a_failed_leader_had_begun_goes_to_one_more_leader() -> None:
+    node, client = Follower(), RecordingClient()
+    node.write(client, b"INCR", b"count")
+    for _ in range(2):
+        assert (len(node.forwarded()), client.replies) == (1, [])
+        node.replica.handle_forward_answer(ForwardAnswer(LEADER, 1, node.term, 1, 1, BEGUN, b""))
+        node.elect()
+    assert node.forwarded() == []
+    assert client.replies[0].startswith(b"-TRYAGAIN the leader was lost")
 
 
 def test_the_sender_of_a_poison_entry_gets_an_error_and_others_succeed() -> None:

@@ -399,7 +399,10 @@ class Executor:
             else:
                 break  # the rest is in a later entry
             done += 1
+        answered = items[:done] if origin.has_rest or batch.is_part else None
         del items[:done]
+        if answered is not None:
+            replica.proposals.release_part(batch.serial, answered)
 
 
 def _publish(runtime: Runtime, channel: bytes, message: bytes, to_shard: bool) -> None:

@@ -5,12 +5,14 @@ The messages and their sequence numbers are in `protocol/forward.py`.
 
 from typing import Final
 
+from respkv.commands.common.blocking import caller
 from respkv.commands.table import FREES, WRITE
 from respkv.consensus.raft import FOLLOWER
 from respkv.entry import FORWARDED, Entry
 from respkv.replica.admission.refusals import only_frees
 from respkv.replica.apply.forwarded_results import encode_items, read_items
-from respkv.replica.batch import QUEUED, SENT, Batch
+from respkv.replica.apply.transaction import Transaction
+from respkv.replica.batch import COMPOSED, LOCAL, QUEUED, SENT, Batch, Item, is_script
 from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaBase
 from respkv.replica.core.blocking import BlockedClients
@@ -24,6 +26,7 @@ from respkv.replica.protocol.forward import (
     ENDED,
     LATE,
     LOST_REFUSAL,
+    LOST_WITH_SCRIPT,
     MISSING,
     PROBE,
     REFUSED,
@@ -343,7 +346,7 @@ def _by_sender(messages: list[Forward]) -> list[Forward]:
 def announce_run(replica: ReplicaBase, batch: Batch, origin: Forward) -> None:
     """Tell a follower that its batch begins to run, and so do those that directly follow it.
 
-    If one of them crashes this process, the follower does not send them to the next leader.
+    If one of them crashes this process, the follower sends no script of theirs to the next leader.
     """
     sealed = replica.proposals.sealed
     for each in sealed[sealed.index(batch) :]:
@@ -360,6 +363,41 @@ def announce_end(replica: ReplicaBase, batch: Batch) -> None:
     if batch.origin is not None and batch in replica.state.wave.announced:
         answer_forward(replica, batch.origin, ENDED)
         replica.state.wave.mark_ended(batch)
+
+
+def refuse_lost_scripts(proposals: ProposalQueue, batch: Batch) -> None:
+    """Refuse the clients that have scripts in a requeued batch, which a failed leader had begun.
+
+    The commands of the other clients go to the next leader: a client for a single server does not
+    retry an error. If that leader fails in them too, they are refused.
+    """
+    if batch.has_lost_leader:
+        batch.refuse(LOST_WITH_SCRIPT)
+        return
+    batch.may_have_crashed_leader, batch.has_lost_leader = False, True
+    if not batch.is_speculative:
+        return
+    clients = {item[0] for item in batch.items if item[0] is not None and _is_speculative(item)}
+    refused = batch.new_part()
+    kept: list[Item] = []
+    items = kept
+    for item in batch.items:
+        if item[1] is not caller:  # RESPKV.CALLER stays with the blocking command before it
+            items = refused.items if item[0] in clients or _is_speculative(item) else kept
+        items.append(item)
+    batch.items = kept  # a speculative batch's entry is made from its items
+    refused.refuse(LOST_WITH_SCRIPT)
+    proposals.insert_part(batch, refused)
+
+
+def _is_speculative(item: Item) -> bool:
+    """Return whether an item has a script, or another command that only the leader runs."""
+    _, handler, argvs, _, kind, _ = item
+    if kind == LOCAL:
+        return False
+    if isinstance(handler, Transaction):
+        return handler.has_scripts or handler.is_speculative
+    return kind == COMPOSED or is_script(argvs)
 
 
 def _is_exempt(replica: ReplicaBase, message: Forward) -> bool:

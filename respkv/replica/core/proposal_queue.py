@@ -1,6 +1,6 @@
 """The proposal queue: a replica's batches, from the one being collected to the oldest unanswered."""
 
-from respkv.replica.batch import COLLECTING, QUEUED, REFUSED, RUNNING, Batch
+from respkv.replica.batch import COLLECTING, QUEUED, REFUSED, RUNNING, Batch, Item
 
 
 class ProposalQueue:
@@ -60,8 +60,22 @@ class ProposalQueue:
 
         The parts of a split batch share a serial, so only the last part completes it.
         """
-        if not batch.is_part:
+        if batch.is_part:
+            self.release_part(batch.serial, batch.items)
+        else:
             self.done_serial = batch.serial
+
+    def release_part(self, serial: int, answered: list[Item]) -> None:
+        """Mark the clients of a split batch's answered items as idle, unless they have others.
+
+        Input that is suspended, as behind BRPOP, resumes only if the client is idle at a reply.
+        """
+        parts = [batch for batch in self.sealed if batch.serial <= serial]
+        waiting = {id(item[0]) for part in parts for item in part.items}
+        for item in answered:
+            client = item[0]
+            if client is not None and client.batch_serial == serial and id(client) not in waiting:
+                client.batch_serial = 0
 
     def resize(self, batch: Batch, payload_bytes: int) -> None:
         """Change the size of a sealed batch, once a speculation has produced its payload."""
@@ -73,6 +87,11 @@ class ProposalQueue:
         rest.is_part, batch.is_part = batch.is_part, True
         self._insert(self.sealed.index(batch) + 1, rest)
         self.has_unproposed = True
+
+    def insert_part(self, batch: Batch, part: Batch) -> None:
+        """Queue items that were taken out of an unproposed batch directly ahead of that batch."""
+        part.is_part = True
+        self._insert(self.sealed.index(batch), part)
 
     def split_mixed(self) -> None:
         """Split the unproposed batches that mix reads and scripts, before they are forwarded.
