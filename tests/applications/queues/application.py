@@ -25,8 +25,6 @@ PRODUCERS = {  # each adds a job for every line of its input
     ),
     "Sidekiq": ("ruby", "-r./jobs.rb", "-e", "until (name = gets.chomp).empty? do CALL end"),
 }
-RETRYING_CELERY = "Celery without remote control"
-PRODUCERS[RETRYING_CELERY] = PRODUCERS["Celery"]
 
 
 class Application:

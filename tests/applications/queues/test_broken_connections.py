@@ -5,7 +5,8 @@ import redis
 import rq
 
 from tests.applications.conftest import empty_server
-from tests.applications.queues.application import RECOVERY_SECONDS, RETRYING_CELERY, Application
+from tests.applications.queues.application import RECOVERY_SECONDS, Application
+from tests.harness.wait import wait_until
 from tests.migration.sources import VALKEY, Source
 from tests.retries.lossy_proxy import LossyProxy
 
@@ -43,6 +44,11 @@ def url_of(listener):
     return f"redis://127.0.0.1:{listener.port}"
 
 
+def add_to_tasks(folder, *lines):
+    with (folder / "tasks.py").open("a") as tasks:
+        print(*lines, sep="\n", file=tasks)
+
+
 def with_two_jobs(library, folder, server):
     application = Application(library, folder)
     with application.producing(url_of(server)):
@@ -51,7 +57,7 @@ def with_two_jobs(library, folder, server):
 
 
 @also_on_valkey
-@pytest.mark.parametrize("library", [RETRYING_CELERY, "Sidekiq"])
+@pytest.mark.parametrize("library", ["Celery", "Sidekiq"])
 def test_a_job_is_lost_with_the_reply_to_brpop(library, server, client, proxy, tmp_path):
     application = with_two_jobs(library, tmp_path, server)
     proxy.lose(b"brpop" if library == "Sidekiq" else b"BRPOP")
@@ -65,8 +71,7 @@ def test_a_job_is_lost_with_the_reply_to_brpop(library, server, client, proxy, t
 @pytest.mark.parametrize("is_copied", [False, True], ids=["lost", "left in unacked"])
 def test_acks_late_alone_misses_a_job(server, client, proxy, tmp_path, is_copied):
     application = with_two_jobs("Celery", tmp_path, server)
-    with (tmp_path / "tasks.py").open("a") as tasks:
-        tasks.write("app.conf.broker_transport_options = {}\n")
+    add_to_tasks(tmp_path, "app.conf.broker_transport_options = {}")
     proxy.lose(COPY_TO_UNACKED, reaches_server=is_copied)
     with application.working(url_of(proxy)):
         application.wait_for([1])
@@ -77,7 +82,7 @@ def test_acks_late_alone_misses_a_job(server, client, proxy, tmp_path, is_copied
 @pytest.mark.parametrize(
     ("library", "markers"),
     [
-        (RETRYING_CELERY, [COPY_TO_UNACKED, b"HDEL", b"celery-task-meta"]),
+        ("Celery", [COPY_TO_UNACKED, b"HDEL", b"celery-task-meta"]),
         ("RQ", [START_OF_RQ_JOB, b"HGETALL", b"EXPIRE", b"LREM", b"WATCH", b"SMEMBERS", b"XADD"]),
     ],
     ids=["Celery", "RQ"],
@@ -95,6 +100,23 @@ def test_the_settings_cover_the_requests_after_the_pop(library, markers, server,
         application.submit([number + 1])
         application.wait_for([number + 1])
     assert sorted(application.done()) == list(range(number + 2))
+
+
+@pytest.mark.parametrize("server", [VALKEY], indirect=True)
+@pytest.mark.parametrize("has_control", [True, False])
+def test_remote_control_ends_a_busy_celery_worker_in_an_outage(server, tmp_path, has_control):
+    application = with_two_jobs("Celery", tmp_path, server)
+    add_to_tasks(
+        tmp_path,
+        "    __import__('signal').pause()",  # in the job
+        f"app.conf.worker_enable_remote_control = {has_control}",
+        f"app.conf.broker_transport_options['retry_on_timeout'] = {not has_control}",
+    )
+    expected = "Unrecoverable error: AttributeError" if has_control else "Trying again in"
+    with application.working(url_of(server)):
+        application.wait_for([0, 1])
+        server.kill()
+        wait_until(lambda: expected in application.worker.log_text(), application.worker.log_text)
 
 
 @also_on_valkey
@@ -119,6 +141,7 @@ def test_a_plain_rq_worker_exits(client, proxy, tmp_path):
 )
 def test_a_job_whose_reply_is_lost_runs_later(library, marker, server, proxy, tmp_path):
     application = with_two_jobs(library, tmp_path, server)
+    add_to_tasks(tmp_path, "del app.conf.broker_transport_options['retry_on_timeout']")
     proxy.lose(marker)
     with application.working(url_of(proxy)):
         application.wait_for([0, 1])

@@ -40,7 +40,7 @@ def test_jobs_run_through_the_failures_of_their_node(cluster, library, tmp_path)
                 application.submit(jobs[-10:])
                 application.wait_for(jobs[-10:], missing_max=9)
         for jobs in rounds:
-            application.wait_for(jobs, LOST_MAX[library.split()[0]])
+            application.wait_for(jobs, LOST_MAX[library])
 
 
 @pytest.mark.parametrize("library", PRODUCERS)
@@ -62,6 +62,7 @@ def test_a_worker_outlasts_a_lost_quorum(cluster, library, tmp_path):
             application.worker.wait(lambda: refusals() >= before + 4)
         application.submit([2] if producer_waits else [1, 2])
         application.wait_for([1, 2])
+    assert "Exception raised outside body" not in application.worker.log_text()  # a lost result
 
 
 def test_the_test_in_the_page_passes(pytester, monkeypatch):
