@@ -40,7 +40,8 @@ def not_ready_reason(fields: Fields) -> str:
     """Return why a node is not ready, as a lower-case clause; empty if the node is ready."""
     code = _not_ready_code(fields)
     detail = fields.get("not_ready_detail") or fields.get(ALARM_PREFIX + code)
-    return detail or (code and f"the node {condition_of(code).description}")
+    condition = condition_of(code)  # a failure has the name of its alarm, which probes may match
+    return detail or (code if condition.has_failed else f"the node {condition.description}")
 
 
 def report_of(fields: Fields) -> HealthReport:

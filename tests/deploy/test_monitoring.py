@@ -66,6 +66,8 @@ def test_every_alert_fires_for_the_failing_deployment_alone(tmp_path: Path, labe
         if name.startswith("redis_"):
             inputs[series(name, "exporter", job="redis")] = failing
     inputs[series("respkv_backup_age_seconds", "was-down", **{label: "respkv-good"})] = "99999+0"
+    for node, name, able in ("a", "respkv-bad", "0+0"), ("b", "respkv-good", "1+0"):
+        inputs[series("respkv_ability", node, ability="vote", **{label: name})] = able
     count = len(yaml.safe_load(ALERTS.read_text())["groups"][0]["rules"])
     firing = f'count(ALERTS{{alertstate="firing",{label}="respkv-bad"}})'
     assert_results(tmp_path, inputs, {firing: count, "count(ALERTS)": count})
