@@ -16,13 +16,14 @@ from respkv.cluster.rpc import LEADER_REPLY, LEADER_REQUEST, OUTCOME_UNKNOWN, Rp
 from respkv.cluster.view import ClusterView
 from respkv.commands.arguments import int64_or_none
 from respkv.commands.table import Command, resolve_logged
-from respkv.errors import CommandError, LeadersChanged
+from respkv.errors import CommandError, DataDamaged, LeadersChanged
 from respkv.node.clients.internal_client import InternalClient
 from respkv.replica.client import Client
 from respkv.replica.delays import DELAYED_MS
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Runtime
 from respkv.semantics import LEADER_RPC_SEMANTICS
+from respkv.storage.damage import RecordDamaged
 from respkv.wire.reply import OK, Reply, SteppedReply
 from respkv.wire.request import RequestParser, parse_batch
 from respkv.wire.run import Argv, encode_command
@@ -273,7 +274,10 @@ class LeaderRpc:
 
 def _payload(reply: Any, partitions: int) -> bytes:
     if isinstance(reply, SteppedReply):
-        reply = reply.finish()
+        try:
+            reply = reply.finish()
+        except RecordDamaged:
+            reply = DataDamaged()
     if isinstance(reply, CommandError):
         return reply.text
     page = [reply[0], *reply[1]] if isinstance(reply, list) else []

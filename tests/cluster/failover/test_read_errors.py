@@ -5,6 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from respkv.node.clients.internal_client import InternalClient
 from tests.cluster.failover.test_damaged_data import DATA, KEY, count, paths, save, set_cache
 from tests.harness.simulated import SimulatedNode, SimulatedReplicatedCluster
 
@@ -91,3 +92,14 @@ def test_a_state_that_is_only_a_snapshot_file_survives_read_errors(cluster):
     assert snapshot in paths(node, "snapshot-0-")
     fail_reads([node], 0)
     assert_intact(cluster, DATA)
+
+
+def test_a_leader_survives_a_read_error_in_a_peers_scan(cluster):
+    leader, replies = cluster.leader(), []
+    fail_reads([leader], errno.EIO)
+    asking = cluster.followers()[0].machine
+    client, scan = InternalClient(0, replies.append, replies.clear), b"SCAN 0 COUNT 1000".split()
+    asking.guard(lambda: asking.member.partitions.calls.run(0, scan, client))
+    cluster.advance(0.2)
+    assert replies[0].text.startswith(b"TRYAGAIN ")
+    assert leader.is_running
