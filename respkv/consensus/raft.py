@@ -918,6 +918,8 @@ class Raft:
             if not up_to_date and self.role == FOLLOWER and not self._has_live_leader():
                 self._campaign_instead()
             return
+        if self._timer.has_promised() and not (message.context or self.vote):
+            return  # another message has raised the term, but the old leader's lease still holds
         granted = up_to_date and self.vote in (0, message.sender) and self.role == FOLLOWER
         if granted and self.vote == 0:
             self.vote = message.sender
