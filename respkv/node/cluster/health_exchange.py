@@ -76,7 +76,7 @@ class HealthExchange:
         self._note_indexes(view.own_number, now_ms, self._indexes_for(view.own_number))
         # A silent peer may still hear this node, and must learn that its link is cut.
         for peer in [*view.reachable_peers(), *self._partitions.detector.silent]:
-            peer_ms = self._runtime.peer_clocks.deadline(peer, now_ms)
+            peer_ms = self._runtime.peer_clocks.time_at(peer, now_ms)
             fields = [peer_ms, self.lag_ms, self._indexes_for(peer), *view.own.report]
             self._partitions.node_calls.notify(peer, [HEALTH, json.dumps(fields).encode()])
 

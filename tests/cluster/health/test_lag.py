@@ -103,3 +103,12 @@ def test_a_long_script_makes_no_follower_lag():
         leader, follower, _ = leader_first(cluster)
         leader.connect().sendall(b"INCR n\r\nEVAL 'while true do end' 0\r\n")
         assert readiness_changes(cluster, follower, 5) == [True]
+
+
+def test_a_lasting_delay_is_lag_and_not_a_difference_of_the_clocks():
+    with SimulatedReplicatedCluster() as cluster:
+        leader, slow, _ = leader_first(cluster)
+        cluster.advance(2)
+        cluster.delay(leader, slow, 0.4)
+        cluster.advance(6)
+        assert 350 < int(slow.info("respkv")["replication_lag_ms"]) < 600
