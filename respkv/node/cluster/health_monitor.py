@@ -230,7 +230,7 @@ class HealthMonitor:
         exchange.measure_lag(self._unavailable)
         lag.tick(exchange.lag_ms, is_catching_up=bool(self._behind))
         if lag.is_lagging:  # reports may be as late as the log
-            fresh_ms = min(fresh_ms, lag.kept_pace_ms + 2 * INTERVAL_MS)
+            fresh_ms = min(fresh_ms, lag.kept_pace_ms + INTERVAL_MS)
         if not (lag.is_lagging or (self._has_only_stalled and self._behind)):
             self._yields = False
         elif self._yields:
