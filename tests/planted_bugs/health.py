@@ -121,7 +121,7 @@ BUGS = [
     PlantedBug(
         "health: late reports keep a node ready",
         "node/cluster/health_monitor.py",
-        [("min(fresh_ms, lag.kept_pace_ms + 2 * INTERVAL_MS)", "fresh_ms")],
+        [("min(fresh_ms, lag.kept_pace_ms + INTERVAL_MS)", "fresh_ms")],
         simulation="tests health --fault falling",
     ),
     PlantedBug(
