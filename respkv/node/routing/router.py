@@ -38,7 +38,7 @@ from respkv.node.routing.propagation import LibraryPropagator, Propagator
 from respkv.node.routing.remote_libraries import RemoteLibraries
 from respkv.node.routing.reply_order import OrderedCall, PartitionClient, ReplyOrder
 from respkv.node.routing.scan import KeyShares
-from respkv.node.routing.slot_maps import ClientKey, SlotMaps
+from respkv.node.routing.slot_maps import REFRESH_ON_ERROR, ClientKey, SlotMaps
 from respkv.node.runtime.loop import Loop
 from respkv.replica.apply.transaction import Transaction, execute
 from respkv.replica.apply.watch import WatchList
@@ -627,7 +627,7 @@ class ClusterRouter:
     def _knows_losses(self, connection: Session) -> bool:
         """Return whether the client has fetched the map since this node last lost slots."""
         maps = self._slot_maps.clients.get(_client_key(connection))
-        return maps is not None and maps.losses_known == self.shares.losses
+        return maps is not None and not maps.is_pooled and maps.losses_known == self.shares.losses
 
     def _has_missed_loss(self, connection: Session, reply_order: ReplyOrder) -> bool:
         """Return whether the client may have asked a new master too early; true once per loss.
@@ -646,13 +646,17 @@ class ClusterRouter:
     def _has_stale_map(self, connection: Session, reply_order: ReplyOrder) -> bool:
         """Return whether the client's slot map may lack a master; true only once per change."""
         masters = self.view.key_reporters()
-        if not reply_order.has_map:
-            maps = self._slot_maps.clients.get(_client_key(connection))
-            if maps is None or maps.knows(masters):
-                return False  # a map from another node is checked there
-            if maps.incomplete and not reply_order.has_inherited_map:
-                reply_order.has_inherited_map = True
-                reply_order.masters &= maps.incomplete.pop()
+        maps = self._slot_maps.clients.get(_client_key(connection))
+        if maps is None:  # its map is from another node
+            if not reply_order.has_map and not connection.library.startswith(REFRESH_ON_ERROR):
+                return False
+        elif reply_order.has_map:
+            maps.is_pooled = True
+        elif maps.knows(masters):
+            return False
+        elif maps.incomplete and not reply_order.has_inherited_map:
+            reply_order.has_inherited_map = True
+            reply_order.masters &= maps.incomplete.pop()
         is_stale = (
             self.view.semantics >= LEADER_RPC_SEMANTICS and not masters <= reply_order.masters
         )

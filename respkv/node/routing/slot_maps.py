@@ -9,6 +9,8 @@ from typing import Final
 
 CLIENTS_MAX: Final = 10_000
 MAPS_MAX: Final = 8  # per client
+# These libraries keep a map until they get an error, and then retry with a new one.
+REFRESH_ON_ERROR: Final = (b"redis-py", b"valkey-py")
 
 ClientKey = tuple[str, bytes]  # address and library
 
@@ -21,10 +23,13 @@ class ClientMaps:
         # By subcommand: a health check's CLUSTER NODES does not refresh a map from CLUSTER SLOTS.
         self.latest: dict[bytes, frozenset[int]] = {}
         self.incomplete: list[frozenset[int]] = []  # of closed connections; each causes one error
+        # A connection has both fetched a map and listed keys. The client then has no separate
+        # connection for maps, and the latest one may belong to another process of its host.
+        self.is_pooled = False
 
     def knows(self, masters: frozenset[int]) -> bool:
-        """Return whether the client's latest maps have all these masters."""
-        return all(masters <= shown for shown in self.latest.values())
+        """Return whether all connections of the client use a map that has these masters."""
+        return not self.is_pooled and all(masters <= shown for shown in self.latest.values())
 
 
 class SlotMaps:

@@ -153,6 +153,23 @@ def test_a_map_from_another_connection_counts(cluster: SimulatedCluster) -> None
     assert "A master has come back" in str(clients["stale"].call("KEYS", "*"))
 
 
+@pytest.mark.parametrize("has_neighbor", [False, True])
+def test_a_process_with_an_old_map_from_another_node_gets_one_error(cluster, has_neighbor):
+    node = cluster.nodes[0]
+    greeting = "CLIENT SETINFO LIB-NAME " + ("pooled" if has_neighbor else "redis-py(app)")
+    commands = "KEYS *", "DBSIZE", "SCAN 0"
+    with killed(cluster, cluster.nodes[2]):
+        clients = {command: node.raw_client() for command in commands}
+        for command, client in clients.items():
+            client.pipeline(greeting, command)
+    if has_neighbor:
+        node.pipeline(greeting, "CLUSTER SLOTS", "KEYS *")
+    for command, client in clients.items():
+        refused, repeated = client.pipeline(command, command)
+        assert "A master has come back" in str(refused)
+        assert not isinstance(repeated, Exception)
+
+
 def test_a_hash_tag_is_listed_in_one_call_also_by_its_former_master(
     cluster: SimulatedCluster,
 ) -> None:
