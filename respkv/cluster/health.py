@@ -60,7 +60,7 @@ _IF_LOST: Final = "start it first, or use respkv cluster remove or replace if it
 _CONDITIONS: Final = {each.name: each for each in (
     Condition(UNREACHABLE, 0, DOWN, "is unreachable", _IF_LOST),
     Condition(DISK_STALLED, 0, DOWN, "has a hung disk", "check the disk, or remove that node"),
-    Condition(DISK_FULL, SERVE, UNRELIABLE, "has no disk space", "make room, or add a node"),
+    Condition(DISK_FULL, SERVE, UNRELIABLE, "has no disk space", "make room on its disk"),
     Condition(NO_QUORUM, 0, UNRELIABLE, "has no quorum", "check the network and the other nodes"),
     Condition(LINK_CUT, SERVE | LEAD, UNRELIABLE, "has lost a link to a peer", "check the network"),
     Condition(LOG_FULL, SERVE, SLOW, "has a full log", "see INFO persistence, and its log"),
@@ -138,6 +138,10 @@ class Health:
     def up(self) -> set[int]:
         """Return the nodes that may still complete a quorum, however slowly."""
         return {at for at in self._reports if self.of(at).rank > DOWN}
+
+    def failed(self, numbers: Iterable[int]) -> list[int]:
+        """Return those of these nodes whose condition `has_failed`."""
+        return [at for at in numbers if self.of(at).has_failed]
 
     def replicating(self) -> set[int]:
         """Return the nodes whose replicas count towards the replication factor."""

@@ -10,6 +10,7 @@ from respkv.cluster.health import DISK_STALLED
 from respkv.consensus.election_timer import TICK_MS
 from respkv.node.node import Node
 
+IDLE_SYNC_MS: Final = 5_000
 STALLED_ERROR: Final = b"MASTERDOWN The disk of this node does not respond: use another node."
 
 
@@ -22,6 +23,17 @@ class DiskWatch:
         self._pending_ms = 0  # counted in ticks, so that a pause of the process is no stall
         self._read: object = None  # the oldest one that is pending
         self._read_ms = 0
+        self._next_lsn = 0
+        self._idle_ms = 0
+
+    def probe_if_idle(self) -> None:
+        """Sync an idle log now and then, or peers would count on a hung disk until the next write."""
+        writer, wal = self._node.runtime.log_writer, self._node.runtime.wal
+        is_idle = writer.idle and wal.next_lsn == self._next_lsn
+        self._next_lsn, self._idle_ms = wal.next_lsn, self._idle_ms + TICK_MS if is_idle else 0
+        if self._idle_ms >= IDLE_SYNC_MS and writer.wait_for_sync and self._node.cluster:
+            self._idle_ms = 0
+            writer.sync_as_batch()
 
     def tick(self) -> None:
         """Check the pending calls. Called once per heartbeat interval."""

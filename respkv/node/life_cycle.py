@@ -365,6 +365,7 @@ class LifeCycle:
             runtime.request_end_of_turn()
         elif not self.is_stopping:
             runtime.seal_if_quiet()
+            self._disk_watch.probe_if_idle()
         self._disk_watch.tick()
         self._damage_watch.tick()
         if self.coordinator is not None:

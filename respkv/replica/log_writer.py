@@ -293,6 +293,13 @@ class LogWriter:
             self.syncing_lsn = self._wal.next_lsn - 1
             self._runtime.start_sync(self.syncing_lsn)
 
+    def sync_as_batch(self) -> None:
+        """Sync as if for an empty batch, which the next one waits for. None may be in flight."""
+        step = self._in_flight = self._spare
+        self._proposed_us = self._runtime.monotonic_us()
+        step.lsn = self.syncing_lsn or self._wal.next_lsn - 1
+        self.sync_in_background()
+
     def synced(self, lsn: int) -> None:
         """Handle a completed sync: everything up to `lsn` is durable on this node."""
         self._wal.synced(lsn)
@@ -367,12 +374,11 @@ class LogWriter:
 
         Either step is in flight like an empty batch, so proposals are bounded and stalls are seen.
         """
+        if self.syncing_lsn or not self._wal.is_synced:
+            self.sync_as_batch()
+            return
         step = self._in_flight = self._spare
         self._proposed_us = self._runtime.monotonic_us()
-        if self.syncing_lsn or not self._wal.is_synced:
-            step.lsn = self.syncing_lsn or self._wal.next_lsn - 1
-            self.sync_in_background()
-            return
         step.lsn = self.syncing_lsn = self._wal.next_lsn
         opening = self._wal.begin_roll()
         failures: list[OSError | None] = []

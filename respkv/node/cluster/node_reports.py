@@ -69,8 +69,8 @@ class NodeReports:
 
     def failed(self, at_least_ms: int = 0) -> list[int]:
         """Return the nodes that have been in a failed state for this long."""
-        health, now_ms = self._view.health(), self._node.runtime.monotonic_ms()
-        failed = [at for at in self._view.nodes if health.of(at).has_failed]
+        failed = self._view.health().failed(self._view.nodes)
+        now_ms = self._node.runtime.monotonic_ms()
         return [at for at in failed if now_ms - self._failed_since.get(at, now_ms) >= at_least_ms]
 
     def facts(
@@ -90,7 +90,7 @@ class NodeReports:
         }
         added = dict.fromkeys(desired.members.keys() - nodes.keys(), HealthReport())
         health = Health(known | added, desired.unstable)
-        return Facts(health, {at for at in failed if health.of(at).has_failed}, reports)
+        return Facts(health, set(health.failed(failed)), reports)
 
     def restart_timer(self, number: int) -> None:
         """Count a node's present state from now."""

@@ -64,7 +64,7 @@ class Sharding:
             after.shard(node.config["cluster-replication-factor"])
             after.rebalance()
         health = self._view.health()
-        down = [number for number in self._view.nodes if health.of(number).has_failed]
+        down = health.failed(self._view.nodes)
         plan_moves(after, Facts(health, down, {}))
 
         def report(counts: dict[str, Any], has_quorum: bool) -> None:

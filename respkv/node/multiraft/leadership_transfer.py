@@ -116,8 +116,10 @@ class LeadershipTransfer:
         own, health = self._partitions.view.own_number, self._partitions.view.health()
         is_transferring = False
         for replica in self._partitions.groups.values():
+            if replica.raft.role != LEADER:
+                continue
             candidates = self._partitions.best_leaders(health, replica, own, *replica.raft.declined)
-            if replica.raft.role == LEADER and candidates:
+            if candidates:
                 is_transferring = True
                 replica.raft.transfer(candidates[(replica.partition + attempt) % len(candidates)])
                 self._runtime.log_writer.touch(replica)

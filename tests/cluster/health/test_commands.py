@@ -234,3 +234,22 @@ def test_a_change_that_full_disks_cannot_commit_names_them(operate):
     first = operator.run(f"add {new}", status=1, seconds=4).splitlines()[0]
     assert first.startswith("waiting: ")
     assert "has no disk space" in first
+
+
+@slow
+def test_a_drain_of_the_only_replica_names_its_full_disk_and_ends_with_room(operate):
+    operator = operate(3)
+    operator.run("replication-factor 1 --yes")
+    cluster = operator.cluster
+    cluster.advance(3)
+    full = cluster.leader_of(b"key")
+    operator.asked = next(at for at in cluster.nodes if at is not full)
+    disk = full.machine.disk
+    capacity, disk.capacity = disk.capacity, disk.used
+    full.connect().sendall(b"SET key %b\r\n" % (b"x" * 30_000))
+    cluster.advance(2)
+    output = operator.run(f"drain {id_of(full)}", status=1, seconds=5)
+    assert f"{address(full)} has no disk space" in output
+    disk.capacity = capacity
+    operator.run(f"drain {id_of(full)}")
+    assert cluster.leader_of(b"key") is not full

@@ -94,6 +94,16 @@ def test_sentinel_offers_no_hung_follower():
         assert "NOGOODSLAVE" in str(leader.call("SENTINEL", "FAILOVER", "mymaster"))
 
 
+def test_an_idle_node_notices_that_its_disk_hangs_and_that_it_works_again():
+    with SimulatedReplicatedCluster() as cluster:
+        leader, hung, _ = leader_first(cluster)
+        cluster.advance(2)
+        hung.hang_disk(8)
+        assert holds_within(cluster, 7, lambda: row(leader, hung)["condition"] == "disk_stalled")
+        assert holds_within(cluster, 7, lambda: row(leader, hung)["condition"] == "healthy")
+        assert hung.call("INCR", "n") == 1
+
+
 @pytest.mark.parametrize("policy", ["always", "everysec"])
 def test_a_removal_does_not_leave_the_quorum_to_a_disk_that_hung_while_idle(policy):
     with SimulatedReplicatedCluster("--appendfsync", policy) as cluster:
