@@ -336,7 +336,7 @@ async def move_copy(
 
 @router.delete("/moves", responses=_change_responses())
 async def cancel_moves(request: Request, response: Response) -> Members:
-    """Cancel all replica moves and splits. Drained and leaving nodes become active again."""
+    """Cancel unfinished moves, splits, drains and removals. A finished drain stays."""
     return await _submit(request, response, "CANCEL")
 
 

@@ -85,7 +85,7 @@ export function chartSection(redraw) {
     percentiles("Read latency", "read"),
     { title: "Fsync time", unit: "mean", series: byNode("fsync_ms"), format: latency, peakMin: 0.02, whenEmpty: "No fsyncs in this range" },
     { title: "Replication lag", unit: "log entries", series: byNode("lag_entries"), format: rate, peakMin: 4, whenEmpty: "No followers in this range" },
-    { title: "Memory", unit: "all data, cached or not", series: byNode("memory_bytes"), format: bytes, peakMin: 1000 },
+    { title: "Data size", unit: "all data, cached or not", series: byNode("memory_bytes"), format: bytes, peakMin: 1000 },
     { title: "Admission wait", unit: "mean, under overload", series: byNode("admission_ms"), format: latency, peakMin: 1, whenEmpty: "No writer had to wait in this range" },
   ];
   const card = (definition) =>

@@ -124,7 +124,7 @@ function lastBackup({ backup }) {
   return [age, "", "Later writes are in no backup"];
 }
 
-const TILES = { "Failures tolerated": tolerance, "Last backup": lastBackup, "Clock offset": clocks, Keys: keys, Memory: memory, Clients: clients };
+const TILES = { "Failures tolerated": tolerance, "Last backup": lastBackup, "Clock offset": clocks, Keys: keys, "Data size": memory, Clients: clients };
 
 export function tiles(overview) {
   const tile = ([name, describe]) => {

@@ -133,7 +133,7 @@ export function waitingCard() {
 // --- moves ---------------------------------------------------------------------------------------
 
 async function stop() {
-  const text = "Replicas that have already moved stay where they are. Drained and leaving nodes become active again.";
+  const text = "Replicas that have already moved stay where they are. Nodes that are still being drained or removed become active again.";
   if (await ask("Stop moving replicas?", text, "Stop")) await submit("cluster/moves", send("DELETE"));
 }
 
