@@ -27,8 +27,8 @@ from respkv.wire.run import Argv
 _ADMIN: Final = CONNECTION | ADMIN | NOSCRIPT
 _CHANGES: Final = _ADMIN | NO_ASYNC_LOADING
 _LEADERS: Final = (
-    b"ERR the nodes elect their leader automatically: to fail over, stop the leader, and another "
-    b"node takes over at once"
+    b"ERR the nodes elect their leader automatically: to fail over, send SENTINEL FAILOVER "
+    b"with the master's name (mymaster by default), or stop the leader"
 )
 _MODULES: Final = (
     b"ERR modules are not supported: JSON and search are built in; otherwise use Lua scripts (EVAL)"
@@ -63,7 +63,7 @@ for _name in ("REPLICAOF", "SLAVEOF"):
 
 @command(arity=-1, flags=_ADMIN | STALE, group="server")
 def failover(session: Connection, argv: Argv) -> Reply:
-    """Refuse FAILOVER: a leader transfers leadership when it shuts down."""
+    """Refuse FAILOVER: a leader transfers leadership at SENTINEL FAILOVER, or when it stops."""
     node = session.node
     if node.in_cluster_mode:
         raise CommandError(b"ERR FAILOVER not allowed in cluster mode.")

@@ -181,3 +181,9 @@ def test_a_node_without_a_quorum_sends_clients_to_the_next_sentinel(cluster) -> 
         assert client("SENTINEL MASTER mymaster").startswith("MASTERDOWN")
         assert b"master,s_down,disconnected" in client("SENTINEL MASTERS")[0]
         assert client("SENTINEL GET-MASTER-ADDR-BY-NAME other") is None
+
+
+def test_the_refused_commands_of_redis_name_the_one_that_fails_over(cluster) -> None:
+    with InlineClient(cluster.followers()[0]) as client:
+        for refusal in client.pipeline("FAILOVER", "REPLICAOF NO ONE"):
+            assert "send SENTINEL FAILOVER" in refusal
