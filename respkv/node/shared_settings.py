@@ -182,6 +182,7 @@ class SharedSettings:
             if name == PASSWORD and shared is not None:
                 self._use_password(shared, config[PASSWORD], self._configured(PASSWORD))
                 continue
+            config.set_at_run_time.discard(name)
             before = config.unredacted_text(name)
             text = self._configured(name) if shared is None else to_text(shared)
             try:

@@ -66,6 +66,14 @@ def test_a_memory_limit_gives_a_default_that_zero_turns_off():
             assert at.node.info("memory")["mem_clients_limit"] == str(limit)
 
 
+def test_a_reset_brings_the_default_back():
+    with placed("leader", "--memory-limit", "400mb") as at:
+        assert at.node.call("CONFIG", "SET", "maxmemory-clients", "2mb") == b"OK"
+        assert at.node.call("RESPKV.CONFIG", "LOCAL", "maxmemory-clients", "1mb") == b"OK"
+        assert at.node.call("RESPKV.CONFIG", "RESET", "maxmemory-clients") == b"OK"
+        assert at.node.info("memory")["mem_clients_limit"] == str(100 << 20)
+
+
 def test_the_input_limits_count_what_valkey_counts():
     with placed("standalone", "--client-query-buffer-limit", "1mb") as at:
         client, older = named(at.node, "client"), named(at.node, "older")

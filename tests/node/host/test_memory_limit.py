@@ -129,6 +129,16 @@ def test_a_rewritten_file_does_not_keep_the_lowered_default(tmp_path):
         assert server.cache_mebibytes() == 279
 
 
+def test_a_rewritten_file_keeps_a_choice_that_looks_like_the_default(tmp_path):
+    (file := tmp_path / "respkv.conf").write_text("timeout 5\n")
+    with Limited(tmp_path / "data", 512, file) as server:
+        server.client.config_set("maxmemory-clients", "0", "cache-memory", "130mb")
+        server.client.config_rewrite()
+    with Limited(tmp_path / "data", 1024, file) as server:
+        assert server.client.info("memory")["mem_clients_limit"] == 0
+        assert server.cache_mebibytes() == 130
+
+
 def test_the_nodes_of_one_service_share_the_limit(tmp_path):
     with Limited(tmp_path / "data", 256, "--cluster-enabled", "yes", "--processes", "2") as server:
         assert server.cache_mebibytes() < 32
