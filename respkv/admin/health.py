@@ -110,7 +110,7 @@ def node_problems(address: str, fields: Fields) -> list[Problem]:
         description = f"{address} refuses writes: it cannot write to its WAL"
         advice[description] = "free space on its disk, and check its log"
     if fields.get("rdb_last_bgsave_status") == "err":
-        description = f"the last snapshot of {address} failed"
+        description = f"the last checkpoint or save of {address} failed"
         advice[description] = "find the cause in that node's log, then run BGSAVE"
     if reason and reason not in alarms.values():
         advice[f"{address} is not ready: {reason}"] = condition.advice

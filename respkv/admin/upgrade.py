@@ -27,6 +27,8 @@ def finalize_upgrade(
     try:
         before = target.call_json("RESPKV.SEMANTICS")["semantics"]
     except Refused as error:
+        if "not part of a cluster" in str(error):
+            raise Refused(f"{error} (a standalone server does not need this step)") from None
         if "unknown command" not in str(error):
             raise
         address = f"{target.host}:{target.port}"

@@ -112,6 +112,12 @@ def test_status_and_check_fail_on_a_standalone_server(
     assert "the server is standalone" in result.stderr
 
 
+def test_upgrade_says_that_a_standalone_server_needs_none(server: ServerProcess) -> None:
+    result = respkv("cluster", "upgrade", "--port", str(server.port))
+    assert result.returncode == 1
+    assert "a standalone server does not need this step" in result.stderr
+
+
 def test_the_release_of_a_node_that_never_connected_is_unknown() -> None:
     nodes = [
         {"address": "a:1", "release": "0.1.0", "up": True},

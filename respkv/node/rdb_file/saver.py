@@ -85,6 +85,7 @@ class RdbSaver:
         """See `SavedFile`."""
         if self._node.in_cluster_mode:
             self.status.last_ok = False
+            logger.error("the save failed: %s", _IN_CLUSTER_MODE)
             raise CommandError(f"ERR {_IN_CLUSTER_MODE}".encode())
         if not self._requests:
             self.status.began = time.time()

@@ -263,6 +263,7 @@ def test_in_cluster_mode_a_save_fails_rather_than_write_a_part(volume):
     with ServerProcess(volume, "--cluster-enabled", "yes", "--save-rdb-file", "yes") as server:
         for command in (b"SAVE", b"BGSAVE", b"SHUTDOWN SAVE"):
             assert b"use respkv export" in server.ask(command)
+        assert "the save failed: in cluster mode" in server.log_text()
         server.ask(b"CONFIG SET save-rdb-file auto")
         assert server.ask(b"SAVE") == b"+OK\r\n"
 
