@@ -18,7 +18,6 @@ import subprocess
 import sys
 import tempfile
 import time
-import venv
 from collections.abc import Callable, Iterable
 from itertools import pairwise
 from pathlib import Path
@@ -39,7 +38,8 @@ from bench.field_expiry import field_expiry
 from bench.fixtures import fixtures
 from bench.harness import delays
 from bench.harness.bench import Bench
-from bench.harness.processes import Build, die_with_parent, server_environment
+from bench.harness.installation import install, output_of, uncommitted_changes
+from bench.harness.processes import Build, die_with_parent
 from bench.http_api.request_rate import request_rate
 from bench.idle import idle
 from bench.json_documents import json_documents
@@ -114,23 +114,11 @@ DEFAULT_WITH_DELAYS = [*LATENCY, "applications-replicated"]
 # Set for the run inside the network namespace, to the directory of the installed builds
 ENVIRONMENTS_VARIABLE = "RESPKV_BENCH_ENVIRONMENTS"
 
-ROOT = Path(__file__).resolve().parent.parent
 DEFAULT_SECONDS = 4
 
 
 def _log_progress(text: str) -> None:
     print(text, file=sys.stderr, flush=True)
-
-
-def install(folder: Path, compilation: str) -> str:
-    """Install this tree in `folder`, with this RESPKV_COMPILE; return the path of `respkv`."""
-    program = folder / "bin" / "respkv"
-    if not program.exists():
-        _log_progress(f"building respkv with RESPKV_COMPILE={compilation} in {folder.name}")
-        venv.create(folder, with_pip=True)
-        command = [str(folder / "bin" / "pip"), "install", "-q", f"{ROOT}[bench]"]
-        subprocess.run(command, env={**os.environ, "RESPKV_COMPILE": compilation}, check=True)
-    return str(program)
 
 
 def _name_list(known: Iterable[str]) -> Callable[[str], list[str]]:
@@ -240,33 +228,27 @@ def _builds(chosen: list[str], folder: Path, compiled: str | None) -> list[Build
 
 
 def _run_metadata(arguments: argparse.Namespace, bench: Bench) -> dict[str, Any]:
-    def output(*command: str) -> str:
-        found = subprocess.run(
-            command, capture_output=True, text=True, check=False, cwd=ROOT, env=server_environment()
-        )
-        return found.stdout.strip()
-
     models = [
         line.partition(":")[2].strip()
         for line in Path("/proc/cpuinfo").read_text().splitlines()
         if line.startswith("model name")
     ]
-    changes = output("git", "status", "--porcelain", "respkv", "bench", ":!bench/results")
     shown = [
         "PATH" if option in ("--compiled", "--environments", "--baseline") else word
         for option, word in pairwise(sys.argv)
     ]
     return {
         "date": datetime.date.today().isoformat(),
-        "commit": output("git", "describe", "--always") + ("-dirty" if changes else ""),
+        "commit": output_of("git", "describe", "--always")
+        + ("-dirty" if uncommitted_changes() else ""),
         "machine": f"{os.cpu_count()} cores, {models[0] if models else platform.machine()}",
         "system": platform.release(),
         "python": platform.python_version(),
         **{
-            build.name: output(build.program, "--version").split(" sha=")[0]
+            build.name: output_of(build.program, "--version").split(" sha=")[0]
             for build in bench.builds
         },
-        **({ETCD: output(bench.etcd, "--version").split("\n")[0]} if bench.etcd else {}),
+        **({ETCD: output_of(bench.etcd, "--version").split("\n")[0]} if bench.etcd else {}),
         **({"delays": active.summary()} if (active := delays.active()) else {}),
         "rounds": arguments.rounds,
         "seed": arguments.seed,
@@ -408,7 +390,7 @@ def _save_results(
     about["took"] = f"{seconds / 60:.1f} minutes"
     lines = [f"{key}: {value}" for key, value in about.items()]
     lines += ["", *report.table(figures), "", *report.baseline_table(figures)]
-    lines += [*report.regressions(figures), *report.cpu_table(figures), "", "```"]
+    lines += [*report.cpu_table(figures), "", "```"]
     lines += [*report.command_lines(figures), "```"]
     if arguments.out is not None:
         arguments.out.mkdir(parents=True, exist_ok=True)

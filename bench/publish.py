@@ -10,7 +10,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from bench.__main__ import ROOT, install
+from bench.harness.installation import install
+from tests.harness.releases import ROOT
 
 WORKLOADS = ("cache", "lock", "job queue", "BullMQ", "Celery")
 BACKLOG_JOBS = 1_000_000

@@ -12,7 +12,6 @@ REDIS, VALKEY, ETCD = PEERS = "redis-server", "valkey-server", "etcd"
 PURE, COMPILED = "respkv", "respkv compiled"
 BUILDS = (*PEERS, PURE, COMPILED)
 BASELINE = "baseline"  # another version of respkv, to measure the effect of a change
-REGRESSION_RATIO = 1.2
 FASTEST = "the fastest peer"
 
 logger = logging.getLogger("bench")
@@ -21,9 +20,13 @@ logger = logging.getLogger("bench")
 class Figure:
     """One line of the table: a value per round for each build."""
 
-    def __init__(self, name: str, unit: str, *, counts_failures: bool = False) -> None:
+    def __init__(
+        self, name: str, unit: str, *, counts_failures: bool = False, resolution: float = 0
+    ) -> None:
         self.name = name
         self.unit = unit
+        self.is_higher_better = unit.endswith(("/s", "of capacity"))
+        self.resolution = resolution  # the method cannot show a smaller difference
         self.counts_failures = counts_failures  # such as refused writes: see `failures`
         self.rounds: dict[str, list[float]] = {}
         self.server_cpu_us: dict[str, list[float]] = {}  # per request
@@ -50,10 +53,14 @@ class Figure:
         values = self.rounds.get(build)
         return statistics.median(values) if values else None
 
+    def ratio(self, value: float | None, base: float | None) -> float | None:
+        """Return value ÷ base; None if one is missing, or the base cannot be told from zero."""
+        return None if value is None or base is None or base <= self.resolution else value / base
+
     def fastest(self) -> str:
         """Return the peer with the best median; empty if no peer was measured."""
         medians = {peer: value for peer in PEERS if (value := self.median(peer)) is not None}
-        best = max if self.unit.endswith(("/s", "of capacity")) else min
+        best = max if self.is_higher_better else min
         return best(medians, key=medians.__getitem__, default="")
 
 
@@ -91,7 +98,8 @@ def _row(figure: Figure, peers: list[str], builds: list[str]) -> str:
         value = figure.median(build)
         cells.append(format_value(value))
         if peers:
-            cells.append(f"{value / best:.2f}" if value is not None and best else "")
+            ratio = figure.ratio(value, best)
+            cells.append("" if ratio is None else f"{ratio:.2f}")
     return f"| {' | '.join(cells)} |"
 
 
@@ -115,31 +123,13 @@ def baseline_table(figures: list[Figure]) -> list[str]:
     lines = []
     for figure in figures:
         pairs = zip(figure.rounds.get(COMPILED, []), figure.rounds.get(BASELINE, []), strict=False)
-        ratios = [new / old for new, old in pairs if old]
+        ratios = [new / old for new, old in pairs if old > figure.resolution]
         if ratios:
             spread = f"{min(ratios):.2f} to {max(ratios):.2f}"
             median = statistics.median(ratios)
             lines.append(f"| {figure.name} | {figure.unit} | {median:.3f} | {spread} |")
     head = ["| what | unit | median ratio to the baseline | range |", "|---|---|--:|--:|"]
     return [*head, *lines, ""] if lines else []
-
-
-def regressions(figures: list[Figure]) -> list[str]:
-    """Return the CPU times and sizes that are well above the baseline's, the worst first."""
-    ratios = [
-        ((figure.median(build) or 0) / old, build, figure.name)
-        for figure in figures
-        if figure.unit in ("µs", "MB") and (old := figure.median(BASELINE))
-        for build in figure.rounds
-        if build not in PEERS
-    ]
-    lines = [
-        f"- {ratio:.2f} in {build}: {name}"
-        for ratio, build, name in sorted(ratios, reverse=True)
-        if ratio > REGRESSION_RATIO
-    ]
-    head = f"{len(lines)} costs are above {REGRESSION_RATIO} times the baseline's."
-    return [head, *lines, ""] if ratios else []
 
 
 def cpu_table(figures: list[Figure]) -> list[str]:

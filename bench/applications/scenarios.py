@@ -110,10 +110,10 @@ def _take_turns(bench: Bench, mode: Mode, builds: list[Build], plans: list[_Plan
                 scale_snapshot_threshold(deployments[build], build.is_redis, bench.log_share)
         for plan in plans:
             for build, nodes in deployments.items():
-                plan.add(build, nodes, _measure(bench, nodes, plan))
+                plan.add(build, nodes, _measure(bench, build, nodes, plan))
 
 
-def _measure(bench: Bench, nodes: RespNodes, plan: _Plan) -> Measurement:
+def _measure(bench: Bench, build: Build, nodes: RespNodes, plan: _Plan) -> Measurement:
     """Run a plan; repeat it if a leader changes, as one can on a busy machine."""
     seconds = bench.minutes * 60 if bench.until_snapshot else bench.seconds
     for _ in range(ATTEMPTS):
@@ -121,11 +121,11 @@ def _measure(bench: Bench, nodes: RespNodes, plan: _Plan) -> Measurement:
             return replay(nodes, plan.prepared, seconds, bench.until_snapshot)
         except RuntimeError as error:
             if not any(word in str(error) for word in LEADER_CHANGED):
-                raise RuntimeError(f"{plan.rate.name}: {error}") from error
+                raise RuntimeError(f"{plan.rate.name}, {build.name}: {error}") from error
             bench.say(f"{plan.rate.name}: repeating the run after {str(error).strip()}")
             nodes.wait_ready()
             flush(nodes)
-    raise RuntimeError(f"{plan.rate.name}: no stable leaders in {ATTEMPTS} attempts")
+    raise RuntimeError(f"{plan.rate.name}, {build.name}: no stable leaders in {ATTEMPTS} attempts")
 
 
 APPLICATIONS: dict[str, Callable[[Bench], list[Figure]]] = {

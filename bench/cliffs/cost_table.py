@@ -25,6 +25,9 @@ SLOW_SECONDS = 0.25  # a call that takes longer is not repeated
 SETTLED_SECONDS = 0.002  # a cheaper call leaves little to the background
 IDLE_SECONDS = 0.005  # of CPU time in a tick; the timers of an idle server take 1 to 4 ms
 SETTLING_TICKS_MAX = 50
+WRITTEN, MEMORY = TOTALS = "(written so far)", "(memory)"  # they depend on all rows
+TOTAL_RESOLUTION_MB = 2
+ONCE_RESOLUTION_US = 1_000  # a single sample, which includes a part of the server's timers
 _LUA = "EVAL return(redis.call(unpack(ARGV))) 1 k "
 
 Costs = list[float]  # one for each build
@@ -45,14 +48,27 @@ def cost_table(bench: Bench, families: Sequence[Family] = FAMILIES) -> list[Figu
                 for size in family.sizes:
                     sessions = [Session(*link, size) for link in links]
                     for row, unit, costs in _measure(family, size, sessions):
-                        name = f"{family.name}: {row}, n = {size:,}"
-                        figure = figures.setdefault(name, Figure(name, unit))
+                        name = row_name(family, row, size)
+                        figure = figures.setdefault(
+                            name, Figure(name, unit, resolution=_resolution(row))
+                        )
                         for build, cost in zip(builds, costs, strict=True):
                             figure.add(build.name, cost * 1e6 if unit == "µs" else cost)
                             figure.commands[build.name] = build.command_line(
                                 POLICY, *_options(build, family)
                             )
     return list(figures.values())
+
+
+def row_name(family: Family, row: str, size: int) -> str:
+    """Return the name of a row's figure."""
+    return f"{family.name}: {row}, n = {size:,}"
+
+
+def _resolution(row: str) -> float:
+    if row in TOTALS:
+        return TOTAL_RESOLUTION_MB
+    return ONCE_RESOLUTION_US if row.startswith("once ") else 0
 
 
 def _options(build: Build, family: Family) -> list[str]:
@@ -77,12 +93,8 @@ def _measure(
             yield row, "µs", _usual_cost(sessions, calls, row.startswith("once "))
     if family.calls:
         _save(sessions)
-        yield (
-            "(written so far)",
-            "MB",
-            [each.server.device_written_bytes() / 1e6 for each in sessions],
-        )
-    yield "(memory)", "MB", [each.server.resident_bytes(["Anon"]) / 1e6 for each in sessions]
+        yield WRITTEN, "MB", [each.server.device_written_bytes() / 1e6 for each in sessions]
+    yield MEMORY, "MB", [each.server.resident_bytes(["Anon"]) / 1e6 for each in sessions]
 
 
 def _fill_pipelines(family: Family, size: int) -> Iterator[list[str]]:

@@ -18,7 +18,7 @@ from bench.cliffs.libraries import LIBRARIES
 from bench.harness.bench import Bench
 from bench.harness.client import FILL_COMMANDS, REPLY_TIMEOUT_SECONDS
 from bench.harness.processes import Build, Server, running
-from bench.report import Figure
+from bench.report import BASELINE, Figure
 from respkv.wire.run import encode_command
 
 CASES = [*COMMANDS, *LIBRARIES]
@@ -27,6 +27,7 @@ POLICY = "no"
 # CPU time, its preparation included.
 SAMPLES_MAX = 9
 CASE_SECONDS = 0.05
+RESOLUTION_US = 20  # each sample includes waking the server
 # respkv frees large values at its next tick. Waiting for it keeps that work out of the first sample,
 # which is the only one of a slow case.
 LAZY_ABOVE = 10_000
@@ -36,7 +37,7 @@ _WRITE = encode_command([b"DEL", b"absent"])
 
 
 class PeerLacksCommand(Exception):
-    """Redis and Valkey each lack some commands and options of the other."""
+    """Redis and Valkey each lack some commands and options of the other, and so can a baseline."""
 
 
 def cliffs(bench: Bench, cases: Sequence[Case] = CASES) -> list[Figure]:
@@ -44,7 +45,7 @@ def cliffs(bench: Bench, cases: Sequence[Case] = CASES) -> list[Figure]:
     plans: dict[int, list[tuple[Case, Figure]]] = {}
     for case in cases:
         for size in case.sizes:
-            figure = Figure(f"CPU of {case.name}, n = {size:,}", "µs")
+            figure = Figure(case_name(case, size), "µs", resolution=RESOLUTION_US)
             plans.setdefault(size, []).append((case, figure))
 
     with contextlib.ExitStack() as stack:
@@ -65,6 +66,11 @@ def cliffs(bench: Bench, cases: Sequence[Case] = CASES) -> list[Figure]:
                             POLICY, *no_checkpoints(build)
                         )
     return [figure for planned in plans.values() for _, figure in planned]
+
+
+def case_name(case: Case, size: int) -> str:
+    """Return the name of a case's figure."""
+    return f"CPU of {case.name}, n = {size:,}"
 
 
 def no_checkpoints(build: Build) -> tuple[str, str]:
@@ -137,22 +143,24 @@ class Session:
         """Send requests and return their replies.
 
         Raises:
-            PeerLacksCommand: the server is a peer, and does not know a command or an option.
+            PeerLacksCommand: the server is a peer or the baseline, and lacks a command or an option.
             RuntimeError: a reply is another error, or the server has closed the connection.
         """
         self._link.sendall(b"".join(requests))
-        replies = []
+        build, replies = self.server.build, []
         for request in requests:
             while (reply := self._reader.gets()) is False:
                 data = self._link.recv(1 << 18)
                 if not data:
-                    raise RuntimeError(f"no reply to {request[:80]!r}:\n{self.server.log_end()}")
+                    raise RuntimeError(
+                        f"{build.name}: no reply to {request[:80]!r}:\n{self.server.log_end()}"
+                    )
                 self._reader.feed(data)
             if isinstance(reply, ReplyError):
                 is_unknown = str(reply).startswith(("ERR unknown command", "ERR syntax error"))
                 # In a pipeline, the remaining replies would stay unread.
-                if is_unknown and self.server.build.is_redis and len(requests) == 1:
+                if is_unknown and (build.is_redis or build.name == BASELINE) and len(requests) == 1:
                     raise PeerLacksCommand
-                raise RuntimeError(f"{request[:80]!r} failed: {reply}")
+                raise RuntimeError(f"{build.name}: {request[:80]!r} failed: {reply}")
             replies.append(reply)
         return replies

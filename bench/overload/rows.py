@@ -144,22 +144,30 @@ class Row(NamedTuple):
     sizes: tuple[int, int]
     label: str  # with a placeholder for the size
     unit: str
+    resolution: float
     needs_tls: bool = False
 
 
 ROWS = {
     "retry-storm": Row(
-        _storm, (5, 50), "timely replies in a retry storm of {:,} timeouts", "% of capacity"
+        _storm, (5, 50), "timely replies in a retry storm of {:,} timeouts", "% of capacity", 5
     ),
     "pooled-storm": Row(
         _pooled_storm,
         (100, 1_000),
         "timely replies in a retry storm from a pool of {:,}",
         "% of capacity",
+        5,
     ),
-    "full-cache": Row(_full_cache, (50_000, 500_000), "refused of {:,} SETs to a full cache", "%"),
-    "short-ttls": Row(_short_ttls, (20_000, 200_000), "left of {:,} keys with short TTLs", "%"),
-    "idle-workers": Row(_idle_workers, (10, 100), "written for {:,} idle workers", "GB a day"),
-    "unread-replies": Row(_unread_replies, (50, 500), "memory of {:,} unread GETs of 1 MB", "MB"),
-    "idle-tls": Row(_idle_tls, (50, 500), "memory of {:,} idle TLS clients", "MB", needs_tls=True),
+    "full-cache": Row(
+        _full_cache, (50_000, 500_000), "refused of {:,} SETs to a full cache", "%", 0
+    ),
+    "short-ttls": Row(_short_ttls, (20_000, 200_000), "left of {:,} keys with short TTLs", "%", 5),
+    "idle-workers": Row(_idle_workers, (10, 100), "written for {:,} idle workers", "GB a day", 0.5),
+    "unread-replies": Row(
+        _unread_replies, (50, 500), "memory of {:,} unread GETs of 1 MB", "MB", 2
+    ),
+    "idle-tls": Row(
+        _idle_tls, (50, 500), "memory of {:,} idle TLS clients", "MB", 2, needs_tls=True
+    ),
 }

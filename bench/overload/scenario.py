@@ -24,7 +24,7 @@ def overload(bench: Bench) -> list[Figure]:
 
 
 def _figure(bench: Bench, row: Row, mode: Mode, size: int) -> Figure:
-    figure = Figure(f"{row.label.format(size)}, {mode.name}", row.unit)
+    figure = Figure(f"{row.label.format(size)}, {mode.name}", row.unit, resolution=row.resolution)
 
     def measure(build: Build) -> None:
         with cluster_directory(bench.scratch) as home:

@@ -14,7 +14,7 @@ from bench.cliffs.families import FAMILIES
 from bench.cliffs.scenario import CASES, cliffs
 from bench.harness.bench import Bench
 from bench.harness.processes import Build
-from bench.report import BASELINE, PURE, VALKEY, Figure, regressions
+from bench.report import PURE
 from respkv.commands.table import INTERNAL, TABLE, resolve
 from tests.harness.reference_programs import CONDA_PEERS, peer_server
 
@@ -59,13 +59,6 @@ def test_every_row_of_the_cost_table_runs_without_an_error_reply(
     ]
     names = {figure.name for figure in cost_table(bench, small)}
     assert names >= {f"{each.name}: {row}, n = 1,000" for each in small for row in each.rows()}
-
-
-def test_only_costs_well_above_the_baseline_are_listed() -> None:
-    figure = Figure("row", "µs")
-    for build, cost in {BASELINE: 10, VALKEY: 50, "similar": 11, "slow": 13}.items():
-        figure.add(build, cost)
-    assert regressions([figure])[1:] == ["- 1.30 in slow: row", ""]
 
 
 @pytest.mark.reference

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from bench.__main__ import ROOT
 from bench.harness.delays import namespace_command
+from tests.harness.releases import ROOT
 
 pytestmark = pytest.mark.system
 

@@ -1,0 +1,1 @@
+"""Finds what has become worse since the last release; README.md describes the method."""
