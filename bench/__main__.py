@@ -31,35 +31,29 @@ from bench.applications.scenarios import APPLICATIONS, WORKLOAD_NAMES
 from bench.cliffs.cost_table import cost_table
 from bench.cliffs.scenario import cliffs
 from bench.cluster import cluster
-from bench.cpu.scenarios import CONTROL, CPU
+from bench.cpu.scenarios import CONTROL, unit_cpu
 from bench.elements import elements
 from bench.faults.lost_writes import lost_writes
-from bench.field_expiry import field_expiry
 from bench.fixtures import fixtures
 from bench.harness import delays
 from bench.harness.bench import Bench
 from bench.harness.installation import install, output_of, uncommitted_changes
 from bench.harness.processes import Build, die_with_parent
 from bench.http_api.request_rate import request_rate
-from bench.idle import idle
 from bench.json_documents import json_documents
 from bench.large import huge_commands
-from bench.latency.scenarios import LATENCY, TAIL_SECONDS
+from bench.latency.scenarios import latency
 from bench.overload.rows import ROWS
 from bench.overload.scenario import MODES, SIZES, overload
-from bench.production import production
-from bench.report import BASELINE, BUILDS, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
-from bench.scenarios import SCENARIOS as ONE_NODE
+from bench.report import BASELINE, BUILDS, CACHE_SIZES, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
 from bench.search import search, search_restart, search_vectors
-from bench.small_values import small_values
-from bench.storage.all_data import all_data
 from bench.storage.backlog import backlog
+from bench.storage.many_keys import many_keys
 from bench.storage.misses import MISSES_SECONDS, misses
-from bench.storage.one_node import cold_data, many_keys, overwrites
-from bench.storage.rates import cache_rates
-from bench.storage.split import split
-from bench.tools.backup import backup, large_backup
-from bench.tools.migration import large_migration, migration
+from bench.throughput import throughput
+from bench.tls import tls
+from bench.tools.backup import backup
+from bench.tools.migration import migration
 from bench.write_scaling import write_scaling
 from tests.harness.reference_programs import (
     etcd_server,
@@ -68,13 +62,12 @@ from tests.harness.reference_programs import (
     reference_server,
 )
 
+LATENCY = "latency"
 SCENARIOS = {
     **APPLICATIONS,
-    **CPU,
-    **ONE_NODE,
+    "cpu": unit_cpu,
+    "throughput": throughput,
     "elements": elements,
-    "small-values": small_values,
-    "field-expiry": field_expiry,
     "json": json_documents,
     "search": search,
     "search-vectors": search_vectors,
@@ -85,32 +78,23 @@ SCENARIOS = {
     "cliffs": lambda bench: cliffs(bench) + cost_table(bench),
     "many-keys": many_keys,
     "backlog": backlog,
-    "overwrites": overwrites,
-    "cold-data": cold_data,
-    "all-data": all_data,
-    "split": split,
-    "cache-rates": cache_rates,
     "misses": misses,
     "huge-commands": huge_commands,
-    "production": production,
+    "tls": tls,
     "cluster": cluster,
     "write-scaling": write_scaling,
     "fixtures": fixtures,
     "backup": backup,
-    "large-backup": large_backup,
     "migration": migration,
-    "large-migration": large_migration,
     "lost-writes": lost_writes,
     "overload": overload,
-    "idle": idle,
-    **LATENCY,
+    LATENCY: latency,
 }
 # The other scenarios measure one node, a tool, or only CPU time.
 WITH_DELAYS = [
-    *LATENCY, "applications-replicated", "applications-cluster", "cluster", "lost-writes",
-    "all-data", "split",
+    LATENCY, "applications-replicated", "applications-cluster", "cluster", "lost-writes",
 ]  # fmt: skip
-DEFAULT_WITH_DELAYS = [*LATENCY, "applications-replicated"]
+DEFAULT_WITH_DELAYS = [LATENCY, "applications-replicated"]
 # Set for the run inside the network namespace, to the directory of the installed builds
 ENVIRONMENTS_VARIABLE = "RESPKV_BENCH_ENVIRONMENTS"
 
@@ -166,8 +150,9 @@ def _add_delay_options(parser: argparse.ArgumentParser) -> None:
     group.add_argument(
         "--rate",
         type=_positive,
-        default=Bench.rate,
-        help=f"requests a second in {', '.join(LATENCY)} (default: %(default)s)",
+        nargs="+",
+        default=Bench.rates,
+        help=f"requests a second in {LATENCY} (default: %(default)s)",
     )
 
 
@@ -178,9 +163,9 @@ def _scenario_names(
         if wrong := [name for name in only or () if name not in WITH_DELAYS]:
             parser.error(f"no delays for {', '.join(wrong)}; choose from {', '.join(WITH_DELAYS)}")
         return only or DEFAULT_WITH_DELAYS
-    if wrong := [name for name in only or () if name in LATENCY]:
-        parser.error(f"{', '.join(wrong)}: set the delays, such as --rtt-ms 1 --sync-ms 1.5")
-    return only or [name for name in SCENARIOS if name not in LATENCY]
+    if LATENCY in (only or ()):
+        parser.error(f"{LATENCY}: set the delays, such as --rtt-ms 1 --sync-ms 1.5")
+    return only or [name for name in SCENARIOS if name != LATENCY]
 
 
 def _run_in_namespace(unshare: list[str], folder: Path, workloads: Iterable[str]) -> int:
@@ -196,7 +181,7 @@ def _run_in_namespace(unshare: list[str], folder: Path, workloads: Iterable[str]
 
 
 def _add_cpu_options(parser: argparse.ArgumentParser) -> None:
-    group = parser.add_argument_group(f"options of {', '.join(CPU)}")
+    group = parser.add_argument_group("options of cpu")
     group.add_argument("--clients", type=_positive, nargs="+", default=Bench.clients)
     group.add_argument(
         "--bursts", type=_positive, default=Bench.bursts, help="per figure and round"
@@ -234,7 +219,7 @@ def _run_metadata(arguments: argparse.Namespace, bench: Bench) -> dict[str, Any]
         if line.startswith("model name")
     ]
     shown = [
-        "PATH" if option in ("--compiled", "--environments", "--baseline") else word
+        "PATH" if option in ("--compiled", "--environments", "--baseline", "--out") else word
         for option, word in pairwise(sys.argv)
     ]
     return {
@@ -250,6 +235,7 @@ def _run_metadata(arguments: argparse.Namespace, bench: Bench) -> dict[str, Any]
         },
         **({ETCD: output_of(bench.etcd, "--version").split("\n")[0]} if bench.etcd else {}),
         **({"delays": active.summary()} if (active := delays.active()) else {}),
+        CACHE_SIZES: sorted({size for build in bench.builds for size in build.cache_sizes}),
         "rounds": arguments.rounds,
         "seed": arguments.seed,
         "command": f"python -m bench {shlex.join(shown)}",
@@ -289,8 +275,7 @@ def main() -> int:
         type=int,
         nargs="+",
         default=[],
-        help="numbers of keys for many-keys, backlog, overwrites, cold-data, all-data, split, cache-rates "
-        "and misses",
+        help="numbers of keys for many-keys, backlog, misses and the search scenarios",
     )
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument(
@@ -304,7 +289,7 @@ def main() -> int:
         type=float,
         help=f"duration of one measurement (default: {DEFAULT_SECONDS}; an application workload "
         "runs until the servers have taken a snapshot, but at most for --minutes; "
-        f"steady-tail: {TAIL_SECONDS}; misses: {MISSES_SECONDS})",
+        f"misses: {MISSES_SECONDS})",
     )
     parser.add_argument(
         "--log-share",
@@ -365,7 +350,7 @@ def main() -> int:
             arguments.workloads, until_snapshot=arguments.seconds is None,
             log_share=arguments.log_share, keys=arguments.keys, clients=arguments.clients,
             bursts=arguments.bursts, appendfsync=arguments.appendfsync, tls=arguments.tls,
-            rate=arguments.rate, rows=arguments.rows, modes=arguments.modes, sizes=arguments.sizes,
+            rates=arguments.rate, rows=arguments.rows, modes=arguments.modes, sizes=arguments.sizes,
         )  # fmt: skip
         for name in names:
             scenario_started = time.monotonic()

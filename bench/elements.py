@@ -1,4 +1,4 @@
-"""Memory per element of each data type, in values of 1,000 and of 1,000,000 elements."""
+"""Memory per element of each data type, in a value of 1,000,000 elements."""
 
 from collections.abc import Callable, Iterator
 
@@ -9,8 +9,7 @@ from bench.report import Figure
 from respkv.wire.run import encode_command
 
 POLICY = "everysec"
-SMALL, LARGE = 1_000, 1_000_000
-TOTAL = 1_000_000  # elements over all values: enough to grow the process by megabytes
+TOTAL = 1_000_000
 PER_COMMAND = 50
 PER_PIPELINE = 100
 ELEMENT = "memory of an element: "
@@ -22,30 +21,19 @@ VARIADIC: dict[str, tuple[bytes, Arguments]] = {
     "set of strings": (b"SADD", lambda at: [b"value:%08d" % at]),
     "set of integers": (b"SADD", lambda at: [b"%d" % at]),
     "sorted set": (b"ZADD", lambda at: [b"%d" % (at * 7919 % TOTAL), b"value:%08d" % at]),
-    "HyperLogLog": (b"PFADD", lambda at: [b"value:%08d" % at]),
 }
 
 
-def _commands(kind: str, size: int) -> Iterator[list[bytes]]:
-    """Yield the commands that store TOTAL elements in values of `size` elements each."""
-    for value in range(TOTAL // size):
-        key = b"key:%012d" % value
-        first = value * size
-        if kind == "stream":
-            for at in range(first, first + size):
-                yield [b"XADD", key, b"%d-1" % (at + 1), b"field", b"value:%08d" % at]
-        else:
-            name, arguments = VARIADIC[kind]
-            for start in range(first, first + size, PER_COMMAND):
-                argv = [name, key]
-                for at in range(start, start + PER_COMMAND):
-                    argv += arguments(at)
-                yield argv
-
-
-def _strings() -> Iterator[list[bytes]]:
-    for at in range(TOTAL):
-        yield [b"SET", b"key:%012d" % at, b"value:%08d" % at]
+def _commands(kind: str) -> Iterator[list[bytes]]:
+    """Yield the commands that store TOTAL elements in one value."""
+    if kind == "stream":
+        for at in range(TOTAL):
+            yield [b"XADD", b"key", b"%d-1" % (at + 1), b"field", b"value:%08d" % at]
+        return
+    name, arguments = VARIADIC[kind]
+    for start in range(0, TOTAL, PER_COMMAND):
+        numbers = range(start, start + PER_COMMAND)
+        yield [name, b"key", *(word for at in numbers for word in arguments(at))]
 
 
 def send_commands(port: int, commands: Iterator[list[bytes]]) -> None:
@@ -69,15 +57,12 @@ def send_commands(port: int, commands: Iterator[list[bytes]]) -> None:
 def elements(bench: Bench) -> list[Figure]:
     """Measure process growth per element."""
     figures: list[Figure] = []
-    plans = [(kind, size) for kind in (*VARIADIC, "stream") for size in (SMALL, LARGE)]
-    plans.remove(("HyperLogLog", LARGE))  # a single value of 12 KB
-    for kind, size in [("key with a string", LARGE), *plans]:
-        figure = Figure(f"{ELEMENT}{kind}, {size:,}", "bytes")
+    for kind in (*VARIADIC, "stream"):
+        figure = Figure(f"{ELEMENT}{kind}, {TOTAL:,}", "bytes")
         figures.append(figure)
         bench.say(figure.name)
         for build in bench.builds_of_all_rounds():
-            commands = _commands(kind, size) if (kind, size) in plans else _strings()
-            figure.add(build.name, _growth(bench, build, commands) / TOTAL)
+            figure.add(build.name, _growth(bench, build, _commands(kind)) / TOTAL)
             figure.commands[build.name] = build.command_line(POLICY, *no_snapshots(build))
     return figures
 

@@ -12,6 +12,7 @@ REDIS, VALKEY, ETCD = PEERS = "redis-server", "valkey-server", "etcd"
 PURE, COMPILED = "respkv", "respkv compiled"
 BUILDS = (*PEERS, PURE, COMPILED)
 BASELINE = "baseline"  # another version of respkv, to measure the effect of a change
+CACHE_SIZES = "cache sizes in bytes"  # a key of the metadata
 FASTEST = "the fastest peer"
 
 logger = logging.getLogger("bench")

@@ -62,12 +62,9 @@ def replay(
     until_snapshot: bool = False,
     *,
     open_loop: OpenLoop | None = None,
-    watch: Watch = nullcontext,
 ) -> Measurement:
     """Send a workload as `run_units` does, and delete its data afterwards."""
-    measurement = run_units(
-        nodes, prepared, seconds, until_snapshot, open_loop=open_loop, watch=watch
-    )
+    measurement = run_units(nodes, prepared, seconds, until_snapshot, open_loop=open_loop)
     flush(nodes)
     return measurement
 

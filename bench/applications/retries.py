@@ -10,6 +10,7 @@ from bench.harness.bench import Bench
 from bench.harness.processes import Build, running
 from bench.report import Figure
 
+POLICY = "always"
 SLICES = 10  # the two clients take turns, so that both meet the same load
 VALUE = b"v" * 32
 
@@ -20,39 +21,24 @@ def _sets(pipeline: Any, count: int) -> None:
     pipeline.execute()
 
 
-def _sessions(pipeline: Any, count: int) -> None:
-    for number in range(count):
-        pipeline.hset(f"session:{number}", "user", VALUE).expire(f"session:{number}", 3600)
-    pipeline.execute()
-
-
 # What one call does, and the calls in a slice
 WORKLOADS: dict[str, tuple[Callable[[Any], object], int]] = {
     "INCR": (lambda client: client.incr("n"), 300),
-    "script": (lambda client: client.eval("return redis.call('INCR', KEYS[1])", 1, "n"), 200),
-    "transaction of 10 SETs": (lambda client: _sets(client.pipeline(), 10), 100),
-    "pipeline of 10 SETs": (lambda client: _sets(client.pipeline(False), 10), 100),
     "pipeline of 100 SETs": (lambda client: _sets(client.pipeline(False), 100), 30),
-    "pipeline of 1,000 SETs": (lambda client: _sets(client.pipeline(False), 1000), 5),
-    "pipeline of 500 HSETs and EXPIREs": (lambda client: _sessions(client.pipeline(False), 500), 5),
 }
 
 
 def retries(bench: Bench) -> list[Figure]:
     """Measure a standalone server with one client."""
-    return [*_figures(bench, "always"), *_figures(bench, "everysec")]
-
-
-def _figures(bench: Bench, policy: str) -> list[Figure]:
     figures = {
-        name: Figure(f"CPU, respkv.connect / redis-py, {policy}: {name}", "x") for name in WORKLOADS
+        name: Figure(f"CPU, respkv.connect / redis-py, {POLICY}: {name}", "x") for name in WORKLOADS
     }
 
     def measure(build: Build) -> None:
         if build.is_redis:
             return
         with (
-            running(build, bench.scratch, policy) as server,
+            running(build, bench.scratch, POLICY) as server,
             respkv.connect(f"redis://127.0.0.1:{server.port}") as once,
             redis.Redis("127.0.0.1", server.port) as plain,
         ):
@@ -66,5 +52,5 @@ def _figures(bench: Bench, policy: str) -> list[Figure]:
                     seconds[client] += server.cpu_seconds_when_idle()
                 figures[name].add(build.name, seconds[once] / seconds[plain])
 
-    bench.run_rounds(f"retries, {policy}", measure)
+    bench.run_rounds(f"retries, {POLICY}", measure)
     return list(figures.values())

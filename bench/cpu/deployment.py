@@ -12,15 +12,14 @@ from typing import NamedTuple
 import hiredis
 
 from bench.applications.driver import flush, scale_snapshot_threshold, send_to_all
-from bench.applications.scenarios import Mode
 from bench.cpu.traffic import Request, Step, Traffic
 from bench.harness.bench import Bench
 from bench.harness.client import REPLY_TIMEOUT_SECONDS, Client
+from bench.harness.one_node import OneNode
 from bench.harness.processes import Build
-from bench.harness.three_nodes import RespNodes, cluster_directory, running_nodes
+from bench.harness.three_nodes import cluster_directory, running_nodes
 from respkv.wire.run import encode_command
 
-WAIT = encode_command([b"WAIT", b"1", b"0"])
 SNAPSHOT_THRESHOLD_FACTOR = 64  # more log than a run writes
 UNTIMED_SHARE = 0.1  # of a burst: refills the CPU caches after another server's burst
 
@@ -60,23 +59,17 @@ def _fail(text: str) -> Exception:
 
 
 class Deployment:
-    """The nodes of one build, and the connections to them."""
+    """The server of one build, and the connections to it."""
 
-    def __init__(self, build: Build, nodes: RespNodes) -> None:
+    def __init__(self, build: Build, nodes: OneNode) -> None:
         self.build = build
         self.nodes = nodes
-        self.leaders: list[int] = []  # the port for each slot
-        self._ports: list[int] = []  # over which the clients are spread, if any node takes any key
         self._client_setup: list[bytes] = []
-        self._connections: dict[tuple[int, int], _Connection] = {}  # by client and port
+        self._connections: dict[int, _Connection] = {}  # by client
 
     @contextlib.contextmanager
     def serving(self, traffic: Traffic) -> Iterator[None]:
         """Prepare for a workload, and delete its data afterwards."""
-        while not (leaders := self.nodes.slot_leaders()):
-            self.nodes.wait_ready()
-        self.leaders = leaders
-        self._ports = self.nodes.client_ports() if self.nodes.forwards_writes else []
         self._client_setup = list(map(encode_command, traffic.client_setup))
         ports = [node.port for node in self.nodes.nodes]
         send_to_all(ports, traffic.server_setup)
@@ -112,15 +105,10 @@ class Deployment:
         return Cost(seconds * 1e6 / sum(map(len, steps[untimed:])), turns / sum(map(len, steps)))
 
     def turns(self) -> int:
-        """Return the leaders' turns of the event loop (Valkey), or log entries (respkv)."""
-        total = 0
-        for port in set(self.leaders):
-            with Client(port) as client:
-                text = client.call(b"INFO", b"stats" if self.build.is_redis else b"partitions")
-            total += sum(
-                map(int, re.findall(rb"(?:\neventloop_cycles:|=leader,.*last=)(\d+)", text))
-            )
-        return total
+        """Return the turns of the event loop (Valkey), or log entries (respkv)."""
+        with Client(self.nodes.port) as client:
+            text = client.call(b"INFO", b"stats" if self.build.is_redis else b"partitions")
+        return sum(map(int, re.findall(rb"(?:\neventloop_cycles:|=leader,.*last=)(\d+)", text)))
 
     def _cpu_seconds(self) -> float:
         for node in self.nodes.nodes:
@@ -128,38 +116,33 @@ class Deployment:
         return self.nodes.cpu_seconds()
 
     def _route(self, request: Request) -> tuple[_Connection, bytes, int]:
-        ports = self._ports
-        port = ports[request.client % len(ports)] if ports else self.leaders[request.slot]
-        connection = self._connections.get((request.client, port))
+        port = self.nodes.port
+        connection = self._connections.get(request.client)
         if connection is None:
             connection = _Connection(self.nodes.tls_ports.get(port, port), self.nodes.tls)
-            self._connections[request.client, port] = connection
+            self._connections[request.client] = connection
             for command in self._client_setup:
                 connection.socket.sendall(command)
                 connection.receive(1)
-        if request.writes and self.nodes.needs_wait:
-            return connection, request.data + WAIT, request.replies + 1
         return connection, request.data, request.replies
 
 
 @contextlib.contextmanager
-def deployed(bench: Bench, mode: Mode, builds: list[Build]) -> Iterator[list[Deployment]]:
-    """Run all builds. This process keeps one core, and the nodes of each build share the others."""
+def deployed(bench: Bench, builds: list[Build]) -> Iterator[list[Deployment]]:
+    """Run all builds. This process keeps one core, and the servers share another."""
     cores = sorted(os.sched_getaffinity(0))
-    server_cores = cores[1:] or cores
     with contextlib.ExitStack() as stack:
         deployments = []
         for build in builds:
             home = stack.enter_context(cluster_directory(bench.scratch))
-            nodes = (mode.peer if build.is_redis else mode.respkv)(build, home)
+            nodes = OneNode(build, home)
             deployments.append(Deployment(build, nodes))
             nodes.set_appendfsync(bench.appendfsync)
             if bench.tls:
                 nodes.enable_tls(home)
             stack.enter_context(running_nodes(nodes))
             scale_snapshot_threshold(nodes, build.is_redis, SNAPSHOT_THRESHOLD_FACTOR)
-            for number, node in enumerate(nodes.nodes):
-                node.pin(server_cores[number % len(server_cores)])
+            nodes.nodes[0].pin(cores[-1])
         stack.callback(os.sched_setaffinity, 0, cores)
         os.sched_setaffinity(0, cores[:1])
         yield deployments

@@ -1,33 +1,21 @@
-"""The CPU time of a unit, and the fixed costs of a turn and of a log entry."""
+"""The CPU time of a unit, and the fixed cost of a turn."""
 
 import contextlib
 import dataclasses
 import statistics
 from collections import defaultdict
-from collections.abc import Callable, Iterable
-from functools import partial
+from collections.abc import Iterable
 
-from bench.applications.scenarios import CLUSTER, REPLICATED, STANDALONE, WORKLOAD_NAMES, Mode
+from bench.applications.scenarios import STANDALONE, WORKLOAD_NAMES
 from bench.cpu.deployment import Cost, Deployment, deployed
-from bench.cpu.traffic import Step, Traffic, encoded, traffic_of
+from bench.cpu.traffic import Traffic, traffic_of
 from bench.harness.bench import Bench
 from bench.harness.processes import Build
-from bench.harness.three_nodes import RespkvNodes, even_tags
 from bench.report import BASELINE, PURE, REDIS, Figure
-from respkv.keyspace.slots import slot_of
 
 CONTROL = "control"
 ALWAYS_WRITES = "rate limiter"  # each of its turns makes one log entry
 LEFT_OUT = "# CPU in bursts leaves out checkpoints, compaction, AOF rewrites and periodic fsyncs"
-ENTRY_PARTITIONS = 32  # a power of two, which every release accepts
-ENTRY_SETS = 8  # a node leads at least as many partitions
-ENTRY_STEPS = 10  # in a burst
-MANY_PARTITIONS = dataclasses.replace(
-    CLUSTER,
-    respkv=lambda build, home: RespkvNodes(
-        build, home, "--cluster-partitions", str(ENTRY_PARTITIONS)
-    ),
-)
 
 
 def interquartile_mean(values: Iterable[float]) -> float:
@@ -109,73 +97,27 @@ def _add_costs(figures: _Figures, label: str, by_build: dict[Build, list[Cost]])
             figures.add("units per turn (respkv: per entry)", label, "", build, 1 / turns)
 
 
-def unit_cpu(mode: Mode, bench: Bench) -> list[Figure]:
+def unit_cpu(bench: Bench) -> list[Figure]:
     """Measure the CPU time per unit of each workload, and derive the fixed cost of a turn."""
     figures = _Figures(bench)
     builds = _with_control([build for build in bench.builds if build.name != REDIS])
     few, many = min(bench.clients), max(bench.clients)
     for number in range(bench.rounds if builds else 0):
-        bench.say(f"CPU, {mode.name}, round {number + 1} of {bench.rounds}")
-        with deployed(bench, mode, builds) as deployments:
+        bench.say(f"CPU, {STANDALONE.name}, round {number + 1} of {bench.rounds}")
+        with deployed(bench, builds) as deployments:
             for name in bench.workloads or WORKLOAD_NAMES:
                 try:
-                    costs = _bursts(bench, deployments, traffic_of(name, many, mode is CLUSTER))
+                    costs = _bursts(bench, deployments, traffic_of(name, many))
                 except RuntimeError as error:
-                    raise SystemExit(f"{name}, {mode.name}: {error}") from error
+                    raise SystemExit(f"{name}, {STANDALONE.name}: {error}") from error
                 for clients in bench.clients:
                     by_build = {build: costs[build, clients] for build in builds}
-                    label = dataclasses.replace(mode, connections=clients).label(name)
+                    label = dataclasses.replace(STANDALONE, connections=clients).label(name)
                     _add_costs(figures, label, by_build)
-                if name == ALWAYS_WRITES and mode is STANDALONE and few < many:
+                if name == ALWAYS_WRITES and few < many:
                     for build in builds:
                         cost = fixed_cost_us(costs[build, few], costs[build, many])
-                        figures.add("fixed CPU of a turn that writes", mode.name, "µs", build, cost)
+                        figures.add(
+                            "fixed CPU of a turn that writes", STANDALONE.name, "µs", build, cost
+                        )
     return figures.as_list()
-
-
-def _sets(tags: list[bytes]) -> Step:
-    unit = [[b"SET", b"{%b}%d" % (tag, number), b"x" * 64] for number, tag in enumerate(tags)]
-    return [encoded(0, slot_of(tags[0]), unit)]
-
-
-def _entry_steps(deployment: Deployment) -> list[Step]:
-    """Return pipelines for one node: one SET, several in one partition, and one in each."""
-    leaders = deployment.leaders
-    tags = [tag.encode() for tag in even_tags(ENTRY_PARTITIONS)]
-    led = [tag for tag in tags if leaders[slot_of(tag)] == leaders[0]][:ENTRY_SETS]
-    return [_sets(led[:1]), _sets(led[:1] * len(led)), _sets(led)]
-
-
-def entry_cpu(bench: Bench) -> list[Figure]:
-    """Measure the CPU time of a log entry, summed over its three replicas."""
-    figures = _Figures(bench)
-    builds = _with_control(bench.respkv_builds())
-    for mode in [REPLICATED, MANY_PARTITIONS] * bench.rounds:
-        bench.say(f"CPU of an entry, {mode.name}")
-        with deployed(bench, mode, builds) as deployments, contextlib.ExitStack() as stack:
-            loads: list[tuple[Deployment, Step, list[Cost]]] = []
-            for deployment in deployments:
-                stack.enter_context(deployment.serving(Traffic([], [], [])))
-                steps = _entry_steps(deployment)[: 1 if mode is REPLICATED else None]
-                loads += [(deployment, step, []) for step in steps]
-            for _ in range(bench.bursts):
-                for deployment, step, costs in bench.rng.sample(loads, len(loads)):
-                    costs.append(deployment.burst([step] * ENTRY_STEPS))
-        for build in builds:
-            alone, *pipelines = [costs for each, _, costs in loads if each.build is build]
-            cpu_us = interquartile_mean(cost.cpu_us for cost in alone)
-            figures.add(
-                "CPU of an entry with one SET and its turns", mode.name, "µs", build, cpu_us
-            )
-            if pipelines:
-                further = fixed_cost_us(*pipelines)
-                figures.add("CPU of a further entry in a turn", mode.name, "µs", build, further)
-    return figures.as_list()
-
-
-CPU: dict[str, Callable[[Bench], list[Figure]]] = {
-    "cpu": partial(unit_cpu, STANDALONE),
-    "cpu-replicated": partial(unit_cpu, REPLICATED),
-    "cpu-cluster": partial(unit_cpu, CLUSTER),
-    "cpu-entry": entry_cpu,
-}

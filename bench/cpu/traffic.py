@@ -7,9 +7,8 @@ from typing import NamedTuple
 
 from bench.applications.recording.cycle import PREFIX, Recording
 from bench.applications.recording.recorder import PROGRAMS, recording_of
-from bench.applications.units import client_tag, may_write, unit_slot
+from bench.applications.units import client_tag
 from bench.applications.workloads import WORKLOADS, Unit, Workload
-from respkv.keyspace.slots import slot_of
 from respkv.wire.run import encode_command
 
 WARM_UP_CLIENTS = 20
@@ -19,18 +18,16 @@ class Request(NamedTuple):
     """An encoded unit."""
 
     client: int
-    slot: int
     data: bytes
     replies: int
-    writes: bool
 
 
 Step = list[Request]
 
 
-def encoded(client: int, slot: int, unit: Unit) -> Request:
+def encoded(client: int, unit: Unit) -> Request:
     """Encode a unit."""
-    return Request(client, slot, b"".join(map(encode_command, unit)), len(unit), may_write(unit))
+    return Request(client, b"".join(map(encode_command, unit)), len(unit))
 
 
 class Traffic:
@@ -58,16 +55,16 @@ class Traffic:
 class Synthetic(Traffic):
     """Generates each unit anew, because a repeated write may change nothing."""
 
-    def __init__(self, workload: Workload, is_sharded: bool = False) -> None:
+    def __init__(self, workload: Workload) -> None:
         super().__init__(workload.server_setup, workload.client_setup, workload.server_cleanup)
-        self._unit = (workload.sharded_unit if is_sharded else None) or workload.unit
+        self._unit = workload.unit
         self._rng = Random(0)
         self._count = itertools.count()
 
     def _next(self, client: int) -> Request:
         # The sequence of units is the same for any number of clients.
         unit = self._unit(self._rng, next(self._count) // WARM_UP_CLIENTS)
-        return encoded(client, unit_slot(unit), unit)
+        return encoded(client, unit)
 
 
 class Recorded(Traffic):
@@ -77,7 +74,7 @@ class Recorded(Traffic):
 
     def __init__(self, recording: Recording, clients: int) -> None:
         super().__init__(recording.server_setup, recording.client_setup, [])
-        self._requests = [encoded(0, 0, unit) for unit in recording.units]
+        self._requests = [encoded(0, unit) for unit in recording.units]
         self._cycles = [itertools.cycle(self._copy(client)) for client in range(clients)]
 
     def warm_up(self, bursts: int) -> list[Step]:
@@ -91,17 +88,15 @@ class Recorded(Traffic):
     def _copy(self, client: int) -> Iterator[Request]:
         tag = client_tag(client)
         for each in self._requests:
-            yield each._replace(
-                client=client, slot=slot_of(tag), data=each.data.replace(PREFIX, tag)
-            )
+            yield each._replace(client=client, data=each.data.replace(PREFIX, tag))
 
     def _next(self, client: int) -> Request:
         return next(self._cycles[client])
 
 
-def traffic_of(name: str, clients: int, is_sharded: bool) -> Traffic:
+def traffic_of(name: str, clients: int) -> Traffic:
     """Return an application workload for at most `clients` clients."""
     if name in PROGRAMS:
         return Recorded(recording_of(name), clients)
     [workload] = [each for each in WORKLOADS if each.name == name]
-    return Synthetic(workload, is_sharded)
+    return Synthetic(workload)

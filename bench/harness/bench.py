@@ -24,7 +24,7 @@ class Bench:
     until_snapshot: bool = False  # application runs last until a snapshot, not for `seconds`
     log_share: float = 1  # in those runs; see `scale_snapshot_threshold`
     keys: Collection[int] = ()  # sizes for the scenarios of bench/storage; empty for their own
-    rate: int = 3000  # requests a second in the open loops of bench/latency
+    rates: Sequence[int] = (300, 3000)  # requests a second in the open loops of bench/latency
     # For the scenarios of bench/cpu:
     clients: Sequence[int] = (1, 5, 20)
     bursts: int = 40  # in a round, for each build, workload and number of clients

@@ -1,8 +1,8 @@
-"""Fills a server, probes its latency and reads INFO."""
+"""Probes a server's latency and reads INFO."""
 
 import socket
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 
 from respkv.wire.run import encode_command
 from tests.harness.client import Client as BaseClient
@@ -53,48 +53,17 @@ def _flattened(reply: object) -> bytes:
     raise RuntimeError(f"unexpected reply: {sign}{reply}")
 
 
-def fill_commands(keys: int, value: bytes, first: int = 0) -> Iterator[tuple[bytes, int]]:
-    """Yield pipelines that set `keys` distinct 16-byte keys, each with its command count."""
-    for start in range(first, first + keys, FILL_COMMANDS):
-        numbers = range(start, min(start + FILL_COMMANDS, first + keys))
-        yield (
-            b"".join(encode_command([b"SET", b"key:%012d" % number, value]) for number in numbers),
-            len(numbers),
-        )
-
-
-def fill(port: int, keys: int, value: bytes) -> None:
-    """Set `keys` distinct keys, with two pipelines in flight."""
-    with Client(port) as client:
-        waiting = 0
-        for data, count in fill_commands(keys, value):
-            client.send_bytes(data)
-            for _ in range(waiting):
-                client.reply()
-            waiting = count
-        for _ in range(waiting):
-            client.reply()
-
-
 def probe(
     port: int,
     seconds: float,
-    event: Callable[[Client], None] | None = None,
     until: Callable[[], bool] = lambda: False,
 ) -> list[float]:
-    """Send SETs sequentially and return their sorted latencies in ms; stop early on `until`.
-
-    `event` is called once, with a second connection, after a tenth of the time. It must send
-    without waiting for the reply, or the latencies would miss the pause that it causes.
-    """
+    """Send SETs sequentially and return their sorted latencies in ms; stop early on `until`."""
     latencies: list[float] = []
     command = encode_command([b"SET", b"probe", b"x" * 64])
-    with Client(port) as client, Client(port) as other:
+    with Client(port) as client:
         started = before = time.perf_counter()
         while not latencies or (before - started < seconds and not until()):
-            if event is not None and before - started > seconds / 10:
-                event(other)
-                event = None
             client.send_bytes(command)
             client.reply()
             after = time.perf_counter()

@@ -25,7 +25,6 @@ DEVICE = "zones"
 PROBES = 21
 _HERE = Path(__file__).parent
 _TUNSETIFF, _IFF_TUN, _IFF_NO_PI = 0x400454CA, 0x1, 0x1000
-_TIME = struct.Struct("q")
 
 
 @dataclass(frozen=True)
@@ -69,28 +68,14 @@ def server_options() -> list[str]:
     return ["--protected-mode", "no"] if _active else []
 
 
-def disk_environment(directory: Path) -> dict[str, str]:
-    """Return the variables that slow the syncs of the node with this data directory."""
+def disk_environment() -> dict[str, str]:
+    """Return the variables that slow the syncs of a node."""
     if _active is None:
         return {}
-    directory.parent.mkdir(parents=True, exist_ok=True)
-    _stall_file(directory).touch()
-    os.truncate(_stall_file(directory), _TIME.size)
     return {
         "LD_PRELOAD": _active.library,
         "BENCH_SYNC_NS": str(round(_active.sync_ms * 1e6)),
-        "BENCH_STALL_FILE": str(_stall_file(directory)),
     }
-
-
-def stall_disk(directory: Path, seconds: float) -> None:
-    """Let no sync of the node with this data directory return for the next `seconds`."""
-    with _stall_file(directory).open("r+b") as file:
-        file.write(_TIME.pack(time.monotonic_ns() + round(seconds * 1e9)))
-
-
-def _stall_file(directory: Path) -> Path:
-    return directory.with_suffix(".stall")
 
 
 def namespace_command() -> list[str]:

@@ -5,12 +5,10 @@
  * MODE is fill (set each key once, ignoring SECONDS), set, get, or wait (SET, then WAIT 1 0; a
  * request completes with the second reply). Each client has a connection to every port and one
  * pipeline in flight, of random keys that share a leader. A MOVED reply updates the tag's leader.
- * MODE zipf is set with skewed keys, for a single port.
  * Prints one line of JSON. An unexpected reply makes the program exit with status 1.
  */
 #include <arpa/inet.h>
 #include <errno.h>
-#include <math.h>
 #include <netinet/tcp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -39,7 +37,7 @@ struct client {
 
 static char *tag_names[TAGS_MAX];
 static int tag_owners[TAGS_MAX], tags, ports[PORTS_MAX], port_count;
-static int fill, get, wait, zipf, clients, pipeline, poller;
+static int fill, get, wait, clients, pipeline, poller;
 static long keys_per_tag, filled, done, moved, refused;
 static double ends_at;
 static float *latencies;
@@ -68,12 +66,6 @@ static unsigned long draw(unsigned long below) { /* xorshift64 */
     return (rng_state >> 11) % below;
 }
 
-static long draw_zipf(long keys) { /* inverts the continuous distribution with exponent 0.99 */
-    double share = draw(1UL << 52) / (double)(1UL << 52), first = pow(0.5, 0.01);
-    long rank = pow(first + share * (pow(keys + 0.5, 0.01) - first), 100) - 0.5;
-    return rank * 2654435761L % keys; /* a prime, which scatters the hot keys */
-}
-
 static int other_tag_of(int owner) {
     for (;;) {
         int tag = draw(tags);
@@ -93,10 +85,6 @@ static int send_pipeline(struct client *client) { /* 0 when there is nothing mor
             tag = filled / keys_per_tag;
             if (owner >= 0 && tag_owners[tag] != owner) break;
             number = filled++ % keys_per_tag;
-        } else if (zipf) {
-            long drawn = draw_zipf(keys_per_tag * tags);
-            tag = drawn / keys_per_tag;
-            number = drawn % keys_per_tag;
         } else {
             tag = owner < 0 ? (int)draw(tags) : other_tag_of(owner);
             number = draw(keys_per_tag);
@@ -186,7 +174,6 @@ int main(int count, char **argv) {
     fill = !strcmp(argv[1], "fill");
     get = !strcmp(argv[1], "get");
     wait = !strcmp(argv[1], "wait");
-    zipf = !strcmp(argv[1], "zipf");
     clients = atoi(argv[2]);
     pipeline = atoi(argv[3]);
     if (pipeline < 1 || pipeline > 256) fail("a pipeline has 1 to 256 requests");

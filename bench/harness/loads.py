@@ -30,7 +30,7 @@ class Load:
     """A workload: the operation, the number of clients, the pipeline depth and the key count."""
 
     def __init__(self, mode: str, clients: int, pipeline: int = 1, keys: int = KEYS) -> None:
-        self.mode = mode  # "set", "zipf", "get" or "fill"
+        self.mode = mode  # "set" or "fill"
         self.clients = clients
         self.pipeline = pipeline
         self.keys = keys
@@ -66,19 +66,14 @@ def load_command_line(load: Load, waits: bool) -> str:
     )
 
 
-def _body(mode: str, number: int) -> bytes:
-    """Return a gRPC frame with a PutRequest or a RangeRequest (linearizable by default)."""
+def _body(number: int) -> bytes:
+    """Return a gRPC frame with a PutRequest."""
 
     def field(field_number: int, data: bytes) -> bytes:
         return bytes([field_number << 3 | 2, len(data)]) + data
 
-    message = field(1, b"key:%012d" % number)
-    if mode == "set":
-        message += field(2, VALUE)
+    message = field(1, b"key:%012d" % number) + field(2, VALUE)
     return b"\0" + struct.pack(">I", len(message)) + message
-
-
-_METHODS = {"set": "Put", "get": "Range"}
 
 
 def drive_etcd(nodes: EtcdNodes, load: Load, seconds: float, scratch: Path) -> Run:
@@ -95,8 +90,8 @@ def drive_etcd(nodes: EtcdNodes, load: Load, seconds: float, scratch: Path) -> R
 
 
 def _etcd(nodes: EtcdNodes, load: Load, requests: int, targets: int, scratch: Path) -> Run:
-    method = _METHODS[load.mode]
-    revision = nodes.revision()  # first, because this call also counts as a Range
+    method = "Put"
+    revision = nodes.revision()
     before = nodes.handled(method)
     cpu_before, started = nodes.cpu_seconds(), time.perf_counter()
     drivers, sent = [], 0
@@ -105,7 +100,7 @@ def _etcd(nodes: EtcdNodes, load: Load, requests: int, targets: int, scratch: Pa
         count = max(requests * clients // load.clients, clients)
         sent += count
         body = scratch / f"{method}{number}"
-        body.write_bytes(_body(load.mode, number))
+        body.write_bytes(_body(number))
         command = etcd_command(str(body), clients, count, f"http://127.0.0.1:{node.port}", method)
         drivers.append(DriverProcess(command))
     texts, cpu = zip(*[driver.end() for driver in drivers], strict=True)
@@ -114,9 +109,7 @@ def _etcd(nodes: EtcdNodes, load: Load, requests: int, targets: int, scratch: Pa
     after = nodes.handled(method)
     answered = {code: after[code] - before.get(code, 0) for code in after}
     puts = nodes.revision() - revision
-    if {code: count for code, count in answered.items() if count} != {"OK": sent} or (
-        puts != (sent if load.mode == "set" else 0)
-    ):
+    if {code: count for code, count in answered.items() if count} != {"OK": sent} or (puts != sent):
         raise RuntimeError(f"etcd answered {answered} of {sent}, {puts} puts: {texts[0]}")
     longest = 0.0
     for text in texts:

@@ -21,6 +21,11 @@ class OneNode(RespNodes):
         self.port = node.port
         node.argv = build.command(str(node.port), str(node.directory), POLICY, *more)
 
+    def start(self) -> None:
+        """Start, and record the size of the cache."""
+        super().start()
+        self.build.record_cache_size(self.port)
+
     def command_line(self) -> str:
         """Return the command line as printed in reports."""
         return self.build.command_line(POLICY, *self._more)

@@ -3,6 +3,7 @@
 import contextlib
 import ctypes
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -40,6 +41,7 @@ class Build:
         self.name = name
         self.program = program
         self.is_redis = is_redis
+        self.cache_sizes: set[int] = set()  # in bytes, of all servers started so far
 
     def command(self, port: str, directory: str, policy: str, *more: str) -> list[str]:
         """Return the command line; `policy` is the value of appendfsync."""
@@ -47,6 +49,13 @@ class Build:
         if self.is_redis:
             return [self.program, *common, "--appendonly", "yes", "--save", "", *more]
         return [self.program, "server", *common, *more]
+
+    def record_cache_size(self, port: int) -> None:
+        """Ask a running server for the size of its cache, whose default depends on the machine."""
+        if not self.is_redis:
+            with Client(port) as client:
+                reply = client.call(b"INFO")
+            self.cache_sizes.update(map(int, re.findall(rb"\ncache_limit_bytes:(\d+)", reply)))
 
     def small_cache(self) -> list[str]:
         """Return the options for a cache that does not depend on the machine."""
@@ -240,6 +249,7 @@ def running(build: Build, scratch: Path, policy: str, *more: str) -> Iterator[Se
     server = Server(build, home / "data", policy, *more)
     try:
         server.start()
+        build.record_cache_size(server.port)
         yield server
     finally:
         server.close()

@@ -1,16 +1,9 @@
-/* A library for LD_PRELOAD that makes fsync and fdatasync last at least BENCH_SYNC_NS.
- *
- * The file BENCH_STALL_FILE holds a time of CLOCK_MONOTONIC, in nanoseconds as a 64-bit integer.
- * No sync returns before that time, so another process can stall the disk by writing to the file.
- */
+/* A library for LD_PRELOAD that makes fsync and fdatasync last at least BENCH_SYNC_NS. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <stdint.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <sys/mman.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -18,19 +11,11 @@ enum { SECOND = 1000000000 };
 
 static int (*real_fsync)(int), (*real_fdatasync)(int);
 static int64_t duration;
-static const volatile int64_t *stalled_until;
 
 __attribute__((constructor)) static void set_up(void) {
     real_fsync = dlsym(RTLD_NEXT, "fsync");
     real_fdatasync = dlsym(RTLD_NEXT, "fdatasync");
     duration = atoll(getenv("BENCH_SYNC_NS"));
-    int file = open(getenv("BENCH_STALL_FILE"), O_RDONLY);
-    stalled_until = mmap(NULL, sizeof *stalled_until, PROT_READ, MAP_SHARED, file, 0);
-    if (stalled_until == MAP_FAILED) {
-        perror("BENCH_STALL_FILE");
-        _exit(1);
-    }
-    close(file);
 }
 
 static int64_t now(void) {
@@ -48,7 +33,6 @@ static int slowly(int (*sync)(int), int file) {
     int64_t end = now() + duration;
     int result = sync(file), error = errno;
     sleep_until(end);
-    sleep_until(*stalled_until);
     errno = error;
     return result;
 }

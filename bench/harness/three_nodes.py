@@ -48,7 +48,7 @@ class Node(MeasuredProcess):
 
     def start(self) -> None:
         """Start or restart the node."""
-        self.launch([*self.argv, *server_options()], **disk_environment(self.directory))
+        self.launch([*self.argv, *server_options()], **disk_environment())
 
 
 class Nodes:
@@ -186,6 +186,11 @@ class RespkvNodes(RespNodes):
                 *more,
             ]
 
+    def start(self) -> None:
+        """Start, and record the size of the cache."""
+        super().start()
+        self._build.record_cache_size(self.nodes[0].port)
+
     def command_line(self) -> str:
         """Return the command line of one node as printed in reports."""
         return self._build.command_line(
@@ -217,14 +222,6 @@ class RespkvNodes(RespNodes):
         ports = set(views[0])
         complete = 0 not in ports and ports == {node.port for node in running}
         return views[0] if complete else []
-
-    def elections(self) -> int:
-        """Return the number of elections started, summed over all nodes."""
-        started = 0
-        for node in self.nodes:
-            with Client(node.port) as client:
-                started += int(client.info("elections_started"))
-        return started
 
     def ids(self) -> list[bytes]:
         """Return the nodes' ids."""

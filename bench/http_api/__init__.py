@@ -1,1 +1,1 @@
-"""Benchmarks of `respkv http`: request rate, many connections, and dashboard tabs."""
+"""The request rate of `respkv http`."""

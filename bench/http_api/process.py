@@ -49,17 +49,15 @@ class HttpConnection(asyncio.Protocol):
 
 
 @contextlib.contextmanager
-def serving_http(
-    policy: str = "always", program: str = "respkv"
-) -> Iterator[tuple[Server, HttpProcess]]:
+def serving_http(build: Build) -> Iterator[tuple[Server, HttpProcess]]:
     """Run a server with some keys, and `respkv http`, until the end of the block."""
     with (
         tempfile.TemporaryDirectory() as scratch,
-        running(Build("respkv", program, is_redis=False), Path(scratch), policy) as server,
+        running(build, Path(scratch), "always") as server,
     ):
         http = HttpProcess(Path(scratch) / "http")
         node = f"127.0.0.1:{server.port}"
-        http.launch([program, "http", "--port", str(http.port), "--node", node])
+        http.launch([build.program, "http", "--port", str(http.port), "--node", node])
         try:
             wait_until(lambda: _listens(http.port), http.log_end)
             with Client(server.port) as client:

@@ -62,7 +62,7 @@ def request_rate(bench: Bench) -> list[Figure]:
     }
     refused = Figure("refused HTTP requests", "", counts_failures=True)
     for build in bench.respkv_builds():
-        with serving_http(program=build.program) as (_, http):
+        with serving_http(build) as (_, http):
             for method, rate in list(rates.items()) * bench.rounds:
                 load = run_load(http.port, requests_of(method), CONNECTIONS, bench.seconds)
                 clients = uvloop.run(load)

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 
-from bench.applications.driver import OpenLoop, Watch, replay
+from bench.applications.driver import OpenLoop, replay
 from bench.applications.scenarios import REPLICATED
 from bench.applications.units import Prepared, prepare_streams
 from bench.applications.workloads import Unit
@@ -24,18 +24,13 @@ _SCRIPT = b"if redis.call('get',KEYS[1])~='held' then return redis.call('set',KE
 Request = Callable[[Random], Unit]
 
 
-def _key(rng: Random, keys: int = KEYS) -> bytes:
-    return b"key:%d" % rng.randrange(keys)
+def _key(rng: Random) -> bytes:
+    return b"key:%d" % rng.randrange(KEYS)
 
 
-def write(rng: Random, keys: int = KEYS, value_bytes: int = VALUE_BYTES) -> Unit:
+def write(rng: Random) -> Unit:
     """Return a SET of a random key."""
-    return [[b"SET", _key(rng, keys), rng.randbytes(value_bytes)]]
-
-
-def read(rng: Random) -> Unit:
-    """Return a GET of a random key."""
-    return [[b"GET", _key(rng)]]
+    return [[b"SET", _key(rng), rng.randbytes(VALUE_BYTES)]]
 
 
 def script(rng: Random) -> Unit:
@@ -62,17 +57,15 @@ class Latencies:
 class Mix:
     """Kinds of requests, of which each zone sends equal shares."""
 
-    def __init__(self, path: Path, kinds: Sequence[Request], units: int = KEYS) -> None:
+    def __init__(self, path: Path, kinds: Sequence[Request]) -> None:
         self._streams = [kind for kind in kinds for _ in range(NODES)]
-        self._prepared: Prepared = prepare_streams(self._streams, path, CONNECTIONS, units)
+        self._prepared: Prepared = prepare_streams(self._streams, path, CONNECTIONS, KEYS)
 
-    def send(
-        self, bench: Bench, nodes: RespNodes, seconds: float, watch: Watch = contextlib.nullcontext
-    ) -> Latencies:
-        """Send `bench.rate` requests a second at random times."""
+    def send(self, bench: Bench, nodes: RespNodes, rate: int) -> Latencies:
+        """Send `rate` requests a second at random times."""
         path = self._prepared.path.with_suffix(".latencies")
-        loop = OpenLoop(bench.rate, len(self._streams), bench.rng.getrandbits(31), path)
-        run, _ = replay(nodes, self._prepared, seconds, open_loop=loop, watch=watch)
+        loop = OpenLoop(rate, len(self._streams), bench.rng.getrandbits(31), path)
+        run, _ = replay(nodes, self._prepared, bench.seconds, open_loop=loop)
         return Latencies(run, loop.latencies())
 
 

@@ -1,4 +1,4 @@
-"""One large collection of each type in a standalone server: its memory, saves, restarts and rates."""
+"""One large collection of each type in a standalone server: its memory, restarts and rates."""
 
 import time
 from collections.abc import Callable, Iterator
@@ -15,10 +15,10 @@ from bench.storage.page_cache import evict_files, load_records
 from respkv.wire.run import encode_command
 
 SIZES = (200_000, 2_000_000)
-FEW_WRITES = 1_000
 PER_BATCH = 500
 PIPELINE = 100
 TIMED_MAX = 50_000
+STRAY_BYTES = 4  # per job: any server reads a few pages, such as file system metadata
 KEY = b"backlog"
 
 Argv = list[bytes]
@@ -70,13 +70,12 @@ class Work:
     write: Callable[[int, int], Argv]
     length: bytes
     consume: Argv | None = None
-    consumed: int = 1  # jobs, by one call
 
 
 WORKS = {
     "list of 1 KB jobs": Work(partial(_variadic, _push), _push, b"LLEN", [b"RPOP", KEY]),
-    "stream, half pending": Work(_stream_batch, _add_entry, b"XLEN", _read_group(100), 100),
-    "delayed jobs": Work(partial(_variadic, _schedule), _schedule, b"ZCARD", [b"ZPOPMIN", KEY]),
+    "stream, half pending": Work(_stream_batch, _add_entry, b"XLEN"),
+    "delayed jobs": Work(partial(_variadic, _schedule), _schedule, b"ZCARD"),
     "hash": Work(partial(_variadic, _set_field), _set_field, b"HLEN"),
 }
 
@@ -106,19 +105,14 @@ def _measure(server: Server, work: Work, size: int, figures: Figures) -> None:
     add("running", peak.value / MB, "MB").commands[build.name] = build.command_line(
         POLICY, *build.small_cache()
     )
-    writes = [work.write(size + at, size) for at in range(count + FEW_WRITES)]
+    writes = [work.write(size + at, size) for at in range(count)]
     before = server.cpu_seconds()
-    _send(server, _pipelines(writes[:count]))
+    _send(server, _pipelines(writes))
     add(f"CPU of {writes[0][0].decode()}", (server.cpu_seconds() - before) * 1e6 / count, "µs")
     server.snapshot()
-    _send(server, _pipelines(writes[count:]))
-    before = server.cpu_seconds()
-    server.snapshot()
-    add(f"CPU of a save after {FEW_WRITES:,} writes", server.cpu_seconds() - before, "s")
     load_records(server.directory)
     server.kill()
     add("restart", server.start(), "s")
-    add("after the restart", memory() / MB, "MB")
     with Client(server.port) as client:
         if int(client.call(work.length, KEY)) < size:
             raise RuntimeError(f"{build.name} has lost elements in a restart")
@@ -128,9 +122,10 @@ def _measure(server: Server, work: Work, size: int, figures: Figures) -> None:
         if source == "the device":
             evict_files(server.directory)
         began, read = time.perf_counter(), server.device_read_bytes()
-        _send(server, _pipelines([work.consume] * (count // work.consumed)))
+        _send(server, _pipelines([work.consume] * count))
         add(f"jobs taken from {source}", count / (time.perf_counter() - began), "ops/s")
-        add(f"device reads, from {source}", (server.device_read_bytes() - read) / count, "bytes")
+        per_job = (server.device_read_bytes() - read) / count
+        add(f"device reads, from {source}", per_job, "bytes").resolution = STRAY_BYTES
 
 
 def _pipelines(commands: list[Argv]) -> Iterator[list[Argv]]:

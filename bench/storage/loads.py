@@ -4,7 +4,6 @@ import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from itertools import cycle, islice
-from random import Random
 from threading import Lock
 
 from bench.harness.client import Client
@@ -36,16 +35,6 @@ def in_order(templates: Sequence[bytes], keys: int) -> Iterator[Pipeline]:
     for start in range(0, keys, PIPELINE):
         numbers = tuple(range(start, min(start + PIPELINE, keys)))
         yield b"".join(islice(cycle(templates), len(numbers))) % numbers, len(numbers)
-
-
-def at_random(
-    command: bytes, keys: int, count: int, rng: Random, depth: int = PIPELINE
-) -> Iterator[Pipeline]:
-    """Yield `count` commands on uniformly chosen keys, which must exist for a GET."""
-    for start in range(0, count, depth):
-        size = min(depth, count - start)
-        numbers = tuple(rng.choices(range(keys), k=size))
-        yield command * size % numbers, 2 * size if command == GET else size
 
 
 def send(port: int, pipelines: Iterator[Pipeline], connections: int = CONNECTIONS) -> None:

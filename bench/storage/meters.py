@@ -1,19 +1,16 @@
 """Collects figures, and samples peaks in the background."""
 
 import threading
-import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from bench.harness.client import Client
 from bench.harness.processes import Build
 from bench.report import Figure
 
 MB = 1e6
 SAMPLE_SECONDS = 0.1
-PROBE_SECONDS = 0.002
 
 
 class Figures:
@@ -24,8 +21,8 @@ class Figures:
         self._by_name: dict[str, Figure] = {}
 
     def add(self, build: Build, name: str, value: float, unit: str) -> Figure:
-        """Record a value. Elections count as failures."""
-        new = Figure(f"{self._subject}: {name}", unit, counts_failures=unit == "elections")
+        """Record a value."""
+        new = Figure(f"{self._subject}: {name}", unit)
         figure = self._by_name.setdefault(name, new)
         figure.add(build.name, value)
         return figure
@@ -59,16 +56,3 @@ def peak_of(sample: Callable[[], float], seconds: float = SAMPLE_SECONDS) -> Ite
         finally:
             ended.set()
         worker.result()
-
-
-@contextmanager
-def longest_wait_ms(port: int, *argv: bytes) -> Iterator[Peak]:
-    """Repeat a command on a connection of its own until the end of the block."""
-
-    def wait_ms() -> float:
-        began = time.perf_counter()
-        client.call(*argv)
-        return (time.perf_counter() - began) * 1e3
-
-    with Client(port) as client, peak_of(wait_ms, PROBE_SECONDS) as peak:
-        yield peak

@@ -14,8 +14,7 @@ from bench.harness.client import Client
 from bench.harness.processes import Build
 from bench.harness.three_nodes import RespkvNodes, cluster_directory, even_tags, running_nodes
 
-ONE, THREE = "one node", "three nodes"
-SCALE = 10  # ratio of the large to the small data set
+KEYS = 1_000_000
 
 
 class Standalone(RespkvNodes):
@@ -42,10 +41,10 @@ class Standalone(RespkvNodes):
 
 
 @contextlib.contextmanager
-def deployment(bench: Bench, build: Build, size: str, *more: str) -> Iterator[RespkvNodes]:
-    """Run ONE standalone server, or THREE nodes in cluster mode."""
+def deployment(bench: Bench, build: Build, *more: str) -> Iterator[RespkvNodes]:
+    """Run a standalone server."""
     with cluster_directory(bench.scratch) as home:
-        nodes = (Standalone if size == ONE else RespkvNodes)(build, home, *more)
+        nodes = Standalone(build, home, *more)
         with running_nodes(nodes):
             yield nodes
 

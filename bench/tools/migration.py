@@ -13,39 +13,28 @@ from bench.harness.client import Client
 from bench.harness.processes import START_SECONDS, Build, MeasuredProcess
 from bench.harness.three_nodes import cluster_directory
 from bench.report import Figure
-from bench.scenarios import KEYS
-from bench.tools.common import ONE, SCALE, THREE, deployment, run_tool
+from bench.tools.common import KEYS, deployment, run_tool
 from respkv.migration.live.cutover import CAUGHT_UP_SECONDS
 from tests.harness.ports import listening_port
 from tests.harness.reference_programs import peer_server
 from tests.harness.wait import wait_until
 
-STRINGS, HASHES = "strings", "small hashes"
-IMPORTS = ((STRINGS, ONE), (HASHES, ONE), (STRINGS, THREE))
 LIVE_KEYS = 100_000
 WRITES_PER_SECOND = 20_000
 BURST_WRITES = 200
-_WRITES = {  # keys of 16 bytes, with 32 bytes or five fields
-    STRINGS: b"'SET', key, redis.sha1hex(n):sub(9)",
-    HASHES: b"'HSET', key, 'name', 'user' .. n, 'age', n % 90, 'city', 'Berlin', 'plan', 'free', "
-    b"'mail', 'user' .. n .. '@example.com'",
-}
-_FILL = b"for n = 1, ARGV[1] do local key = ('key:%%012d'):format(n) redis.call(%b) end"
+# Keys of 16 bytes, with values of 32
+_FILL = (
+    b"for n = 1, ARGV[1] do redis.call('SET', ('key:%012d'):format(n), redis.sha1hex(n):sub(9)) end"
+)
 
 
 def migration(bench: Bench) -> list[Figure]:
-    """Import a million keys from files of Redis 8.8, and follow one that is under load."""
-    figures = [each for kind, size in IMPORTS for each in _file(bench, kind, size, KEYS)]
-    return figures + _live(bench)
-
-
-def large_migration(bench: Bench) -> list[Figure]:
-    """Import ten million keys: the tool's memory must be that for one million."""
-    return _file(bench, STRINGS, ONE, SCALE * KEYS)
+    """Import a million keys from a file of Redis 8.8, and follow one that is under load."""
+    return _file(bench, KEYS) + _live(bench)
 
 
 @contextmanager
-def _redis(home: Path, kind: str, keys: int) -> Iterator[int]:
+def _redis(home: Path, keys: int) -> Iterator[int]:
     """Yield the port of a server with these keys."""
     server, port = MeasuredProcess(home / "redis"), listening_port()
     options = "--dir", str(home), "--save", "", "--repl-diskless-sync-delay", "0"
@@ -53,7 +42,7 @@ def _redis(home: Path, kind: str, keys: int) -> Iterator[int]:
 
     def is_filled() -> bool:
         with suppress(ConnectionRefusedError), Client(port, 10 * START_SECONDS) as client:
-            client.call(b"EVAL", _FILL % _WRITES[kind], b"0", b"%d" % keys)
+            client.call(b"EVAL", _FILL, b"0", b"%d" % keys)
             return True
         return False
 
@@ -64,18 +53,18 @@ def _redis(home: Path, kind: str, keys: int) -> Iterator[int]:
         server.close()
 
 
-def _file(bench: Bench, kind: str, size: str, keys: int) -> list[Figure]:
-    what = f"import of {keys:,} {kind}, {size}"
+def _file(bench: Bench, keys: int) -> list[Figure]:
+    what = f"import of {keys:,} strings, one node"
     rate = Figure(what, "keys/s")
     tool_cpu = Figure(f"{what}: CPU of the tool for a key", "µs")
     node_cpu = Figure(f"{what}: CPU of the nodes for a key", "µs")
     memory = Figure(f"{what}: peak memory of the tool", "MB")
     with cluster_directory(bench.scratch) as home:
-        with _redis(home, kind, keys) as port, Client(port, 10 * START_SECONDS) as client:
+        with _redis(home, keys) as port, Client(port, 10 * START_SECONDS) as client:
             client.call(b"SAVE")
         for build in bench.respkv_builds() * bench.rounds:
             bench.say(f"{what}, {build.name}")
-            with deployment(bench, build, size) as nodes:
+            with deployment(bench, build) as nodes:
                 before = nodes.cpu_seconds()
                 run = run_tool(
                     build, "import", home / "dump.rdb", "--port", str(nodes.nodes[0].port)
@@ -99,8 +88,8 @@ def _live(bench: Bench) -> list[Figure]:
         bench.say(f"{what}, {build.name}")
         with (
             cluster_directory(bench.scratch) as home,
-            _redis(home, STRINGS, LIVE_KEYS) as source,
-            deployment(bench, build, ONE) as nodes,
+            _redis(home, LIVE_KEYS) as source,
+            deployment(bench, build) as nodes,
         ):
             measured = _follow(bench, build, home, source, nodes.nodes[0].port)
             for figure, value in zip(figures, measured, strict=True):

@@ -35,7 +35,7 @@ def slot_of_command(command: Command, argv: Argv) -> int:
         CrossSlot: the keys hash to different slots.
     """
     # Fast path: nearly every command has one key at a fixed position. This costs 50 ns on top of
-    # the hash (bench/micro/slots.py).
+    # the hash.
     first, last, _ = command.keys
     if first == last and not command.flags & MOVABLE_KEYS:
         return slot_of(argv[first]) if first else -1

@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from bench.applications.scenarios import STANDALONE
 from bench.cpu.deployment import Cost, deployed
 from bench.cpu.scenarios import CONTROL, fixed_cost_us, unit_cpu
 from bench.cpu.traffic import Traffic, encoded
@@ -39,7 +38,7 @@ def test_a_build_and_its_control_are_reported(
     monkeypatch.setattr(Traffic, "burst_units", 20)
     bench.workloads, bench.clients = ["rate limiter"], [1]
     cores = os.sched_getaffinity(0)
-    cpu, relative, units_per_turn = figures = unit_cpu(STANDALONE, bench)
+    cpu, relative, units_per_turn = figures = unit_cpu(bench)
     assert table(figures)[0] == "| what | unit | new | control |"
     [own], [control] = cpu.rounds["new"], cpu.rounds[CONTROL]
     assert own > 0
@@ -53,8 +52,8 @@ def test_an_error_inside_a_transaction_fails_a_run_over_tls(bench: Bench) -> Non
     bench.tls = True
     unit = [[b"MULTI"], [b"SET", b"key", b"text"], [b"LPOP", b"key"], [b"EXEC"]]
     with (
-        deployed(bench, STANDALONE, bench.builds) as [deployment],
+        deployed(bench, bench.builds) as [deployment],
         deployment.serving(Traffic([], [], [])),
         pytest.raises(RuntimeError, match="WRONGTYPE"),
     ):
-        deployment.send([[encoded(0, 0, unit)]])
+        deployment.send([[encoded(0, unit)]])

@@ -35,29 +35,24 @@ def test_a_scenario_and_the_delays_must_match(arguments: str, message: str) -> N
 
 MEASURE = """
 import json, random, sys
-from functools import partial
-from contextlib import contextmanager
 from pathlib import Path
 from bench.harness import delays
 from bench.harness.bench import Bench
 from bench.harness.processes import Build
-from bench.latency.loads import Mix, deployed, read, write
+from bench.latency.loads import Mix, deployed, write
 
-@contextmanager
-def stalling(nodes):
-    for node in nodes.nodes:
-        delays.stall_disk(node.directory, 0.3)
-    yield
+def read(rng):
+    return [[b"GET", b"key"]]
 
 scratch, build = Path(sys.argv[1]), Build("respkv", sys.argv[2], False)
-bench = Bench([build], None, scratch, 1, 1, 1, random.Random(0), print, rate=200)
+bench = Bench([build], None, scratch, 1, 1, 1, random.Random(0), print)
 with delays.simulated(*map(float, sys.argv[3:]), scratch), deployed(bench, build) as nodes:
-    found = Mix(scratch / "units", [write, read]).send(bench, nodes, 1, partial(stalling, nodes))
+    found = Mix(scratch / "units", [write, read]).send(bench, nodes, 200)
 print(json.dumps([[found.of(kind, zone) for zone in range(3)] for kind in range(2)]))
 """
 
 
-def test_the_requests_of_each_zone_see_the_delays_and_a_stall(tmp_path: Path) -> None:
+def test_the_requests_of_each_zone_see_the_delays(tmp_path: Path) -> None:
     try:
         unshare = namespace_command()
     except SystemExit as error:
@@ -71,4 +66,3 @@ def test_the_requests_of_each_zone_see_the_delays_and_a_stall(tmp_path: Path) ->
     assert 150 < sum(map(len, writes + reads)) < 250
     assert all(zone[0] >= RTT_MS + SYNC_MS for zone in writes)
     assert all(zone[0] >= RTT_MS for zone in reads)
-    assert max(zone[-1] for zone in writes) > 200

@@ -11,12 +11,12 @@ from bench.harness.bench import Bench
 from bench.harness.processes import Build
 from bench.report import PURE, Figure
 from bench.storage.backlog import backlog
-from bench.storage.one_node import cold_data, many_keys, overwrites
+from bench.storage.many_keys import many_keys
 
 pytestmark = pytest.mark.reference
 
 
-@pytest.mark.parametrize("scenario", [many_keys, backlog, overwrites, cold_data])
+@pytest.mark.parametrize("scenario", [many_keys, backlog])
 def test_each_figure_is_measured(tmp_path: Path, scenario: Callable[[Bench], list[Figure]]) -> None:
     build = Build(PURE, str(Path(sys.executable).with_name("respkv")), False)
     bench = Bench([build], None, tmp_path, 1, 0.1, 0, random.Random(1), print, keys=[1_100])
@@ -24,4 +24,4 @@ def test_each_figure_is_measured(tmp_path: Path, scenario: Callable[[Bench], lis
     assert figures
     for figure in figures:
         [value] = figure.rounds[PURE]
-        assert value > 0 or figure.unit in ("×", "bytes"), figure.name  # so few keys are all cached
+        assert value > 0 or figure.unit == "bytes", figure.name  # so few keys are all cached

@@ -9,6 +9,7 @@ A row gives a figure of a stored run a label for readers. `python -m bench.publi
 import argparse
 import functools
 import json
+import re
 import statistics
 import sys
 from collections.abc import Callable, Iterable, Sequence
@@ -16,11 +17,11 @@ from html import escape
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from bench.applications.scenarios import CLUSTER, REPLICATED, STANDALONE
+from bench.applications.scenarios import REPLICATED, STANDALONE
 from bench.faults.lost_writes import CUT_OFF, KILLED, WITH_WAIT
 from bench.json_documents import TEXT
 from bench.publish import BACKLOG_JOBS, PLAIN_BUILD, WORKLOADS
-from bench.report import BASELINE, COMPILED, ETCD, PURE, REDIS, VALKEY
+from bench.report import BASELINE, CACHE_SIZES, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
 from bench.write_scaling import RATIOS, REQUESTS_BY_PIPELINE, ratio_name
 from tests.manual.generated import ROOT, replace_between
 
@@ -30,6 +31,7 @@ PLOTS: Final = ROOT / "docs" / "performance"
 RESULTS: Final = ROOT / "bench" / "results"
 END: Final = "<!-- end -->"
 ROUNDS_MIN: Final = 3
+FIXED_CACHE_BYTES: Final = 128 << 20  # the default of 0.5.0, whose results record no size
 ALWAYS: Final = "`appendfsync always`"
 EVERYSEC: Final = "`appendfsync everysec`"
 BY_MODE: Final = f"{EVERYSEC} when standalone, otherwise `always`"
@@ -50,11 +52,15 @@ class Cell(NamedTuple):
     figure: str
     build: str = COMPILED
 
-    def median(self) -> float:
-        """Return the median over the rounds; raise KeyError if the run lacks the measurement."""
+    def stored(self) -> dict[str, Any]:
+        """Return the figure; raise KeyError if the run lacks it."""
         # The first of a name counts: a latency in ms is followed by its multiple of the limit.
         figures = {figure["name"]: figure for figure in reversed(_results(self.run)["figures"])}
-        rounds = figures[self.figure]["rounds"][self.build]
+        return dict(figures[self.figure])
+
+    def median(self) -> float:
+        """Return the median over the rounds."""
+        rounds = self.stored()["rounds"][self.build]
         assert len(rounds) >= ROUNDS_MIN, (
             f"too few rounds of {self.figure!r}: repeat python -m bench.publish {self.run}"
         )
@@ -82,10 +88,11 @@ class Table(NamedTuple):
     columns: tuple[str, ...]
     rows: dict[str, Sequence[Cell | Ratio]]
     plot_title: str = ""  # if set, the table is also drawn; all rows must have the same unit
+    marks_winners: bool = False  # if set, the columns are those of `_COMPARED`
 
 
-def _compared(run: str, figure: str) -> list[Cell]:
-    return [Cell(run, figure, build) for build in (COMPILED, REDIS, VALKEY)]
+def _compared(run: str, figure: str, peers: Sequence[str] = (REDIS, VALKEY)) -> list[Cell]:
+    return [Cell(run, figure, build) for build in (COMPILED, *peers)]
 
 
 def _modes(figure: str) -> list[Cell]:
@@ -102,21 +109,20 @@ def _three_nodes(figure: str) -> list[Cell]:
 
 
 def _element(kind: str) -> list[Cell]:
-    return _compared("elements", f"memory of an element: {kind}, 1,000,000")
+    return _compared("elements", f"memory of an element: {kind}, 1,000,000", [VALKEY])
 
 
-def _rows(run: str, pattern: str, figures: dict[str, str]) -> dict[str, Sequence[Cell | Ratio]]:
-    """Return a row of respkv and both peers for each figure, whose name `pattern` completes."""
-    return {label: _compared(run, pattern.format(figure)) for label, figure in figures.items()}
+def _rows(
+    run: str, pattern: str, figures: dict[str, str], peers: Sequence[str] = (REDIS, VALKEY)
+) -> dict[str, Sequence[Cell | Ratio]]:
+    """Return a row of respkv and the peers for each figure, whose name `pattern` completes."""
+    return {
+        label: _compared(run, pattern.format(figure), peers) for label, figure in figures.items()
+    }
 
 
 def _backlog(kind: str, figures: dict[str, str]) -> dict[str, Sequence[Cell | Ratio]]:
     return _rows("backlog", f"{kind}, {BACKLOG_JOBS:,}: {{}}", figures)
-
-
-def _excerpt(table: Table, rows: int) -> Table:
-    """Return the first rows of a table, for the README."""
-    return table._replace(page=README, rows=dict(list(table.rows.items())[:rows]))
 
 
 def _failover(fault: str, figure: str) -> list[Cell]:
@@ -133,16 +139,8 @@ def _cpu(workload: str) -> Ratio:
     return Ratio("applications", f"CPU per unit: {STANDALONE.label(workload)}", min)
 
 
-def _standalone(workload: str) -> Ratio:
-    return Ratio("applications", STANDALONE.label(workload))
-
-
 def _replicated(workload: str) -> Ratio:
     return Ratio("applications-replicated", REPLICATED.label(workload))
-
-
-def _cluster(workload: str) -> Ratio:
-    return Ratio("applications-cluster", CLUSTER.label(workload))
 
 
 _FAILOVER: Final = Table(
@@ -171,28 +169,19 @@ _ZONES: Final = Table(
         {
             "3,000 SETs/s: median, ms": "3,000 SETs/s: median",
             "3,000 SETs/s: p99, ms": "3,000 SETs/s: p99",
-            "3,000 scripts/s: median, ms": "3,000 scripts/s: median",
-            "3,000 scripts/s: p99, ms": "3,000 scripts/s: p99",
             "scripts/s of 32 clients": "scripts of 32 clients",
-            "SETs in a mix: median, ms": "SETs among 3,000 SETs, GETs and scripts/s: median",
-            "SETs in a mix: p99, ms": "SETs among 3,000 SETs, GETs and scripts/s: p99",
         },
     ),
 )
-_BACKLOG: Final = Table(
-    PAGE,
-    EVERYSEC,
-    (f"a list of {BACKLOG_JOBS:,} jobs of 1 KB", *_COMPARED),
-    _backlog(
-        "list of 1 KB jobs",
-        {
-            "peak memory without the page cache, MB": "running",
-            "restart after a save and `kill -9`, s": "restart",
-            "pipelined RPOPs/s, files in the page cache": "jobs taken from the page cache",
-            "pipelined RPOPs/s, files only on the device": "jobs taken from the device",
-            "CPU of LPUSH, µs": "CPU of LPUSH",
-        },
-    ),
+_LIST: Final = _backlog(
+    "list of 1 KB jobs",
+    {
+        "peak memory without the page cache, MB": "running",
+        "restart after a save and `kill -9`, s": "restart",
+        "pipelined RPOPs/s, files in the page cache": "jobs taken from the page cache",
+        "pipelined RPOPs/s, files only on the device": "jobs taken from the device",
+        "CPU of LPUSH, µs": "CPU of LPUSH",
+    },
 )
 _MISSES: Final = Table(
     PAGE,
@@ -213,15 +202,13 @@ _MISSES: Final = Table(
 TABLES: Final = {
     "lost-writes": _FAILOVER._replace(page=README),
     "failover": _FAILOVER,
-    "zones-headline": _excerpt(_ZONES, 5),
     "zones": _ZONES,
-    "backlog-headline": _excerpt(_BACKLOG, 3),
-    "backlog": _BACKLOG,
-    "backlog-types": Table(
+    "backlog": Table(
         PAGE,
         EVERYSEC,
         (f"{BACKLOG_JOBS:,} elements", *_COMPARED),
-        {
+        {f"list: {label}": cells for label, cells in _LIST.items()}
+        | {
             f"{name}: {label}": cells
             for name, kind, write in (
                 ("stream", "stream, half pending", "XADD"),
@@ -238,7 +225,6 @@ TABLES: Final = {
             ).items()
         },
     ),
-    "misses-headline": _excerpt(_MISSES, 4),
     "misses": _MISSES,
     "device": Table(
         PAGE,
@@ -252,17 +238,26 @@ TABLES: Final = {
     "headline": Table(
         README,
         BY_MODE,
-        (
-            "relative to the better of Redis 8.8 and Valkey 9.1",
-            "standalone: CPU",
-            "standalone: rate",
-            "replicated: rate",
-            "cluster: rate",
-        ),
+        ("measurement", *_COMPARED),
         {
-            name: [_cpu(name), _standalone(name), _replicated(name), _cluster(name)]
-            for name in ("cache", "job queue", "BullMQ", "Celery")
+            "three zones, 3,000 SETs/s: median, ms": _compared("zones", "3,000 SETs/s: median"),
+            "the same: p99, ms": _compared("zones", "3,000 SETs/s: p99"),
+            "three nodes, locks: round trips/s": _compared(*_replicated("lock")[:2]),
+            "three nodes, BullMQ: round trips/s": _compared(*_replicated("BullMQ")[:2]),
+            "standalone, cache workload: CPU per round trip, µs": _compared(*_cpu("cache")[:2]),
+            "standalone, Celery: CPU per round trip, µs": _compared(*_cpu("Celery")[:2]),
+            "standalone, pipelined GET beyond respkv's cache: CPU, µs": _MISSES.rows[
+                "pipelined GET beyond it"
+            ],
+            **_backlog(
+                "list of 1 KB jobs",
+                {
+                    f"standalone, {BACKLOG_JOBS:,} jobs of 1 KB: memory without the page cache, MB": "running",
+                    "the same: pipelined RPOPs/s": "jobs taken from the page cache",
+                },
+            ),
         },
+        marks_winners=True,
     ),
     "applications": Table(
         PAGE,
@@ -273,13 +268,11 @@ TABLES: Final = {
             "×",
             "replicated: units/s",
             "×",
-            "cluster: units/s",
-            "×",
         ),
         {
             name: [
                 cell
-                for ratio in (_cpu(name), _replicated(name), _cluster(name))
+                for ratio in (_cpu(name), _replicated(name))
                 for cell in (Cell(ratio.run, ratio.figure), ratio)
             ]
             for name in WORKLOADS
@@ -328,30 +321,26 @@ TABLES: Final = {
             for name, base in RATIOS
         },
     ),
-    "many-keys": Table(
+    "memory": Table(
         PAGE,
         EVERYSEC,
-        ("10,000,000 small keys", *_COMPARED),
+        ("measurement", "respkv", VALKEY),
         _rows(
             "many-keys",
             "10,000,000 keys: {}",
             {
-                "peak memory without the page cache, MB": "peak anonymous memory of all processes",
-                "restart after a save and `kill -9`, s": "from kill -9 to the first read",
+                "10,000,000 small keys: peak memory without the page cache, MB": "peak anonymous memory of all processes",
+                "their restart after a save and `kill -9`, s": "from kill -9 to the first read",
             },
-        ),
-    ),
-    "memory": Table(
-        PAGE,
-        EVERYSEC,
-        ("bytes per element", *_COMPARED),
-        {
-            "hash field": _element("hash"),
-            "set member (string)": _element("set of strings"),
-            "set member (integer)": _element("set of integers"),
-            "sorted set member": _element("sorted set"),
-            "list item": _element("list"),
-            "stream entry": _element("stream"),
+            [VALKEY],
+        )
+        | {
+            "bytes per hash field": _element("hash"),
+            "bytes per set member (string)": _element("set of strings"),
+            "bytes per set member (integer)": _element("set of integers"),
+            "bytes per sorted set member": _element("sorted set"),
+            "bytes per list item": _element("list"),
+            "bytes per stream entry": _element("stream"),
         },
     ),
     "large": Table(
@@ -383,7 +372,7 @@ TABLES: Final = {
     ),
     "other": Table(
         PAGE,
-        f"{ALWAYS} unless the row says otherwise",
+        f"standalone with {ALWAYS}, unless the row says otherwise",
         ("measurement", "respkv"),
         _single(
             "features",
@@ -394,8 +383,8 @@ TABLES: Final = {
                 "the same without it": "SET, 50 clients, pipelines of 16, feed off",
                 "HTTP GETs/s, 32 connections": "HTTP GET, 32 connections",
                 "HTTP PUTs/s": "HTTP PUT, 32 connections",
-                "start of the fixture `respkv_server` (`appendfsync no`), ms": "respkv_server ready",
-                "start of `respkv_cluster` (`appendfsync no`), ms": "respkv_cluster ready",
+                "start of the fixture `respkv_server` (its own settings), ms": "respkv_server ready",
+                "start of `respkv_cluster` (its own settings), ms": "respkv_cluster ready",
             },
         )
         | _single(
@@ -431,20 +420,57 @@ def _runs(table: Table) -> list[str]:
     return list(dict.fromkeys(cell.run for cells in table.rows.values() for cell in cells))
 
 
+def _origin(run: str) -> str:
+    """Return the version that a run measured, and the size of its cache."""
+    about, figures = _results(run)["about"], _results(run)["figures"]
+    if about["version"] == "0.5.0":
+        options = re.findall(r"--cache-memory (\d+)kb", str([each["commands"] for each in figures]))
+        sizes = [int(options[0]) << 10 if options else FIXED_CACHE_BYTES]
+    else:
+        sizes = about[CACHE_SIZES]
+    shown = dict.fromkeys(f"{size / 2**20:,.0f}" for size in (min(sizes), max(sizes)))
+    return f"{about['version']}, cache of {' to '.join(shown)} MiB"
+
+
+def _with_winner(row: Sequence[Cell | Ratio]) -> list[str]:
+    """Return a row's numbers with the best in bold, and then its origin."""
+    cells = {cell.build: cell for cell in row if isinstance(cell, Cell)}
+    own = cells[COMPILED]
+    better = max if Figure(own.figure, own.stored()["unit"]).is_higher_better else min
+    best = _number(better(cell.median() for cell in row))
+    texts = [
+        _number(cells[build].median()) if build in cells else "not run"
+        for build in (COMPILED, REDIS, VALKEY)
+    ]
+    return [*(f"**{text}**" if text == best else text for text in texts), _origin(own.run)]
+
+
+def _caption(table: Table) -> str:
+    if table.marks_winners:
+        return f"Release build, {table.settings}."
+    reports: dict[str, list[str]] = {}
+    folder = "bench/results" if table.page == README else "../bench/results"
+    for run in _runs(table):
+        reports.setdefault(_origin(run), []).append(f"[{run}]({folder}/{run}/report.md)")
+    origins = [f"{origin} ({', '.join(links)})" for origin, links in reports.items()]
+    return f"Release build of {', and of '.join(origins)}; {table.settings}."
+
+
 def markdown(name: str) -> str:
     """Return a table with its plot and its sources."""
     table = TABLES[name]
-    lines = [f"| {' | '.join(table.columns)} |", f"|---|{'--:|' * (len(table.columns) - 1)}"]
+    columns = [*table.columns, "respkv's version"] if table.marks_winners else table.columns
+    lines = [f"| {' | '.join(columns)} |", f"|---|{'--:|' * (len(columns) - 1)}"]
     for label, cells in table.rows.items():
-        lines.append(f"| {label} | {' | '.join(_number(cell.median()) for cell in cells)} |")
-    versions = " and ".join(sorted({_results(run)["about"]["version"] for run in _runs(table)}))
-    caption = f"Release build of {versions}, {table.settings}"
-    if table.page == README:
-        return "\n".join([*lines, "", f"{caption}."])
+        texts = (
+            _with_winner(cells)
+            if table.marks_winners
+            else [_number(cell.median()) for cell in cells]
+        )
+        lines.append(f"| {label} | {' | '.join(texts)} |")
     if table.plot_title:
         lines += ["", f"![bar chart of the table]({PLOTS.name}/{name}.svg)"]
-    reports = [f"[{run}](../bench/results/{run}/report.md)" for run in _runs(table)]
-    return "\n".join([*lines, "", f"{caption}: {', '.join(reports)}."])
+    return "\n".join([*lines, "", _caption(table)])
 
 
 def svg(table: Table) -> str:

@@ -1,7 +1,7 @@
 """Estimates how much memory keys and values take on this node; not part of the state.
 
 `Database.used_bytes` is kept up to date while values change; changed containers are estimated again
-when it is read. Measured with CPython 3.11 (python bench/micro/memory.py): for each type within
+when it is read. Measured with CPython 3.11 (test_memory_estimate.py): for each type within
 15 % of the process's growth.
 """
 

@@ -1,6 +1,6 @@
 """Applies a committed entry when no client awaits its replies: on followers and during recovery.
 
-A command costs one dictionary lookup and one call (python bench/micro/recovery.py). Building batch
+A command costs one dictionary lookup and one call. Building batch
 items, as for a client's commands, would double that.
 """
 

@@ -53,7 +53,7 @@ def distant_nodes(directory: Path, cache_bytes: int, is_short: bool) -> LocalRep
     cluster = LocalReplicated(directory, *options, default_timeout=True)
     for node in cluster.nodes:
         node.peers = node.peers.replace(delays.LOCAL, delays.FAR)
-        node.variables = delays.disk_environment(node.directory)
+        node.variables = delays.disk_environment()
     return cluster
 
 

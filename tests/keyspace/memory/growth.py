@@ -1,11 +1,8 @@
 """Compares the estimated memory of cached data with the growth of the process, per data type.
 
-    python -m bench.micro.memory [KIND SIZE ELEMENTS]
-
-tests/keyspace/test_memory_estimate.py runs some of these measurements.
+python -m tests.keyspace.memory.growth KIND SIZE ELEMENTS
 """
 
-import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -14,9 +11,6 @@ from respkv.commands.table import lookup
 from respkv.keyspace.cache.cache import CACHED_KEY_BYTES
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.memory_estimate import KEY_BYTES
-
-SMALL, LARGE = 8, 100_000  # elements per value
-ELEMENTS = 400_000
 
 
 def rss_bytes() -> int:
@@ -71,21 +65,14 @@ def fill(kind: str, elements: int) -> Keyspace:
 
 
 def main() -> None:
-    """Measure each kind in a separate process."""
-    if len(sys.argv) > 1:
-        kind = " ".join(sys.argv[1:3])
-        before = rss_bytes()
-        keyspace = fill(kind, int(sys.argv[3]))
-        grown, estimate = rss_bytes() - before, keyspace.used_bytes()
-        estimate += (CACHED_KEY_BYTES - KEY_BYTES) * keyspace.size()  # as the cache counts keys
-        share = 100 * estimate / grown
-        print(f"{kind:16} grown {grown:>12,} estimate {estimate:>12,} {share:6.1f} %")
-        return
-    kinds = [f"{name} {size}" for name in FILLS for size in (SMALL, LARGE)]
-    for kind in ["string 8", "string 64", "string 1000", "deadline 64", *kinds]:
-        subprocess.run(
-            [sys.executable, "-m", "bench.micro.memory", *kind.split(), str(ELEMENTS)], check=True
-        )
+    """Measure one kind, in a process that has done nothing else."""
+    kind = " ".join(sys.argv[1:3])
+    before = rss_bytes()
+    keyspace = fill(kind, int(sys.argv[3]))
+    grown, estimate = rss_bytes() - before, keyspace.used_bytes()
+    estimate += (CACHED_KEY_BYTES - KEY_BYTES) * keyspace.size()  # as the cache counts keys
+    share = 100 * estimate / grown
+    print(f"{kind:16} grown {grown:>12,} estimate {estimate:>12,} {share:6.1f} %")
 
 
 if __name__ == "__main__":

@@ -18,7 +18,7 @@ for kind in ("hash", "list", "set", "zset", "stream"):
 @pytest.mark.parametrize("case", CASES)
 def test_estimate_is_close_to_process_growth(case: str) -> None:
     run = subprocess.run(
-        [sys.executable, "-m", "bench.micro.memory", *case.split()],
+        [sys.executable, "-m", "tests.keyspace.memory.growth", *case.split()],
         capture_output=True,
         text=True,
         check=True,

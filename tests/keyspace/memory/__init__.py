@@ -1,0 +1,1 @@
+"""The memory estimate, against the growth of a real process."""
