@@ -14,12 +14,9 @@ With `--overload`, costly scripts make writers wait for admission; raise `--time
 import argparse
 import asyncio
 import itertools
-import random
-import reprlib
 import sys
 import tempfile
 import time
-import traceback
 from collections import Counter, defaultdict
 from contextlib import ExitStack
 from pathlib import Path
@@ -28,36 +25,9 @@ from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 from tests.idioms.application import Idiom
 from tests.idioms.catalog import IDIOMS
 from tests.idioms.deployments import DEPLOYMENTS, deployed
+from tests.idioms.outcomes import OUTCOMES, run_once
 from tests.idioms.overload import overloaded
-from tests.idioms.runner import Interrupted, is_cluster_mode, run_idiom
-
-OUTCOMES = ("passed", "failed", "interrupted")
-OUTAGE_PAUSE_SECONDS = 0.5
-
-
-def describe(error: BaseException) -> str:
-    """Return an error, the line that raised it, and that function's plain variables."""
-    *_, (frame, _) = traceback.walk_tb(error.__traceback__)
-    variables = [
-        f"    {name} = {reprlib.repr(value)}\n"
-        for name, value in frame.f_locals.items()
-        if isinstance(value, int | float | str | list | set | dict | None)
-    ]
-    return "".join([*traceback.format_exception(error, limit=-1, chain=False)[1:], *variables])
-
-
-def run_once(idiom: Idiom, ports: list[int], is_shared: bool, options: argparse.Namespace) -> str:
-    """Return one of `OUTCOMES`, and print a failure."""
-    try:
-        asyncio.run(run_idiom(idiom, random.sample(ports, len(ports)), is_shared, options.timeout))
-    except Exception as error:
-        if options.faults and isinstance(error, Interrupted):
-            time.sleep(OUTAGE_PAUSE_SECONDS)
-            return "interrupted"
-        connections = "shared" if is_shared else "own"
-        print(f"{idiom.name}, {connections} connections:\n{describe(error)}", flush=True)
-        return "failed"
-    return "passed"
+from tests.idioms.runner import is_cluster_mode
 
 
 def run_rounds(ports: list[int], options: argparse.Namespace) -> dict[Idiom, Counter[str]]:
@@ -77,7 +47,7 @@ def run_rounds(ports: list[int], options: argparse.Namespace) -> dict[Idiom, Cou
     for number, (idiom, is_shared) in enumerate(itertools.cycle(runs)):
         if number >= len(runs) and time.monotonic() >= end:
             break
-        outcomes[idiom][run_once(idiom, ports, is_shared, options)] += 1
+        outcomes[idiom][run_once(idiom, ports, is_shared, options.faults, options.timeout)] += 1
     return outcomes
 
 
@@ -97,9 +67,10 @@ def main() -> int:
     options = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="respkv-idioms-") as scratch, ExitStack() as stack:
         ports = options.ports or stack.enter_context(deployed(options.deployment, Path(scratch)))
-        if options.overload:
-            stack.enter_context(overloaded(ports))
+        overload = stack.enter_context(overloaded(ports)) if options.overload else None
         outcomes = run_rounds(ports, options)
+    if overload:
+        print(overload)
     print(f"| idiom | follows | {' | '.join(OUTCOMES)} |\n|---|---|--:|--:|--:|")
     for idiom, counts in outcomes.items():
         cells = [idiom.name, idiom.origin, *[str(counts[outcome]) for outcome in OUTCOMES]]

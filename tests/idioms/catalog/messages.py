@@ -175,7 +175,9 @@ async def messages_precede_the_unsubscription(app: Application) -> None:
     await on_each(await app.connect_many(), drain, MESSAGES)
 
 
-@idiom("Redis' manual of keyspace notifications", in_cluster=False, with_faults=False)
+@idiom(
+    "Redis' manual of keyspace notifications", in_cluster=False, configures=True, with_faults=False
+)
 async def no_events_of_earlier_writes(app: Application) -> None:
     """A client that writes a key and then subscribes to its events hears only of later changes."""
 

@@ -1,4 +1,4 @@
-"""Runs BullMQ and Celery on three distant nodes, through a backlog, kills and freezes.
+"""Runs BullMQ and Celery on three distant nodes, through a backlog, overload, kills and freezes.
 
 python -m tests production [--minutes 60] [--seed N]
 
@@ -6,6 +6,10 @@ The nodes are in replicated mode, with the simulated delays of bench/latency/REA
 producers. `backup follow` runs throughout. The workers stop for a while, so that the backlog grows
 to several times the cache, and then drain it. Every accepted job must run, memory and disk use must
 return to their first levels, and a restore must equal the data. A shorter run has a smaller cache.
+
+The workers return during a spell of overload, in which commands must wait for admission. The idioms
+of `python -m tests idioms --faults` run throughout. After the last fault, all idioms that leave the
+configuration alone run once more beside the queues, and none of them may be interrupted.
 
 One node is never killed, because a restart hides leaks. Celery's workers use that node: as with
 Redis, Celery loses a job if the connection breaks before the reply to its BRPOP arrives. A short run
@@ -32,11 +36,21 @@ from tests.cluster.membership.admin import address
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
+from tests.idioms.overload import Overload, overloaded
 from tests.processes.load.usage import megabytes_in, usages
+from tests.processes.production.idioms import Idioms
 from tests.processes.production.queues import JOB_BYTES, PROGRAMS, RATE, JobQueue
 
 RTT_MS, SYNC_MS = 1, 1.5
-PHASES = {"warm-up": 0.1, "before": 0.1, "growth": 0.35, "drain": 0.3, "after": 0.15}  # shares
+# The share of each phase in the run.
+PHASES = {
+    "warm-up": 0.1,
+    "before": 0.1,
+    "growth": 0.35,
+    "overload": 0.1,
+    "drain": 0.2,
+    "after": 0.15,
+}
 CACHES_IN_BACKLOG, CACHES_IN_BACKLOG_MIN = 4, 3  # faults keep some jobs from being accepted
 USUAL_JOBS_MAX = 100  # waiting in a queue that has drained
 FAULTS = 20
@@ -79,14 +93,29 @@ class Run:
         ]
         for queue in self._queues:
             queue.start_producers(nodes)
+        self.idioms, self.overload = Idioms(nodes, seed), Overload()
 
-    def play(self, phase: str) -> None:
+    def play(self) -> None:
+        """Go through all phases."""
+        with self.idioms.beside_faults():
+            for phase in PHASES:
+                self.idioms.begin(phase)
+                if phase == "overload":
+                    with overloaded([node.port for node in self._cluster.nodes]) as self.overload:
+                        self._play_phase(phase)
+                else:
+                    self._play_phase(phase)
+        self._cluster.wait_settled()
+        self.idioms.run_without_faults()
+        self.idioms.delete_keys()
+
+    def _play_phase(self, phase: str) -> None:
         """Sample the nodes every second, and inject the faults that are due."""
         end = time.monotonic() + PHASES[phase] * self._seconds
         for queue in self._queues:
             if phase == "growth":
                 queue.stop_workers()
-            elif phase in ("warm-up", "drain"):
+            elif phase in ("warm-up", "overload"):
                 queue.start_workers()
         while time.monotonic() < end or (phase == "drain" and self._has_backlog()):
             assert time.monotonic() < end + self._seconds, "the backlog does not drain"
@@ -169,7 +198,7 @@ class Run:
 
 
 def main() -> int:
-    """Print the report; return 1 unless memory and disk use have returned to their first levels."""
+    """Print the report; return 1 if a check has failed."""
     parser = argparse.ArgumentParser(prog="python -m tests production")
     parser.add_argument("--minutes", type=float, default=60)
     parser.add_argument("--seed", type=int, default=1)
@@ -180,9 +209,16 @@ def main() -> int:
     with tempfile.TemporaryDirectory(prefix="respkv-production-") as scratch, ExitStack() as stack:
         stack.enter_context(delays.simulated(RTT_MS, SYNC_MS, Path(scratch)))
         production = Run(Path(scratch), options.minutes * 60, options.seed, stack)
-        for phase in PHASES:
-            production.play(phase)
-        lines, is_back = production.judge_usage()
-        print(*lines, sep="\n", flush=True)
+        production.play()
+        usage, is_back = production.judge_usage()
+        outcomes, have_held = production.idioms.judge()
+        print(*usage, *outcomes, production.overload, sep="\n", flush=True)
         print(*production.verify(), sep="\n")
-    return 0 if is_back else 1
+    checks = {
+        "backlog, memory and disk": is_back,
+        "idioms": have_held,
+        "overload": production.overload.admissions_waited and production.overload.scripts,
+    }
+    failed = [name for name, has_passed in checks.items() if not has_passed]
+    print(f"FAILED: {'; '.join(failed)}" if failed else "all checks have passed")
+    return 1 if failed else 0
