@@ -121,3 +121,4 @@ class Connection(asyncio.Protocol):
                 future.cancel()
             elif not future.done():
                 future.set_exception(ConnectionResetError(error or "closed by the server"))
+                future.exception()  # or asyncio logs it, if the run ends before it is awaited

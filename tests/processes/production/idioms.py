@@ -16,14 +16,15 @@ from tests.idioms.outcomes import OUTCOMES, run_once
 
 CHOSEN = [idiom for idiom in IDIOMS if not idiom.configures]  # eviction would hit the queues
 RUN_SECONDS_MAX = 300  # a run may wait for a frozen node, its catch-up, and the overload
-PAUSE_SECONDS_MAX = 1
+PAUSE_SECONDS_MAX = 2
 
 
 class Idioms:
     """A fault may interrupt a run, but a wrong reply or a client that is never woken fails it."""
 
     def __init__(self, nodes: Sequence[LocalNode], seed: int) -> None:
-        self._counts: Counter[str] = Counter()  # of the current phase
+        self.counts: Counter[str] = Counter()  # of the current phase
+        self.is_paused = False
         self._nodes = nodes
         self._rng = random.Random(seed)
         self._outcomes: dict[str, Counter[str]] = {}
@@ -32,8 +33,8 @@ class Idioms:
     def begin(self, phase: str) -> None:
         """Count the runs that end from now on for this phase."""
         if self._outcomes:
-            self._counts = Counter()
-        self._outcomes[phase] = self._counts
+            self.counts = Counter()
+        self._outcomes[phase] = self.counts
 
     @contextmanager
     def beside_faults(self) -> Iterator[None]:
@@ -74,12 +75,15 @@ class Idioms:
             began = time.monotonic()
             self._run(idiom, is_shared, has_faults=True)
             # An idiom sends as fast as it can. Without pauses, the queues would miss their rates.
-            if ended.wait(min(time.monotonic() - began, PAUSE_SECONDS_MAX)):
+            ended.wait(min(2 * (time.monotonic() - began), PAUSE_SECONDS_MAX))
+            while self.is_paused and not ended.is_set():
+                ended.wait(PAUSE_SECONDS_MAX)
+            if ended.is_set():
                 return
 
     def _run(self, idiom: Idiom, is_shared: bool, has_faults: bool) -> None:
         ports = [node.port for node in self._nodes]
         outcome = run_once(idiom, ports, is_shared, has_faults, RUN_SECONDS_MAX)
-        self._counts[outcome] += 1
+        self.counts[outcome] += 1
         if outcome == "passed":
             self._passed.add(idiom)

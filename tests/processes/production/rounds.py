@@ -1,6 +1,6 @@
 """Runs BullMQ and Celery on three distant nodes, through a backlog, overload, kills and freezes.
 
-python -m tests production [--minutes 60] [--seed N]
+python -m tests production [--minutes 60] [--seed N] [--logs DIRECTORY]
 
 The nodes are in replicated mode, with the simulated delays of bench/latency/README.md, and each has
 producers. `backup follow` runs throughout. The workers stop for a while, so that the backlog grows
@@ -20,6 +20,7 @@ by a snapshot, which closes the connections that wait for a write.
 import argparse
 import os
 import random
+import shutil
 import statistics
 import subprocess
 import sys
@@ -118,14 +119,19 @@ class Run:
             elif phase in ("warm-up", "overload"):
                 queue.start_workers()
         while time.monotonic() < end or (phase == "drain" and self._has_backlog()):
-            assert time.monotonic() < end + self._seconds, "the backlog does not drain"
+            assert time.monotonic() < end + self._seconds, f"no drain: {self._progress()}"
+            self.idioms.is_paused = time.monotonic() > end  # the workers lack CPU time
             time.sleep(1)
             self._sample(phase)
             if time.monotonic() >= self._next_fault:
                 self._inject_fault()
                 self._next_fault = time.monotonic() + self._seconds / FAULTS
+        self.idioms.is_paused = False
+        print(f"end of {phase}: {self._progress()}", flush=True)
+
+    def _progress(self) -> str:
         waiting = {queue.name: len(queue.outstanding(self._kept)) for queue in self._queues}
-        print(f"end of {phase}: waiting jobs {waiting}, faults {dict(self._faults)}", flush=True)
+        return f"waiting jobs {waiting}, faults {dict(self._faults)}, idioms {dict(self.idioms.counts)}"
 
     def _has_backlog(self) -> bool:
         return any(len(queue.outstanding(self._kept)) > USUAL_JOBS_MAX for queue in self._queues)
@@ -197,16 +203,25 @@ class Run:
         return lines, all_back and caches >= CACHES_IN_BACKLOG_MIN
 
 
+def keep_logs(scratch: Path, directory: Path) -> None:
+    directory.mkdir(parents=True, exist_ok=True)
+    for log in scratch.glob("*.log"):
+        shutil.copy(log, directory)
+
+
 def main() -> int:
     """Print the report; return 1 if a check has failed."""
     parser = argparse.ArgumentParser(prog="python -m tests production")
     parser.add_argument("--minutes", type=float, default=60)
     parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--logs", type=Path, help="keep the logs of all processes here")
     options = parser.parse_args()
     if _IN_NAMESPACE not in os.environ:
         again = [*delays.namespace_command(), sys.executable, "-m", "tests", "production"]
         return subprocess.call([*again, *sys.argv[1:]], env=os.environ | {_IN_NAMESPACE: "1"})
     with tempfile.TemporaryDirectory(prefix="respkv-production-") as scratch, ExitStack() as stack:
+        if options.logs:
+            stack.callback(keep_logs, Path(scratch), options.logs)
         stack.enter_context(delays.simulated(RTT_MS, SYNC_MS, Path(scratch)))
         production = Run(Path(scratch), options.minutes * 60, options.seed, stack)
         production.play()
