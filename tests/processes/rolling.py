@@ -2,8 +2,8 @@
 
 python -m tests rolling-restart --rounds 3 [--writers 4] [--partitions 32]
 
-The clients have their default settings. Every acknowledged write is recorded and read back at the
-end. A phase's pause is its slowest command, including redirects and retries.
+The clients have their default settings. Every acknowledged write is read back: by the next write of
+its key, or at the end. A phase's pause is its slowest command, with redirects and retries.
 """
 
 import argparse
@@ -19,7 +19,7 @@ from typing import Any, Final
 import redis
 import redis.asyncio
 
-from respkv.keyspace.slots import slot_of
+import respkv
 from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, TimedOut, wait_until
 
@@ -53,6 +53,12 @@ class RollingResult:
         phase.calls += 1
         phase.longest_seconds = max(phase.longest_seconds, seconds)
 
+    def check(self, key: bytes, value: bytes | None) -> None:
+        """Check that a key's value is the last acknowledged one, or that of a later attempt."""
+        found, acknowledged = int(value or 0), self.acknowledged.get(key, 0)
+        if not acknowledged <= found <= self.tried[key]:
+            self.lost.append(f"{key!r} holds {found}, {acknowledged} was acknowledged")
+
     def show(self) -> int:
         """Print a line for each phase; return 1 if anything failed."""
         print("phase        seconds   writes  longest ms")
@@ -69,10 +75,17 @@ class RollingResult:
 
 
 class Writers:
-    """`count` threads with a synchronous client each, and one with `count` asyncio tasks."""
+    """`count` threads with a synchronous client each, and one with `count` asyncio tasks.
+
+    In replicated mode they use `respkv.connect`, because a plain client knows only one node.
+    """
 
     def __init__(self, local_cluster: LocalCluster, count: int, result: RollingResult) -> None:
         self._port = local_cluster.nodes[0].port
+        self._is_sharded = local_cluster.is_sharded
+        self._url = "redis://" + ",".join(
+            [f"127.0.0.1:{node.port}" for node in local_cluster.nodes]
+        )
         self._rolled = result
         self._key_count = 2 * count * KEYS
         self._stop = threading.Event()
@@ -109,14 +122,17 @@ class Writers:
         return f"{name}:{serial % KEYS}".encode()
 
     def _write(self, number: int) -> None:
-        client = redis.RedisCluster(host="127.0.0.1", port=self._port)
+        if self._is_sharded:
+            client = redis.RedisCluster(host="127.0.0.1", port=self._port)
+        else:
+            client = respkv.connect(self._url)
         serial = 0
         while not self._stop.is_set():
             serial += 1
             key = self._begin_write(f"sync{number}", serial)
             phase, begun = self._rolled.phases[-1], time.monotonic()
             try:
-                client.set(key, serial)
+                self._rolled.check(key, client.set(key, serial, get=True))
             except redis.RedisError as error:
                 self._rolled.errors.append(f"{phase.name}: {type(error).__name__} {error}")
             else:
@@ -127,7 +143,10 @@ class Writers:
         asyncio.run(self._tasks(count))
 
     async def _tasks(self, count: int) -> None:
-        client = redis.asyncio.RedisCluster(host="127.0.0.1", port=self._port)
+        if self._is_sharded:
+            client = redis.asyncio.RedisCluster(host="127.0.0.1", port=self._port)
+        else:
+            client = await respkv.connect_async(self._url)
         async with client:
             await asyncio.gather(*[self._task(client, number) for number in range(count)])
 
@@ -138,7 +157,7 @@ class Writers:
             key = self._begin_write(f"async{number}", serial)
             phase, begun = self._rolled.phases[-1], time.monotonic()
             try:
-                await client.set(key, serial)
+                self._rolled.check(key, await client.set(key, serial, get=True))
             except redis.RedisError as error:
                 self._rolled.errors.append(f"{phase.name}: async {type(error).__name__} {error}")
             else:
@@ -193,6 +212,9 @@ def stop(node: LocalNode) -> None:
 def start(local_cluster: LocalCluster, node: LocalNode, shares: dict[int, int]) -> None:
     """Start a node, and wait until leadership is distributed as in `shares` again."""
     node.start()
+    if not local_cluster.is_sharded:  # there is no preferred leader
+        local_cluster.wait_settled()
+        return
     ends = time.monotonic() + WAIT_TIMEOUT_SECONDS
     while shares_of(local_cluster) != shares:
         if time.monotonic() > ends:
@@ -208,17 +230,16 @@ def shares_of(local_cluster: LocalCluster) -> dict[int, int]:
     return shares
 
 
+def leader_of(local_cluster: LocalCluster, key: bytes) -> LocalNode:
+    """Return the leader of a key's partition, in either mode."""
+    return local_cluster.leader_of(key) if local_cluster.is_sharded else local_cluster.leader()
+
+
 def read_back(local_cluster: LocalCluster, result: RollingResult) -> None:
-    """Check that every key holds its last acknowledged value, or that of a later attempt."""
+    """Check the final value of every key."""
     local_cluster.wait_ready()
-    ports: dict[int, LocalNode] = {node.port: node for node in local_cluster.nodes}
-    slots = local_cluster.nodes[0].led_slots()
-    for key, acknowledged in result.acknowledged.items():
-        slot = slot_of(key)
-        leader = next(port for first, last, port in slots if first <= slot <= last)
-        found = int(ports[leader].call("GET", key) or 0)
-        if not acknowledged <= found <= result.tried[key]:
-            result.lost.append(f"{key!r} holds {found}, {acknowledged} was acknowledged")
+    for key in result.acknowledged:
+        result.check(key, leader_of(local_cluster, key).call("GET", key))
 
 
 def main() -> int:

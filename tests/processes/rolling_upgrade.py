@@ -1,10 +1,12 @@
 """A rolling upgrade of three released nodes under load, then a downgrade and a second upgrade.
 
-python -m tests rolling-upgrade --released VERSION [--writers 2]
+python -m tests rolling-upgrade --released VERSION [--replicated] [--writers 2]
 
 redis-py's cluster clients write throughout, with their default settings. After each node changes
 its version, commands of every data type run, and all nodes must hold the same data. Finally,
 `respkv cluster upgrade` enables the new semantics, if this version has any.
+
+`--replicated` runs replicated mode, with the clients of `respkv.connect`.
 """
 
 import argparse
@@ -24,6 +26,7 @@ from respkv.semantics import CHECKPOINT_SEMANTICS, FUNCTIONS_SEMANTICS, JSON_SEM
 from respkv.wire.run import encode_command
 from tests.commands.generated_calls import ALL_KEYS, CallGenerator
 from tests.harness.local_cluster import LocalCluster, replies_of
+from tests.harness.local_replicated import LocalReplicated
 from tests.harness.process import ServerProcess
 from tests.harness.releases import semantics_of, unpack
 from tests.harness.wait import wait_until
@@ -32,6 +35,7 @@ from tests.processes.rolling import (
     RollingResult,
     Writers,
     during,
+    leader_of,
     read_back,
     shares_of,
     start,
@@ -49,7 +53,7 @@ LARGE: Final = """
     SETRANGE {}long 2000000 end
 """
 LIBRARY: Final = "#!lua name=lib\nredis.register_function('f', function() return 1 end)"
-OPTIONS: Final = ("--cluster-partitions", "8", "--enable-debug-command", "local")
+OPTIONS: Final = ("--enable-debug-command", "local")
 
 
 class MixedWorkload:
@@ -100,7 +104,7 @@ class MixedWorkload:
                     return argv
 
     def _send(self, tag: bytes, commands: list[Argv]) -> None:
-        leader = self._local_cluster.leader_of(tag)
+        leader = leader_of(self._local_cluster, tag)
         with socket.create_connection(("127.0.0.1", leader.port), 60) as connection:
             connection.sendall(b"".join(map(encode_command, commands)))
             replies_of(connection, len(commands))
@@ -123,10 +127,12 @@ def status_of(local_cluster: LocalCluster) -> dict[str, Any]:
     return found
 
 
-def upgrade(directory: Path, released: Path, writers: int) -> RollingResult:
+def upgrade(directory: Path, released: Path, writers: int, is_replicated: bool) -> RollingResult:
     """Upgrade the nodes, downgrade them, upgrade them again, and enable the new semantics."""
     result = RollingResult([Phase("undisturbed")])
-    with LocalCluster(directory, *OPTIONS, source=released) as local_cluster:
+    kind = LocalReplicated if is_replicated else LocalCluster
+    partitions = () if is_replicated else ("--cluster-partitions", "8")
+    with kind(directory, *OPTIONS, *partitions, source=released) as local_cluster:
         shares = shares_of(local_cluster)
         released_semantics = semantics_of(released)
         workload = MixedWorkload(local_cluster, has_json=released_semantics >= JSON_SEMANTICS)
@@ -155,12 +161,12 @@ def upgrade(directory: Path, released: Path, writers: int) -> RollingResult:
                     assert "respkv cluster upgrade" in str(node.call("FUNCTION", "LOAD", LIBRARY))
                     assert node.call("FUNCTION", "LIST") == []
             during(result, "enable", lambda: _enable_new_semantics(local_cluster))
-            for node in local_cluster.nodes:
+            for node in local_cluster.nodes[:1] if is_replicated else local_cluster.nodes:
                 assert node.call("FUNCTION", "LOAD", LIBRARY) == b"lib"
             node = local_cluster.nodes[0]
             assert node.call("SAVE") == b"OK"
             during(result, "stop 1", lambda: stop(node))
-            _check_refusal(released, released_semantics, node.directory)
+            _check_refusal(released, released_semantics, node.directory, is_replicated)
             during(result, "start 1", lambda: start(local_cluster, node, shares))
             workload.check()
             load.wait_for_all_keys()
@@ -169,7 +175,9 @@ def upgrade(directory: Path, released: Path, writers: int) -> RollingResult:
     return result
 
 
-def _check_refusal(released: Path, released_semantics: int, directory: Path) -> None:
+def _check_refusal(
+    released: Path, released_semantics: int, directory: Path, is_replicated: bool
+) -> None:
     """Check that the release refuses a directory for which newer semantics are enabled."""
     if released_semantics < CHECKPOINT_SEMANTICS:
         words = [sys.executable, "-m", "respkv", "wal", "salvage", directory, "--accept-loss"]
@@ -178,7 +186,7 @@ def _check_refusal(released: Path, released_semantics: int, directory: Path) -> 
         assert "log format 2" in done.stderr, done
     elif released_semantics < SEMANTICS:
         # It has a port and a log of its own, so neither the writers nor the error count meet it.
-        old = ServerProcess(directory, "--cluster-enabled", "yes")
+        old = ServerProcess(directory, "--cluster-enabled", "no" if is_replicated else "yes")
         old.source, old.log = released, directory.with_name("refusal.log")
         with closing(old):
             old.launch()
@@ -198,9 +206,10 @@ def main() -> int:
     """Run, print a line for each phase, return 1 when anything failed."""
     parser = argparse.ArgumentParser(description="A rolling upgrade under redis-py's clients.")
     parser.add_argument("--released", required=True, metavar="VERSION")
+    parser.add_argument("--replicated", action="store_true", help="not cluster mode")
     parser.add_argument("--writers", type=int, default=2)
     arguments = parser.parse_args()
     with tempfile.TemporaryDirectory() as directory:
         released = unpack(arguments.released, Path(directory) / "released")
-        result = upgrade(Path(directory), released, arguments.writers)
+        result = upgrade(Path(directory), released, arguments.writers, arguments.replicated)
     return result.show()
