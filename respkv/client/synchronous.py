@@ -6,12 +6,13 @@ import time
 from collections.abc import Callable
 from contextlib import closing
 from functools import partial
-from typing import Any, Literal, overload
+from typing import Any, Literal, cast, overload
 
 import redis
 import redis.cluster
 from redis.connection import parse_url
 
+from respkv.client import typed
 from respkv.client.connections import Rotation, connection_class, retries_of
 from respkv.client.namespaces import with_retried_pipelines
 from respkv.client.queued import Queued, grouped, is_part_of_request, ungrouped
@@ -32,18 +33,18 @@ from respkv.client.versions import check_redis_py
 @overload
 def connect(
     url: str, *, cluster: Literal[False], retry_seconds: float = ..., **settings: Any
-) -> redis.Redis: ...
+) -> typed.Redis: ...
 @overload
 def connect(
     url: str, *, cluster: Literal[True], retry_seconds: float = ..., **settings: Any
-) -> redis.RedisCluster: ...
+) -> typed.RedisCluster: ...
 @overload
 def connect(
     url: str, *, cluster: bool | None = None, retry_seconds: float = ..., **settings: Any
-) -> redis.Redis | redis.RedisCluster: ...
+) -> typed.Redis | typed.RedisCluster: ...
 def connect(
     url: str, *, cluster: bool | None = None, retry_seconds: float = RETRY_SECONDS, **settings: Any
-) -> redis.Redis | redis.RedisCluster:
+) -> typed.Redis | typed.RedisCluster:
     """Return a `redis.Redis` or `redis.RedisCluster` that applies each write once, despite retries.
 
     Args:
@@ -69,7 +70,7 @@ def connect(
         base, retries, Rotation([] if cluster else addresses)
     )
     if not cluster:
-        return Redis.from_url(url, **settings)
+        return cast(typed.Redis, Redis.from_url(url, **settings))
     # redis-py 5 honours `connection_class` only with a URL, and only if that does not ask for TLS.
     url = url.replace("rediss://", "redis://", 1)
     for name in ("host", "port", *([] if settings.get("db") else ["db"])):
@@ -80,7 +81,7 @@ def connect(
         Request(retries), partial(RedisCluster, url=url, startup_nodes=nodes, **settings)
     )
     client.retries = retries
-    return client
+    return cast(typed.RedisCluster, client)
 
 
 def _run(request: Request, attempt: Callable[[], Any]) -> Any:

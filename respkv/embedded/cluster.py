@@ -17,6 +17,8 @@ from respkv.embedded.views import leader
 if TYPE_CHECKING:
     import redis.asyncio
 
+    from respkv.client import typed
+
 PORTS_FILE: Final = "ports.json"  # ports are reused, so that the nodes' addresses stay the same
 URL_PORT_FILE: Final = "url-port"  # so that `url` stays the same too
 DERIVED_OPTIONS: Final = ("cluster_enabled", "cluster_peers", "cluster_join", "cluster_port")
@@ -31,7 +33,7 @@ class Node:
         self,
         number: int,
         child: Child,
-        client: Callable[[Address, bool, dict[str, Any]], "redis.Redis"],
+        client: Callable[[Address, bool, dict[str, Any]], "typed.Redis"],
     ) -> None:
         self.number = number  # starts at 1
         self.host = child.host
@@ -51,7 +53,7 @@ class Node:
             "running" if self._child.is_responsive else "paused" if self._child.is_alive else "down"
         )
 
-    def client(self, **settings: Any) -> "redis.Redis":
+    def client(self, **settings: Any) -> "typed.Redis":
         """Return a new client that connects only to this node."""
         return self._client(self._child.address, False, settings)
 
@@ -182,14 +184,14 @@ class Cluster(Service):
     def _client_target(self) -> Address | list[Child]:
         return self._address if self._is_replicated else self._group.children
 
-    def client(self, **settings: Any) -> "redis.Redis | redis.RedisCluster":
+    def client(self, **settings: Any) -> "typed.Redis | typed.RedisCluster":
         """Return a new `redis.RedisCluster`, which is closed when the cluster stops.
 
         `settings` are passed to redis-py. With `replicated` the client is a `redis.Redis` that
         connects to `url`.
         """
         client = self._client(self._client_target, False, settings)
-        return cast("redis.Redis | redis.RedisCluster", client)
+        return cast("typed.Redis | typed.RedisCluster", client)
 
     def async_client(self, **settings: Any) -> "redis.asyncio.Redis | redis.asyncio.RedisCluster":
         """Return an asyncio client like that of `client`. The caller must close it."""

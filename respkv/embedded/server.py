@@ -10,6 +10,8 @@ from respkv.embedded.service import Nodes, Service
 if TYPE_CHECKING:
     import redis.asyncio
 
+    from respkv.client import typed
+
 _LOCKED: Final = "is in use by another server"  # in the log, from `DirectoryLocked`
 
 
@@ -60,18 +62,18 @@ class Server(Service):
         }
         return [Child({**self._options, **place}, resources.directory / "log")]
 
-    def client(self, **settings: Any) -> "redis.Redis":
+    def client(self, **settings: Any) -> "typed.Redis":
         """Return a new client, which is closed with the server. `settings` go to redis-py."""
-        return cast("redis.Redis", self._client(self._address, False, settings))
+        return cast("typed.Redis", self._client(self._address, False, settings))
 
     def async_client(self, **settings: Any) -> "redis.asyncio.Redis":
         """Return a new asyncio client. The caller must close it."""
         client = self._client(self._address, True, settings)
         return cast("redis.asyncio.Redis", client)
 
-    def connect(self, **settings: Any) -> "redis.Redis":
+    def connect(self, **settings: Any) -> "typed.Redis":
         """Return a `respkv.connect` client, which is closed with the server."""
-        return cast("redis.Redis", super().connect(**settings))
+        return cast("typed.Redis", super().connect(**settings))
 
     async def connect_async(self, **settings: Any) -> "redis.asyncio.Redis":
         """Return a `respkv.connect_async` client. The caller must close it."""

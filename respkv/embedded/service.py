@@ -16,6 +16,8 @@ from respkv.embedded.time_shift import TimeShift, duration_ms
 if TYPE_CHECKING:
     import redis.asyncio
 
+    from respkv.client import typed
+
 
 class Nodes(Protocol):
     """The nodes of a started service: a `Group`, which documents the methods, or a shared server."""
@@ -103,13 +105,13 @@ class Service(ABC):
         """
         return self._address.url
 
-    def connect(self, **settings: Any) -> "redis.Redis | redis.RedisCluster":
+    def connect(self, **settings: Any) -> "typed.Redis | typed.RedisCluster":
         """Return a `respkv.connect` client of all nodes, which is closed when they stop."""
         from respkv.client.synchronous import connect
 
         client = connect(self._url_of_all, **settings)
         self._clients.add(client)
-        return cast("redis.Redis | redis.RedisCluster", client)
+        return cast("typed.Redis | typed.RedisCluster", client)
 
     async def connect_async(
         self, **settings: Any

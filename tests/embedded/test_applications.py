@@ -1,4 +1,4 @@
-"""The embedded API under the tools of Python developers: web servers and pyright."""
+"""The embedded API under the tools of Python developers: web servers and type checkers."""
 
 import contextlib
 import json
@@ -120,4 +120,19 @@ def test_pyright_rejects_a_misspelled_command_of_each_client(tmp_path):
     command = ["node", program, "--outputjson", "--pythonpath", sys.executable, "program.py"]
     found = json.loads(subprocess.run(command, cwd=tmp_path, capture_output=True).stdout)
     rejected = {lines[each["range"]["start"]["line"]] for each in found["generalDiagnostics"]}
+    assert rejected == {line for line in lines if "incrr" in line}, found
+
+
+def test_mypy_rejects_a_misspelled_command_in_a_with_block(tmp_path):
+    pytest.importorskip("mypy")
+    calls = [(each, name) for each in CLIENTS if "await" not in each for name in ("incr", "incrr")]
+    lines = ["import respkv"]
+    for number, (client, name) in enumerate(calls):
+        lines.append(f"with {client} as client{number}: client{number}.{name}('key')")
+    (tmp_path / "program.py").write_text("\n".join(lines))
+    command = [sys.executable, "-m", "mypy", "--follow-imports", "silent", "program.py"]
+    variables = os.environ | {"MYPYPATH": str(Path(__file__).parents[2])}
+    found = subprocess.run(command, cwd=tmp_path, env=variables, capture_output=True, text=True)
+    errors = [line for line in found.stdout.splitlines() if ": error:" in line]
+    rejected = {lines[int(error.split(":")[1]) - 1] for error in errors}
     assert rejected == {line for line in lines if "incrr" in line}, found
