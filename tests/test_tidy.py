@@ -22,7 +22,7 @@ PACKAGE = ROOT / "respkv"
 ROWS = {
     "semantics": -1,
     "errors": 0, "config": 0, "clock": 0, "entry": 0, "steps": 0, "buffers": 0, "system": 0,
-    "file_names": 0,
+    "file_names": 0, "groups": 0,
     "log": 1, "storage": 2, "client": 3, "wire": 3, "keyspace": 3,
     "commands": 4, "consensus": 4, "cluster": 4,
     "acl": 5, "json": 6.2, "scripts": 6, "search": 6.5, "replica": 7, "network": 8, "node": 9, "remote": 9, "admin": 10,

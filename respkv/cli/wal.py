@@ -17,6 +17,7 @@ from respkv.backup.history.survivors import history_of_directories
 from respkv.backup.store.ownership import OwnerPreservingFileSystem
 from respkv.cli.suggestions import parse_options
 from respkv.errors import LOST_QUORUM_ADVICE
+from respkv.groups import group_name
 from respkv.keyspace.slots import PARTITIONS_MAX
 from respkv.log.damage import ForeignDirectory, LogDamaged, UnknownFormat
 from respkv.log.directory import holds_data
@@ -208,7 +209,7 @@ def _salvage_script(fs: FileSystem, path: str, loss: ScriptLoss, accept_loss: bo
     if is_member(fs, path):
         print(
             "This directory belongs to a cluster member. Repeat this on every node of the cluster "
-            f"that holds partition {loss.partition}, or the replicas will diverge."
+            f"that holds {group_name(loss.partition)}, or the replicas will diverge."
         )
     if not accept_loss:
         print(_UNCHANGED % shlex.quote(path))

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from respkv.cluster.health import DOWN, GOOD, RECEIVE, Health
 from respkv.cluster.topology import METADATA, ZONES_MIN, Topology
+from respkv.groups import group_name
 
 MEMORY: Final = 0  # positions in a size, and in a node's room
 DISK: Final = 1
@@ -69,12 +70,8 @@ def missing_quorum(topology: Topology, groups: Collection[int], up: Collection[i
     return ""
 
 
-def _name(group: int) -> str:
-    return "the metadata group" if group == METADATA else f"partition {group}"
-
-
 def _no_quorum(group: int) -> Obstacle:
-    return Obstacle(f"{_name(group)} has no quorum", "start the nodes that are down or hung")
+    return Obstacle(f"{group_name(group)} has no quorum", "start the nodes that are down or hung")
 
 
 def plan_moves(topology: Topology, facts: Facts) -> dict[int, Obstacle]:
@@ -122,7 +119,9 @@ class _Planner:
             else:
                 obstacle = self._fill(group, chosen)
                 if rule := self._broken_rule(group, chosen, obstacle):
-                    obstacle = Obstacle(f"the plan for {_name(group)} would {rule}", PLANNER_BUG)
+                    obstacle = Obstacle(
+                        f"the plan for {group_name(group)} would {rule}", PLANNER_BUG
+                    )
                     chosen = [at for at in placement.voters if at in topology.members]
             if obstacle is not None:
                 obstacles[group] = obstacle

@@ -24,10 +24,11 @@ from respkv.cluster.placement.ring import (
 from respkv.cluster.replacements import MemberList, joined_node_number
 from respkv.config.tokenizer import to_bytes
 from respkv.errors import CommandError
+from respkv.groups import METADATA_GROUP
 from respkv.keyspace.slots import PARTITIONS_MAX, Layout
 from respkv.semantics import SPLIT_SEMANTICS
 
-METADATA: Final = 1 << 16  # the metadata group's partition number
+METADATA: Final = METADATA_GROUP  # the metadata group's partition number
 METADATA_VOTERS_MAX: Final = 5
 ZONES_MIN: Final = 3  # with fewer, some zone always holds half of a group's voters
 PARTITIONS_PER_NODE_MIN: Final = 1.5

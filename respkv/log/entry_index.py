@@ -9,6 +9,7 @@ from mypy_extensions import u32
 
 from respkv.entry import Entry
 from respkv.errors import InvariantViolation
+from respkv.groups import group_name
 from respkv.log.damage import LogDamaged
 from respkv.log.records import entries_of
 from respkv.log.segment import BatchReader, SegmentFile
@@ -84,7 +85,7 @@ class EntryIndex:
         """
         if not self.base_index < first <= last <= self.last_index:
             raise InvariantViolation(
-                f"partition {self.partition}: reading entries {first} to {last} of a log that "
+                f"{group_name(self.partition)}: reading entries {first} to {last} of a log that "
                 f"holds {self.base_index + 1} to {self.last_index}"
             )
         position = bisect_right(self._first_indexes, first)
@@ -110,7 +111,7 @@ class EntryIndex:
                     raise LogDamaged(
                         segment.path,
                         offset,
-                        f"entry {index} of partition {self.partition} cannot be read back",
+                        f"entry {index} of {group_name(self.partition)} cannot be read back",
                     )
         finally:
             reader.close()

@@ -3,6 +3,7 @@
 The numbered rules are those of `DESIGN.md` in this folder.
 """
 
+from respkv.groups import group_name
 from respkv.log.damage import LogDamaged
 from respkv.log.durable_end import read_durable_end
 from respkv.log.files import FileSystem, join
@@ -140,7 +141,7 @@ class Recovery:
                 raise LogDamaged(
                     join(self._directory, self.segments[0].name),
                     0,
-                    f"partition {number} has no entries before {partition.base_index + 1}",
+                    f"{group_name(number)} has no entries before {partition.base_index + 1}",
                 )
 
     def _verify_end(self, lsn: int, segment: int) -> None:

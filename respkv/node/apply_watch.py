@@ -3,6 +3,7 @@
 from typing import Final
 
 from respkv.config.tokenizer import to_bytes
+from respkv.groups import group_name
 from respkv.log.apply_marks import CRASHES, POISON_INDEX
 from respkv.node.node import Node
 from respkv.replica.apply import transaction
@@ -34,7 +35,9 @@ class ApplyWatch:
             for index, commands in replica.poison.skipped.items():
                 if (replica.partition, index) not in self._skips:
                     self._skips.add((replica.partition, index))
-                    self._report_skip(f"entry {index} of partition {replica.partition}: {commands}")
+                    self._report_skip(
+                        f"entry {index} of {group_name(replica.partition)}: {commands}"
+                    )
         if self._internal_errors != transaction.internal_errors:
             self._internal_errors = transaction.internal_errors
             alarms.report(
@@ -89,7 +92,7 @@ def _describe(replica: Replica, port: int) -> str:
     option += f" --port {port}" if port not in (0, 6379) else ""
     return (
         f"The process has crashed {poison.marks[CRASHES]} times in entry {poison.halted_before} of "
-        f"partition {partition}: {poison.commands}. A client may have received a success "
+        f"{group_name(partition)}: {poison.commands}. A client may have received a success "
         "reply, so the node keeps trying. Give it more memory, or more time to start. To "
         "discard these commands instead, run on its host: "
         f"respkv skip-entry {poison.halted_before}{option}"

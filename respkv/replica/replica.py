@@ -21,6 +21,7 @@ from respkv.consensus.messages import Message
 from respkv.consensus.raft import LEADER
 from respkv.entry import COMMANDS, Entry
 from respkv.errors import CommittedEntryConflict, InvariantViolation
+from respkv.groups import group_name
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.settings import Settings
 from respkv.keyspace.keyspace import Keyspace
@@ -125,10 +126,10 @@ class Replica(ProposalPath):
             self.runtime.fail(conflict)
         elif self.raft.ask_for_snapshot():
             logger.warning(
-                "partition %d: the other nodes have lost acknowledged writes that they had not "
+                "%s: the other nodes have lost acknowledged writes that they had not "
                 "synced. This node gives them up too, and waits for the leader's snapshot. With "
                 "appendfsync always, a power loss costs no write",
-                self.partition,
+                group_name(self.partition),
             )
 
     def tick(self) -> None:
@@ -1056,7 +1057,7 @@ class Replica(ProposalPath):
         if self._was_damaged:
             self._was_damaged = False
             self.runtime.storage.damage_repairs += 1
-            logger.info("partition %d is repaired", self.partition)
+            logger.info("%s is repaired", group_name(self.partition))
         self.raft.log_time_ms = max(self.raft.log_time_ms, keyspace.now_ms)
         if keyspace.split.partitions != self._split_partitions:
             self._slots_changed(False)

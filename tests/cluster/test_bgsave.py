@@ -20,8 +20,11 @@ def saved(node: LocalNode) -> list[int]:
     assert node.call("BGSAVE") == b"Background saving started"
     wait_for_save(node)
     assert b"rdb_last_bgsave_status:ok" in node.call("INFO", "persistence")
-    durable = re.findall(r"checkpoint of partition (\d+) at index \d+ is durable", node.log_text())
-    return sorted(map(int, durable))
+    durable = re.findall(
+        r"checkpoint of (?:partition (\d+)|the metadata group) at index \d+ is durable",
+        node.log_text(),
+    )
+    return sorted([int(number or METADATA) for number in durable])
 
 
 def test_one_save_covers_every_partition_and_the_node_starts_from_it(tmp_path: Path) -> None:

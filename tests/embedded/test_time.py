@@ -11,6 +11,7 @@ import pytest
 import redis
 
 import respkv
+from tests.backup.tools import create, restore_into
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
@@ -283,6 +284,31 @@ def test_a_restart_keeps_the_time_and_a_new_object_has_the_real_one(kind, tmp_pa
     with new(kind, dir=tmp_path) as service:
         assert list(map(service.connect().ttl, ["short", "long"])) == [-2, about(HOUR)]
         assert_ahead(service, 0)
+
+
+@pytest.mark.parametrize("is_time_restored", [False, True])
+def test_a_backup_has_the_writes_before_and_after_an_advance(service, is_time_restored, tmp_path):
+    client = service.connect()
+    keys = [b"%d" % number for number in range(20)]
+    client.set("expired", 1, ex=HOUR)
+    for part in keys[:10], keys[10:]:
+        service.advance_time(HOUR)
+        for key in part:
+            client.set(key, 1, ex=2 * HOUR)
+    if is_time_restored:
+        service.restore_time()
+    create(tmp_path / "backup", service)
+    with respkv.Server() as target:
+        restore_into(target, tmp_path / "backup")
+        assert sorted(target.client().keys()) == sorted(keys)
+
+
+@on_clusters
+def test_the_warning_about_the_time_names_the_metadata_group(service):
+    service.advance_time(HOUR)
+    service.restore_time()
+    wait_until(lambda: "the metadata group: the time has changed" in service.log(200), service.log)
+    assert "partition 65536" not in service.log(10_000)
 
 
 @pytest.mark.parametrize("seconds", [-1, timedelta(days=-1), float("nan"), float("inf"), "1", None])

@@ -8,6 +8,7 @@ from typing import Final
 
 from respkv.admin.waiting import POLL_SECONDS
 from respkv.cli.backup import common
+from respkv.groups import group_name
 from respkv.remote.client import Refused, Unreachable
 from respkv.remote.errors import ToolError
 
@@ -41,7 +42,7 @@ def _run(options: argparse.Namespace) -> int:
     if options.json:
         print(json.dumps({"partition": partition, "index": index, "commands": commands}))
     else:
-        print(f"Entry {index} of partition {partition} is skipped. It had: {commands}")
+        print(f"Entry {index} of {group_name(partition)} is skipped. It had: {commands}")
     return 0
 
 

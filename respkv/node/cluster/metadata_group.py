@@ -19,6 +19,7 @@ from respkv.cluster.topology import METADATA, Topology, refusal
 from respkv.commands.internal import serialized_topology, topology_version
 from respkv.config.tokenizer import to_bytes, to_text
 from respkv.errors import LOST_QUORUM_ADVICE, CommandError
+from respkv.groups import group_name
 from respkv.node.cluster.automatic_splits import AutomaticSplits
 from respkv.node.cluster.planning import Planning
 from respkv.node.member.member import ClusterMember
@@ -423,7 +424,7 @@ class MetadataGroup:
             if lost in placement.voters and len(left) - len(down) <= len(placement.voters) // 2:
                 cause = ", ".join(down) or "it needs this node"
                 raise refusal(
-                    f"partition {partition} would have no quorum: {cause}. "
+                    f"{group_name(partition)} would have no quorum: {cause}. "
                     f"Start that node first. If its data is lost too, {LOST_QUORUM_ADVICE}"
                 )
 

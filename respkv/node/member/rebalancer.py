@@ -15,6 +15,7 @@ from respkv.cluster.view import ClusterView
 from respkv.consensus.configuration import Configuration
 from respkv.consensus.reconfiguration import next_configuration
 from respkv.errors import NotLeader, NotReady
+from respkv.groups import group_name
 from respkv.node.multiraft.cluster_file import DeletedReplicaState, Membership
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.runtime.node_runtime import NodeRuntime
@@ -129,7 +130,7 @@ class Rebalancer:
             replica.raft.propose_configuration(configuration)
         except (NotReady, NotLeader):
             return False
-        logger.info("partition %d: %r", partition, configuration)
+        logger.info("%s: %r", group_name(partition), configuration)
         self._runtime.log_writer.touch(replica)
         return True
 
@@ -158,7 +159,7 @@ class Rebalancer:
         replica.leave()
         self._busy.add(partition)
         logger.info(
-            "partition %d: deleting the local replica, which has moved to another node", partition
+            "%s: deleting the local replica, which has moved to another node", group_name(partition)
         )
         self._partitions.close(partition, lambda: self._busy.discard(partition))
 

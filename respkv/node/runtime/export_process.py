@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable, Coroutine
 from typing import Any
 
+from respkv.groups import group_name
 from respkv.log.snapshot import SnapshotName
 from respkv.node.runtime.checkpoint_scheduler import CheckpointScheduler
 from respkv.own_modules import run_module
@@ -44,7 +45,7 @@ class ExportProcesses:
             status, output = 1, f"its process cannot be started: {error}"
         if status:
             why = output or f"its process exited with status {status}"
-            logger.error("snapshot of partition %d failed: %s", state.partition, why)
+            logger.error("snapshot of %s failed: %s", group_name(state.partition), why)
         then({0: output, DAMAGED_STATUS: DAMAGED}.get(status, ""))
 
     async def _run(self, state: SnapshotName, target: str) -> tuple[int, str]:

@@ -14,6 +14,7 @@ from respkv.consensus.progress import WILLING
 from respkv.consensus.raft import LEADER, Raft
 from respkv.entry import VOID, Entry
 from respkv.errors import NotLeader
+from respkv.groups import group_name
 from respkv.log.apply_marks import (
     APPLIED,
     APPLYING,
@@ -85,9 +86,9 @@ class PoisonEntries:
             steps = min(cells[CRASHES] - 1, RETRY_STEPS_MAX)
             self.retry_ticks = steps * RETRY_TICKS if marks.follows_crash else RESTART_RETRY_TICKS
             logger.error(
-                "partition %d: the process crashed %d times while applying entry %d; this replica "
+                "%s: the process crashed %d times while applying entry %d; this replica "
                 "halts before that entry",
-                self._partition,
+                group_name(self._partition),
                 cells[CRASHES],
                 self._poison_index,
             )
@@ -191,7 +192,10 @@ class PoisonEntries:
                 self._confirm_ticks = CONFIRM_TICKS if self._approval_ticks else 0
                 self._resume()
             logger.warning(
-                "partition %d: entry %d is skipped: %s", self._partition, index, self.skipped[index]
+                "%s: entry %d is skipped: %s",
+                group_name(self._partition),
+                index,
+                self.skipped[index],
             )
             return entry.without_payload()
         if index == self.halted_before or raft.open_void_request(index):
@@ -244,7 +248,7 @@ class PoisonEntries:
         if not awaits_snapshot or self._ticks % SNAPSHOT_WAIT_FACTOR == 0:
             self.retry_ticks = max(self.retry_ticks - 1, 0)
         if not (self.retry_ticks or index in raft.voids or raft.open_void_request(index)):
-            logger.warning("partition %d: trying entry %d again", self._partition, index)
+            logger.warning("%s: trying entry %d again", group_name(self._partition), index)
             self._resume()
 
     # --- on a halted leader ------------------------------------------------------------------

@@ -10,6 +10,7 @@ from typing import Final
 
 from respkv.clock import Clock
 from respkv.consensus.raft import LEADER, Raft
+from respkv.groups import group_name
 from respkv.keyspace.keyspace import Keyspace
 from respkv.log.apply_marks import LOG_TIME_ORIGIN, no_marks
 from respkv.replica.cluster_time import SKEW_MAX_MS, ClusterTime
@@ -150,9 +151,9 @@ class LogClock:
             command = encode_command([b"RESPKV.CLOCK", b"%d" % self._offset_ms])
             self._offset_index = raft.propose(now_ms, command).index
             logger.warning(
-                "partition %d: the time has changed by %+.1f s; keys keep their remaining time, "
+                "%s: the time has changed by %+.1f s; keys keep their remaining time, "
                 "and new deadlines follow the new time",
-                self._partition,
+                group_name(self._partition),
                 jump_ms / 1000,
             )
         return True

@@ -6,6 +6,7 @@ from enum import Enum, auto
 from functools import partial
 from typing import Final
 
+from respkv.groups import group_name
 from respkv.keyspace.snapshots.checkpoints import KeyspaceCheckpoint
 from respkv.keyspace.snapshots.unsaved import dirty_bytes, rewrite_files
 from respkv.log.snapshot import SnapshotName, snapshot_name
@@ -172,7 +173,7 @@ class Checkpointer:
 
     def _refuse(self, why: str) -> None:
         if self._requests:
-            logger.warning("no checkpoint of partition %d: %s", self._replica.partition, why)
+            logger.warning("no checkpoint of %s: %s", group_name(self._replica.partition), why)
         self._answer_requests(False)
 
     def _answer_requests(self, ok: bool) -> None:
@@ -229,7 +230,7 @@ class Checkpointer:
             elif not is_shortage(error):
                 raise
             why = "not enough disk space" if is_disk_full(error) else error
-            logger.error("checkpoint of partition %d failed: %s", state.partition, why)
+            logger.error("checkpoint of %s failed: %s", group_name(state.partition), why)
             self._fail()
             return
         if state.index > self._saved.base.index:
@@ -244,7 +245,7 @@ class Checkpointer:
             yield from self._truncating(state)
         if Reason.REWRITE in self._served_reasons:
             self._storage.damage_repairs += 1
-            logger.info("partition %d is repaired", state.partition)
+            logger.info("%s is repaired", group_name(state.partition))
         self._answer_served(True)
 
     def _fail(self) -> None:
@@ -266,7 +267,7 @@ class Checkpointer:
         while self._saved.durable_index < state.index:
             yield PAUSED
         logger.debug(
-            "checkpoint of partition %d at index %d is durable", state.partition, state.index
+            "checkpoint of %s at index %d is durable", group_name(state.partition), state.index
         )
 
     def _awaits_followers(self, index: int) -> bool:

@@ -10,6 +10,7 @@ import logging
 from collections import Counter
 from collections.abc import Callable
 
+from respkv.groups import group_name
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.manager import SnapshotManager
 
@@ -95,18 +96,18 @@ class ConsistencyChecker:
         majority_digest, count = Counter(digest_of.values()).most_common(1)[0]
         if count * 2 <= len(voters):
             logger.error(
-                "partition %d: nodes %s have different states as of entry %d; the next snapshots "
+                "%s: nodes %s have different states as of entry %d; the next snapshots "
                 "will show which is correct",
-                partition,
+                group_name(partition),
                 ", ".join(map(str, sorted(digest_of))),
                 newest,
             )
             self._managers[partition].request_digest()
         elif digest_of.get(self._own_number, majority_digest) != majority_digest:
             logger.error(
-                "partition %d: this node's state at entry %d differs from that of most voters; "
+                "%s: this node's state at entry %d differs from that of most voters; "
                 "the partition is unavailable here until the leader's snapshot is installed",
-                partition,
+                group_name(partition),
                 newest,
             )
             reports[self._own_number] = SnapshotReport()

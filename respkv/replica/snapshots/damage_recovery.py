@@ -7,6 +7,7 @@ from contextlib import closing
 from functools import partial
 from typing import Final
 
+from respkv.groups import group_name
 from respkv.log.damage import LogDamaged
 from respkv.log.snapshot import SnapshotName, read_snapshot
 from respkv.replica.core.keyspace_state import DIVERGED
@@ -183,7 +184,7 @@ class DamageRecovery:
         else:
             runtime.fail(self._with_advice(damage))
             return
-        logger.error("partition %d: %s; %s", replica.partition, damage.description, action)
+        logger.error("%s: %s; %s", group_name(replica.partition), damage.description, action)
 
     def advice(self, damage: LogDamaged) -> str:
         """Return the next step for the operator of a replica without peers."""
@@ -301,8 +302,8 @@ class DamageRecovery:
         if not self._has_reported_space:
             self._has_reported_space = True
             logger.error(
-                "partition %d: the leader's snapshot needs %d more bytes of disk space",
-                replica.partition,
+                "%s: the leader's snapshot needs %d more bytes of disk space",
+                group_name(replica.partition),
                 missing,
             )
         is_settled = not (saved.pinned or saved.file_set.obsolete or self.job.is_running)

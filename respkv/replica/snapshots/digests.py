@@ -9,6 +9,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
+from respkv.groups import group_name
 from respkv.log.snapshot import SnapshotName
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.export import WRITTEN
@@ -79,8 +80,8 @@ class Digests:
         then(digest)
         if digest not in ("", WRITTEN) and self._replica.keyspaces_replaced == replaced:
             logger.info(
-                "checkpoint of partition %d at index %d is durable, digest %s",
-                state.partition,
+                "checkpoint of %s at index %d is durable, digest %s",
+                group_name(state.partition),
                 state.index,
                 digest,
             )

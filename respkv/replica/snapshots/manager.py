@@ -8,6 +8,7 @@ from typing import Final
 
 from respkv.consensus.configuration import Configuration, decode_configuration
 from respkv.consensus.raft import LEADER
+from respkv.groups import group_name
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import load_state_incrementally
@@ -282,7 +283,7 @@ class SnapshotManager:
         sender = SnapshotSender(source, peer, configuration)
         self._senders[peer] = sender
         self.transfers += 1
-        logger.info("sending a snapshot of partition %d to a replica", self.partition)
+        logger.info("sending a snapshot of %s to a replica", group_name(self.partition))
         self._retention.is_sending = True
         self._send(sender)
 
@@ -292,10 +293,10 @@ class SnapshotManager:
         self._retention.is_sending = bool(self._senders)
         if ok and sender.source.index < self.replica.raft.log.base_index:
             logger.warning(
-                "a follower of partition %d needs another snapshot, because the log was truncated "
+                "a follower of %s needs another snapshot, because the log was truncated "
                 "during the transfer. If this repeats, raise log-bytes-max and snapshot-log-bytes, "
                 "and avoid SAVE meanwhile",
-                self.partition,
+                group_name(self.partition),
             )
         self.replica.raft.snapshot_sent(peer, sender.source.index, ok)
         self.replica.log_writer.touch(self.replica)
@@ -380,7 +381,7 @@ class SnapshotManager:
                 raise
             is_full = isinstance(error, OSError) and is_disk_full(error)
             why = "not enough disk space" if is_full else error
-            logger.error("cannot receive a snapshot of partition %d: %s", self.partition, why)
+            logger.error("cannot receive a snapshot of %s: %s", group_name(self.partition), why)
             self._abandon_receiver()
             self._receive_after_ms = self.replica.runtime.monotonic_ms() + RECEIVE_RETRY_MS
 
@@ -423,7 +424,7 @@ class SnapshotManager:
             return
         replica.snapshot_installed(keyspace, chunk.index, chunk.log_term)
         self.installed += 1
-        logger.info("installed the leader's snapshot of partition %d", self.partition)
+        logger.info("installed the leader's snapshot of %s", group_name(self.partition))
 
         def durable() -> None:
             replica.snapshot_recorded()
@@ -438,7 +439,7 @@ class SnapshotManager:
         is_short = isinstance(error, OSError) and is_shortage(error)
         why = error if is_short else damage_in(error, self._directory).description
         logger.error(
-            "partition %d: a snapshot from the leader is discarded: %s", self.partition, why
+            "%s: a snapshot from the leader is discarded: %s", group_name(self.partition), why
         )
         if self.saved.has_snapshot(state):
             self.saved.remove_snapshot(state)

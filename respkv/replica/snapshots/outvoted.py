@@ -5,6 +5,7 @@ from functools import partial
 from typing import Final
 
 from respkv import file_names
+from respkv.groups import group_name
 from respkv.log.snapshot import OUTVOTED_PREFIX, SnapshotName
 from respkv.replica.snapshots.saved_states import SavedStates
 
@@ -35,7 +36,7 @@ class OutvotedState:
             return
         state = max(states, key=lambda each: each.index)
         if volume.fs.free_bytes(volume.directory) < FREE_SIZES * data_bytes:
-            logger.error("partition %d: the disk has no room to keep its state", state.partition)
+            logger.error("%s: the disk has no room to keep its state", group_name(state.partition))
             return
         self._is_exporting = True
         self._saved.export(state, True, partial(self._exported, state))

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Final
 
+from respkv.groups import group_name
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.checkpoints import opening_checkpoint
@@ -200,14 +201,16 @@ class SavedStates:
                 yield partial(fs.sync_directory, self._volume.directory)
         except (LogDamaged, RecordDamaged) as error:
             damage = error if isinstance(error, LogDamaged) else error.damage
-            logger.error("snapshot of partition %d failed: %s", state.partition, damage.description)
+            logger.error(
+                "snapshot of %s failed: %s", group_name(state.partition), damage.description
+            )
             self._digest = ""
             self.is_suspect |= blames_file(damage)
         except OSError as error:
             if not is_shortage(error):
                 raise
             why = "not enough disk space" if is_disk_full(error) else error
-            logger.error("snapshot of partition %d failed: %s", state.partition, why)
+            logger.error("snapshot of %s failed: %s", group_name(state.partition), why)
             self._digest = ""
         finally:
             self.file_set.release(held)

@@ -3,6 +3,7 @@
 import logging
 from typing import Final
 
+from respkv.groups import group_name
 from respkv.keyspace.snapshots.unsaved import lost_values, rewrite_record
 from respkv.log.damage import LogDamaged
 from respkv.log.snapshot import read_snapshot
@@ -229,7 +230,9 @@ class Scrubber:
             self._rewritten.add(damage.file)
             self._storage.damage_found += 1
             partition = self._replica.partition
-            logger.error("partition %d: %s; writing its data again", partition, damage.description)
+            logger.error(
+                "%s: %s; writing its data again", group_name(partition), damage.description
+            )
 
     def _turn_to_peers(self, damage: LogDamaged, now_ms: int) -> None:
         """A leader transfers first, so the last of several damaged replicas goes on serving."""
