@@ -37,16 +37,17 @@ class Idioms:
         self._outcomes[phase] = self.counts
 
     @contextmanager
-    def beside_faults(self) -> Iterator[None]:
+    def beside_faults(self, at_once: int = 1) -> Iterator[None]:
         """Repeat the idioms whose invariants hold through faults, until the block ends."""
         ended = threading.Event()
-        with ThreadPoolExecutor(1) as pool:
-            repeating = pool.submit(self._repeat, ended)
+        with ThreadPoolExecutor(at_once) as pool:
+            repeating = [pool.submit(self._repeat, ended) for _ in range(at_once)]
             try:
                 yield
             finally:
                 ended.set()
-        repeating.result()
+        for each in repeating:
+            each.result()
 
     def run_without_faults(self) -> None:
         """Run every idiom once. An interruption now counts as a failure."""

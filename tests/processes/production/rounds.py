@@ -55,6 +55,7 @@ PHASES = {
 CACHES_IN_BACKLOG, CACHES_IN_BACKLOG_MIN = 4, 3  # faults keep some jobs from being accepted
 USUAL_JOBS_MAX = 100  # waiting in a queue that has drained
 FAULTS = 20
+MORE_IDIOMS_IN_OVERLOAD = 3  # at once, because each spends most of its time waiting
 GROWTH_MAX, MEGABYTES_SLACK = 1.25, 10  # from "before" to "after"
 REDELIVERY_SECONDS_MAX = 300
 CATCH_UP_SECONDS_MAX = 300  # with a fixed snapshot-log-bytes, it may take a snapshot of the backlog
@@ -102,7 +103,9 @@ class Run:
             for phase in PHASES:
                 self.idioms.begin(phase)
                 if phase == "overload":
-                    with overloaded([node.port for node in self._cluster.nodes]) as self.overload:
+                    more_idioms = self.idioms.beside_faults(MORE_IDIOMS_IN_OVERLOAD)
+                    ports = [node.port for node in self._cluster.nodes]
+                    with more_idioms, overloaded(ports) as self.overload:
                         self._play_phase(phase)
                 else:
                     self._play_phase(phase)
