@@ -222,7 +222,9 @@ class ReadPath(ReplicaBase):
 
     def answer_with_batch(self, client: Client) -> None:
         """Make the client's next reply an item of the current batch, which its next write joins."""
-        if not (client.barriers or self.redirects or self.refusals.flags):
+        if client.barriers:
+            client.hold(partial(self.answer_with_batch, client))
+        elif not (self.redirects or self.refusals.flags):
             client.batch_serial = self.proposals.current.serial
 
     def request_replication_progress(self) -> None:

@@ -74,6 +74,24 @@ def test_in_cluster_mode_a_message_waits_for_a_write_behind_it_but_not_for_blpop
         assert publisher.replies(2) == [1, b"OK"]
 
 
+@everywhere
+def test_a_message_behind_an_unanswered_read_waits_for_the_write_behind_it(name: str) -> None:
+    with placed(name) as place:
+        subscriber, publisher = subscriber_of(place, place.node), place.node.raw_client()
+        for node in place.cluster.nodes:
+            node.hang_disk(0.4)
+            if node is not place.node:
+                place.cluster.delay(node, place.node, 0.02)
+        publisher.send_all("GET {t}a")
+        place.cluster.advance(0.005)
+        publisher.send_all("PUBLISH news x", "SET {t}a 1")
+        place.cluster.advance(0.2)
+        assert subscriber.call("PING") == [b"pong", b""]
+        assert subscriber.reply()[2] == b"x"
+        assert place.node.call("GET", "{t}a") == b"1"
+        assert publisher.replies(3) == [None, 1, b"OK"]
+
+
 def test_in_cluster_mode_messages_keep_the_order_of_their_writes() -> None:
     with placed("cluster") as place:
         subscriber = subscriber_of(place, place.node)
