@@ -114,11 +114,12 @@ def dump_stream(neutral: NeutralStream, version: int, short_back_lengths: bool =
 
 
 def stream_parts(neutral: NeutralStream, version: int, is_short: bool = False) -> Iterator[bytes]:
-    """Like `dump_stream`, in parts. Only a huge stream takes a first pass to count its listpacks."""
-    count = -(-len(neutral.stream) // ENTRIES_PER_LISTPACK)
-    if neutral.stream.memory_bytes() > LISTPACK_BYTES_FULL >> 2:  # one may be full with fewer
-        count = sum(1 for _ in pack_entries(neutral.stream))
-    return _parts(neutral, version, is_short, count, pack_entries(neutral.stream))
+    """Like `dump_stream`, in parts. Huge entries are packed twice, to count the listpacks."""
+    stream, full = neutral.stream, LISTPACK_BYTES_FULL
+    count = -(-len(stream) // ENTRIES_PER_LISTPACK)
+    if any(2 * ENTRIES_PER_LISTPACK * node.listpack_bytes > full for node in stream.nodes.all()):
+        count = sum(1 for _ in pack_entries(stream, full))
+    return _parts(neutral, version, is_short, count, pack_entries(stream, full))
 
 
 def _parts(

@@ -5,8 +5,11 @@ import io
 import pytest
 
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.rdb import streams
 from respkv.keyspace.rdb.payload import version_of
+from respkv.keyspace.rdb.primitives import Reader
 from respkv.keyspace.rdb.stream_entries import pack_entries
+from respkv.keyspace.rdb.versions import REDIS_7_0
 from respkv.keyspace.snapshots.rdb_writer import NeedsDialect, RdbWriter
 from respkv.keyspace.type_table.table import neutral_of
 from respkv.keyspace.types.streams.stream import Stream
@@ -108,6 +111,16 @@ def test_a_full_listpack_takes_no_further_entry(bytes_full):
     assert len(listpacks) > len(list(pack_entries(stream)))
     assert sum(packed[6] for _, packed in listpacks) == len(stream)
     assert state(restored(listpacks)) == state(stream)
+
+
+def test_a_stream_whose_field_names_fill_listpacks_is_written_in_parts(monkeypatch):
+    monkeypatch.setattr(streams, "LISTPACK_BYTES_FULL", 100_000)
+    stream = Stream()
+    for number in range(1, 10):
+        stream.append(number, [b"%d" % number * 30_000, b"v"])
+    dumped = b"".join(streams.stream_parts(streams.NeutralStream(stream), REDIS_7_0))
+    loaded = streams.load_stream(Reader(dumped[1:], len(dumped) - 1), dumped[0])
+    assert state(loaded.stream) == state(stream)
 
 
 @pytest.mark.system
