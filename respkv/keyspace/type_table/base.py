@@ -5,6 +5,7 @@ or a string. Its *content* is the plain data of its neutral form (`rdb/values.py
 the tools work, so that they build no indexes.
 """
 
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from hashlib import sha1
 from typing import Any, Final
@@ -26,8 +27,8 @@ Loader = Callable[[DumpReader], Steps[Container]]  # it yields no step for a sma
 Text = Callable[[bytes], Any]  # converts a string for JSON
 
 
-class DataType:
-    """All that code outside a type's own commands knows about it. Four methods are required."""
+class DataType(ABC):
+    """All that code outside a type's own commands knows about it."""
 
     name: str  # as TYPE replies
     since = 0  # the semantics from which RESTORE accepts it
@@ -39,25 +40,25 @@ class DataType:
     read_command: tuple[str | int, ...] = ()  # without the key; REST reads a whole container by it
     replies_array = True  # otherwise that command's reply is a string, which counts as one item
 
+    @abstractmethod
     def read_rdb(self, reader: Reader, kind: int, version: int) -> Any:
         """Read the content that follows one of `rdb_kinds`, or raise BadDataFormat."""
-        raise NotImplementedError
 
+    @abstractmethod
     def rdb_parts(self, content: Any, version: int) -> Iterator[bytes]:
         """Yield the type byte and the content, without the state that this RDB version lacks."""
-        raise NotImplementedError
 
+    @abstractmethod
     def value_of(self, content: Any, /) -> Value:
         """Return the value to store, or raise BadDataFormat."""
-        raise NotImplementedError
 
+    @abstractmethod
     def content_of(self, value: Any, now_ms: int, /) -> Any:
         """Return the content of an unpacked value, without the parts that have expired.
 
         That of a stream or a paged value is read on demand, so the value must not change. It serves
         only to write RDB and `building_commands`.
         """
-        raise NotImplementedError
 
     def rdb_memory(self, reader: Reader, kind: int) -> int:
         """Estimate the memory of the value that `read_rdb` would read, without unpacking it."""
@@ -67,7 +68,7 @@ class DataType:
         """Return the RDB version that holds all of it; Valkey's, where Redis has one too."""
         return REDIS_7_0
 
-    def shift_times(self, content: Any, by_ms: int) -> None:
+    def shift_times(self, content: Any, by_ms: int) -> None:  # noqa: B027 - most have none
         """Add to all timestamps, in place."""
 
     def digest(self, digest: int, value: Any) -> int:
