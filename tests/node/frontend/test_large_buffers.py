@@ -71,6 +71,17 @@ def test_an_unread_pipeline_of_values_on_disk_takes_little_memory(tmp_path, mode
                 assert client.reply() == b"OK"
 
 
+def test_reads_of_short_fields_do_not_lift_the_bound_on_unread_long_ones(server):
+    with Client(server.port) as client:
+        client.pipeline(*[["HSET", "short", str(at), PAGE[:100]] for at in range(3_000)])
+        client.call("HSET", "long", "page", PAGE)
+        assert client.pipeline(*["HGET short 7"] * 500) == [PAGE[:100]] * 500
+        with growing_at_most(server, 40):
+            client.send_all(*["HGET long page"] * 200)
+            wait_for_unread_output(server)
+            assert all(client.reply() == PAGE for _ in range(200))
+
+
 def test_a_transaction_does_not_copy_the_values_that_it_returns(server):
     with Client(server.port) as client:
         client.call("SET", "page", PAGE)

@@ -8,7 +8,9 @@ command runs, and never its result.
 from typing import Final
 
 from respkv.commands.table import MAY_STORE, READONLY, SCRIPT, WRITE, lookup
+from respkv.keyspace.database import Database
 from respkv.keyspace.slots import slot_of
+from respkv.keyspace.types.hash import Hash
 from respkv.node.routing.router import ClusterRouter
 from respkv.replica.pipeline import COMMANDS_MAX
 from respkv.replica.replica import Replica
@@ -26,11 +28,13 @@ _WHOLE: Final = 1  # the reply is the value of the first argument
 _EACH: Final = 2  # of every argument
 _SOME: Final = 3  # an unknown share of the first argument's value
 _SCRIPT: Final = 4  # likewise, of a script's first key
+_FIELDS: Final = 5  # like `_SOME`, with one element of a hash for each further argument
 _KINDS: Final[dict[bytes, int]] = {
     **dict.fromkeys(b"DUMP GET GETDEL GETEX GETSET HGETALL HVALS SMEMBERS".split(), _WHOLE),
     **dict.fromkeys(b"JSON.MGET MGET SUNION".split(), _EACH),
+    **dict.fromkeys(b"HGET HMGET".split(), _FIELDS),
     **dict.fromkeys(
-        b"GETRANGE HGET HKEYS HMGET HRANDFIELD HSCAN JSON.GET LINDEX LPOP LRANGE RPOP SDIFF SINTER "
+        b"GETRANGE HKEYS HRANDFIELD HSCAN JSON.GET LINDEX LPOP LRANGE RPOP SDIFF SINTER "
         b"SORT SORT_RO SRANDMEMBER SSCAN SUBSTR XRANGE XREVRANGE ZRANDMEMBER ZRANGE ZRANGEBYLEX "
         b"ZRANGEBYSCORE ZREVRANGE ZREVRANGEBYLEX ZREVRANGEBYSCORE ZSCAN".split(),
         _SOME,
@@ -114,7 +118,17 @@ class Pacer:
             return sum([_value_bytes(router, db, key) for key in argv[1:]])
         if kind == _SOME or (kind == _SCRIPT and len(argv) > 3):
             return _value_bytes(router, db, argv[1 if kind == _SOME else 3]) // self._discount
-        return 0
+        return self._fields_bytes(_database(router, db, argv[1]), argv) if kind == _FIELDS else 0
+
+    def _fields_bytes(self, database: Database | None, argv: Argv) -> int:
+        if database is None:
+            return 0
+        value = database.get_cached(argv[1])
+        if isinstance(value, Hash):
+            bound = max(value.peak_item_bytes, self._written_bytes) * (len(argv) - 2)
+            if bound < LARGE_REPLY_BYTES:
+                return bound
+        return database.likely_bytes(argv[1]) // self._discount
 
 
 def without_reads(runs: list[Run]) -> list[Run]:
@@ -130,10 +144,15 @@ def without_reads(runs: list[Run]) -> list[Run]:
 
 
 def _value_bytes(router: Replica | ClusterRouter, db: int, key: bytes) -> int:
+    database = _database(router, db, key)
+    return 0 if database is None else database.likely_bytes(key)
+
+
+def _database(router: Replica | ClusterRouter, db: int, key: bytes) -> Database | None:
     replica = router.replica_of(slot_of(key)) if isinstance(router, ClusterRouter) else router
     if replica is None or replica.refusals.busy or db >= len(replica.keyspace.databases):
-        return 0
-    return replica.keyspace.databases[db].likely_bytes(key)
+        return None
+    return replica.keyspace.databases[db]
 
 
 def _selected(argv: Argv, db: int) -> int:
