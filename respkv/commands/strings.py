@@ -373,9 +373,12 @@ class StringOptions:
         """
         position = first
         while position < len(argv):
-            option = _UPPER_CASE.get(argv[position]) or argv[position].upper()
+            option = argv[position]
             position += 1
-            if option in TIME_OPTIONS:
+            is_usual = option in (b"EX", b"PX")  # compiled, this is cheaper than the lookups
+            if not is_usual:
+                option = _UPPER_CASE.get(option) or option.upper()
+            if is_usual or option in TIME_OPTIONS:
                 if (
                     (self.time_option and self.time_option != option)
                     or self.keepttl

@@ -13,6 +13,7 @@ COMMANDS_MAX: Final = 32
 BYTES_MAX: Final = 128 << 10
 
 
+@mypyc_attr(free_list_len=1)
 class AnsweredRead:
     """A run of reads, and the place of its replies in the client's reply buffer."""
 

@@ -53,8 +53,8 @@ def unlink(keyspace: Keyspace, argv: Argv) -> int:
 def exists(keyspace: Keyspace, argv: Argv) -> int:
     """Count the keys that exist; a key that is named twice counts twice."""
     found = 0
-    for key in argv[1:]:
-        if keyspace.contains(key):
+    for at in range(1, len(argv)):
+        if keyspace.contains(argv[at]):
             found += 1
     return found
 

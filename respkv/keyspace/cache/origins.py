@@ -26,7 +26,8 @@ class Origins:
 
     def at(self, position: int) -> int:
         """Return the origin of the key at a position."""
-        return self._by_position.get(position, position) if self._by_position else position
+        origin = self._by_position.get(position) if self._by_position else None
+        return position if origin is None else origin  # compiled, a default would be boxed
 
     def position_of(self, origin: int, size: int) -> int:
         """Return the position of the key with this origin; -1 if it has been removed."""
@@ -37,7 +38,8 @@ class Origins:
 
     def key_removed(self, position: int, last: int) -> None:
         """Follow the last key to the position of a removed one."""
-        self.take(position)
+        if position == last or self._positions is not None:  # otherwise `put` overwrites it
+            self.take(position)
         if position != last:
             self.put(position, self.take(last))
 

@@ -31,6 +31,7 @@ from respkv.steps import Steps
 LIST_BYTES: Final = 200
 BLOCK_BYTES: Final = 170
 LOOSE_ITEM_BYTES: Final = 48
+_HEADERS: Final[list[bytes]] = [header(count, 0, 0) for count in range(256)]  # of a packed list
 
 
 class List(Collection):
@@ -417,7 +418,7 @@ class PackedList(Packed):
         for item in items:
             data = self.data
             first = HEADER_BYTES + data[0]
-            head, size, sizes = header(data[0] + 1, 0, 0), BYTE[len(item)], data[HEADER_BYTES:first]
+            head, size, sizes = _HEADERS[data[0] + 1], BYTE[len(item)], data[HEADER_BYTES:first]
             if left:
                 self.data = concatenate([head, size, sizes, item, data[first:]])
             else:
@@ -426,7 +427,7 @@ class PackedList(Packed):
     def pop(self, left: bool) -> bytes:
         data = self.data
         first = HEADER_BYTES + data[0]
-        head = header(data[0] - 1, 0, 0)
+        head = _HEADERS[data[0] - 1]
         if left:
             end = first + data[HEADER_BYTES]
             self.data = head + data[HEADER_BYTES + 1 : first] + data[end:]
@@ -439,7 +440,7 @@ class PackedList(Packed):
         count = self.data[0]
         items = without(self.between(0, count), item, left, limit or count)
         if len(items) < count:
-            self.data = header(len(items), 0, 0) + sizes_of(items) + b"".join(items)
+            self.data = _HEADERS[len(items)] + sizes_of(items) + b"".join(items)
         return count - len(items)
 
     def between(self, start: int, end: int) -> list[bytes]:
@@ -450,11 +451,11 @@ class PackedList(Packed):
         return MemoryList(self.between(0, self.data[0]))
 
     def _header_for(self, dumped: bytes, longest: int) -> bytes:
-        return header(dumped[0], 0, 0)
+        return _HEADERS[dumped[0]]
 
 
 def new_packed_list(items: list[bytes]) -> PackedList | None:
     """Return a list of these items, from left to right; None if it is not small."""
     if len(items) > SMALL_ELEMENTS or not are_short(items):
         return None
-    return PackedList(header(len(items), 0, 0) + sizes_of(items) + concatenate(items))
+    return PackedList(_HEADERS[len(items)] + sizes_of(items) + concatenate(items))
