@@ -276,6 +276,16 @@ class Raft:
         """Return a heartbeat for each follower: all that a leader may send while it `is_held`."""
         return [self._heartbeat(*item) for item in self._followers.progress.items()]
 
+    def keepalives(self) -> list[Message]:
+        """Return what keeps the leader in office while this node reads no messages.
+
+        A follower's reply counts for check-quorum, and acknowledges no entry and no read round.
+        """
+        if self.role == LEADER:
+            return self.heartbeats()
+        is_following = self.role == FOLLOWER and self.leader_id != 0
+        return [self._heartbeat_reply(self.leader_id, 0, 0)] if is_following else []
+
     def campaign(self) -> None:
         """Campaign immediately, without a pre-vote; used by a sole voter at startup."""
         self._become_candidate()
@@ -473,21 +483,22 @@ class Raft:
             self._commit_as_leader(index)
 
     def _reply_heartbeat(self, leader_id: int, unsynced_index: int, context: int) -> None:
+        self._ready.messages.append(self._heartbeat_reply(leader_id, unsynced_index, context))
+
+    def _heartbeat_reply(self, leader_id: int, unsynced_index: int, context: int) -> Message:
         is_witness = self.promised_end == (self.term, self.witness_request)
-        self._ready.messages.append(
-            Message(
-                HEARTBEAT_REPLY,
-                self.node_id,
-                leader_id,
-                self.term,
-                index=unsynced_index,
-                log_term=self.witness_request if is_witness else 0,
-                commit=self._wanted_snapshot,
-                reject=self.is_approved,
-                hint_index=max(self.halted_before, self._wanted_snapshot),
-                hint_term=self._consent(),
-                context=context,
-            )
+        return Message(
+            HEARTBEAT_REPLY,
+            self.node_id,
+            leader_id,
+            self.term,
+            index=unsynced_index,
+            log_term=self.witness_request if is_witness else 0,
+            commit=self._wanted_snapshot,
+            reject=self.is_approved,
+            hint_index=max(self.halted_before, self._wanted_snapshot),
+            hint_term=self._consent(),
+            context=context,
         )
 
     def resign(self) -> None:

@@ -50,6 +50,9 @@ class Mode(Relay):
         """Return whether a command will wait for the other nodes, but for no earlier command."""
         return False
 
+    def command_progressed(self) -> None:
+        """Called from within a command that does not yield, after each part of its work."""
+
     def send_messages(self) -> None:
         """Send the messages that are queued for peers."""
 

@@ -156,6 +156,10 @@ class Process(LifeCycle):
         """Request a graceful shutdown: finish, sync, exit 0."""
         self._stopping.set()
 
+    def _command_progressed(self) -> None:
+        note_progress()
+        self.node.mode.command_progressed()
+
     def _handle_sighup(self) -> None:
         logger.info("received SIGHUP: reopening the log file and reloading certificates")
         self.node.certificates.reload()
@@ -186,7 +190,7 @@ class Process(LifeCycle):
         self._syncer.lock_descriptor = self._fs.lock_descriptor(self._directory)
         self._rdb_saver.load()
         watch(self._loop)
-        self.node.runtime.storage.budget.progress.report = note_progress
+        self.node.runtime.storage.budget.progress.report = self._command_progressed
         self.node.progress = LoadingProgress(self._directory)
         for number in (signal.SIGTERM, signal.SIGINT):
             system.on_signal(self._loop, number, self.stop)

@@ -4,6 +4,7 @@ import logging
 from collections.abc import Callable
 
 from respkv.commands.table import Command
+from respkv.consensus.election_timer import TICK_MS
 from respkv.keyspace.cache.backing import Backing
 from respkv.node.clients.session import Session
 from respkv.node.cluster_service import Mode
@@ -100,6 +101,7 @@ class ReplicatedMode(MemberMode):
         self._failover = ManualFailover(partitions)
         self._write_hold = WriteHold(node, partitions.replicas[0])
         self._promotion = PromotionNotice(node)
+        self._keepalive_ms = 0
         member.view.reclaims_leadership = False
 
     def tick(self) -> None:
@@ -113,6 +115,19 @@ class ReplicatedMode(MemberMode):
         check_min_replicas(node)
         if not self._member.topology.on_every_node:
             node.mode.enter_cluster_mode()
+
+    def command_progressed(self) -> None:
+        # A long write blocks every node, so no other leader would serve sooner. During a read, or
+        # for the other partitions of cluster mode, one would.
+        node, partitions = self._member.node, self._partitions
+        now_ms = node.runtime.monotonic_ms()
+        is_due = now_ms - max(node.runtime.awake_ms, self._keepalive_ms) >= TICK_MS
+        if is_due and node.replica.keyspace.context.applying:
+            self._keepalive_ms = now_ms
+            for partition, replica in partitions.groups.items():
+                for message in replica.raft.keepalives():
+                    partitions.send(partition, message)
+            partitions.network.flush()
 
     def enter_cluster_mode(self) -> None:
         node = self._member.node
