@@ -63,6 +63,10 @@ class Histories(RuleBasedStateMachine):
                 self.group[chosen.recipient].step(chosen)
                 self.group.collect()
 
+    @rule(member=picks)
+    def send_keepalives(self, member: int) -> None:
+        self.group.post(self.pick(member).raft.keepalives())
+
     @rule(message=picks)
     def duplicate(self, message: int) -> None:
         messages = self.group.messages
