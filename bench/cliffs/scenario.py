@@ -4,6 +4,7 @@ The time includes parsing, logging and encoding the reply.
 """
 
 import contextlib
+import os
 import socket
 import time
 from collections.abc import Iterable, Iterator, Sequence
@@ -82,11 +83,12 @@ def no_checkpoints(build: Build) -> tuple[str, str]:
 
 @contextlib.contextmanager
 def connected(build: Build, bench: Bench, *options: str) -> Iterator[tuple[Server, socket.socket]]:
-    """Run a server, and connect to it."""
+    """Run a server, and connect to it. All share one core, as virtual cores differ in speed."""
     with (
         running(build, bench.scratch, POLICY, *options) as server,
         socket.create_connection(("127.0.0.1", server.port), REPLY_TIMEOUT_SECONDS) as link,
     ):
+        server.pin(min(os.sched_getaffinity(0)))
         yield server, link
 
 
