@@ -79,6 +79,8 @@ def _options(build: Build, family: Family) -> list[str]:
 def _measure(
     family: Family, size: int, sessions: list[Session]
 ) -> Iterator[tuple[str, str, Costs]]:
+    if "Lua " in family.text:  # otherwise starting Lua would shorten the first row's pipelines
+        _send(sessions, ["EVAL return(1) 0"])
     _settle(sessions)
     filled = _total([_send(sessions, lines) for lines in _fill_pipelines(family, size)], size)
     yield "(fill, divided by n)", "µs", filled
