@@ -76,7 +76,7 @@ def count_at_once(first: Operand, others: list[Operand], limit: int) -> tuple[in
         return 0, 0
     value, found, examined = first.load(), 0, 0
     part = value.part_items()
-    step = min(limit + FIRST_CANDIDATES, part)
+    step = min(limit + FIRST_CANDIDATES // 2, part)
     while found < limit and examined < min(first.size, LONG_ITEMS):
         if examined and examined % part < step:  # once a part, as it costs a system call
             first.note_progress()
