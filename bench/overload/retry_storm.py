@@ -65,13 +65,16 @@ class _Pool:
         for key, events in self._selector.select(POLL_SECONDS):
             link = key.fileobj
             assert isinstance(link, socket.socket)
-            if events & selectors.EVENT_WRITE:
-                link.sendall(key.data)
-                self._selector.modify(link, selectors.EVENT_READ)
-                continue
-            if (reply := link.recv(1_000)) == b"+OK\r\n":
-                link.sendall(REQUEST)
-                continue
+            try:
+                if events & selectors.EVENT_WRITE:
+                    link.sendall(key.data)
+                    self._selector.modify(link, selectors.EVENT_READ)
+                    continue
+                if (reply := link.recv(1_000)) == b"+OK\r\n":
+                    link.sendall(REQUEST)
+                    continue
+            except (ConnectionResetError, BrokenPipeError):  # as from a server at `maxclients`
+                reply = b""
             self._selector.unregister(link)
             del self.busy[link]
             if reply:
