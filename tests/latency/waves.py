@@ -72,8 +72,13 @@ class _Checker:
         self.world, self.faults, self._nodes = cluster.world, cluster.faults, cluster.nodes
         self.highest = 0
         self._seen: set[int] = set()
-        self._is_checked = share_of(self.world.seed) != "shortages"  # eviction may remove the key
+        self._cluster = cluster
         self._counters: dict[tuple[int, bool], _Counter] = {}  # by node, and whether it reads
+
+    @property
+    def _is_checked(self) -> bool:
+        """Eviction may remove the key, and a power loss under `everysec` its last increments."""
+        return share_of(self.world.seed) != "shortages" and not self._cluster.has_lost_writes
 
     def connect(self) -> None:
         """Replace the connections that have ended or timed out, now and periodically."""
