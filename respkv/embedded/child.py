@@ -55,6 +55,9 @@ class Child:
         self.clear_faults()
         self._arguments = [f"--{name}={value}" for name, value in values.items()]
         self._log = log
+        self.has_closed_pipe = (
+            False  # it is exiting, but `is_alive` until its last thread has ended
+        )
         self._request_id = 0
 
     def clear_faults(self) -> None:
@@ -96,6 +99,7 @@ class Child:
     def launch(self, shift: TimeShift) -> None:
         """Start the process, without waiting until it is ready."""
         self.end()
+        self.has_closed_pipe = False
         with self._log.open("ab") as log:
             self.process = start_child(run_module("respkv.embedded.inside"), log)
         self._write([self._arguments, self.faults(), shift])
@@ -126,6 +130,7 @@ class Child:
                 # Skip stale replies left by Ctrl-C, and any output of Python's startup.
                 if line.startswith(b"[%d," % self._request_id):
                     return json.loads(line)[1]
+            self.has_closed_pipe = True
         return None
 
     def _write(self, message: object) -> None:

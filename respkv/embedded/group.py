@@ -139,8 +139,9 @@ class Group:
         self.wait(are_ready, "the nodes to become ready")
 
     def start_stopped(self) -> None:
-        """Start the nodes that are not running."""
-        if stopped := [child for child in self.children if not child.is_alive]:
+        """Start the nodes that are not running, including those that have only just been killed."""
+        self.request(self.responsive(), "view")
+        if stopped := [each for each in self.children if each.has_closed_pipe or not each.is_alive]:
             self.start(stopped)
 
     def kill(self) -> None:

@@ -199,6 +199,13 @@ def test_any_user_can_advance_kill_and_restart_it_for_all():
         assert one.client().time()[0] <= time.time()
 
 
+@pytest.mark.parametrize("is_shared", [False, True])
+def test_start_replaces_a_server_that_has_only_just_been_killed(is_shared):
+    with respkv.Server(dir="data", shared=is_shared) as server:
+        os.kill(killed := process_at(server.url), signal.SIGKILL)
+        assert process_at(server.start().url) != killed
+
+
 def test_the_server_ends_if_its_directory_is_deleted(left_behind):
     with shared() as server:
         shutil.rmtree(Path("data").rename("gone"), ignore_errors=True)
