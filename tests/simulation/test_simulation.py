@@ -43,7 +43,8 @@ def test_a_cluster_recovers_from_poison_entries_that_outlast_the_other_faults() 
 def test_a_run_repeats_exactly_in_another_process(seed: int) -> None:
     """Python hashes bytes differently in each process: no run may depend on that."""
     script = (
-        "from tests.simulation.runs import Cluster, run_seed;"
+        "from tests.simulation.model.cluster import Cluster;"
+        "from tests.simulation.runs import run_seed;"
         f"result = run_seed(Cluster, {seed}, 30);"
         "print(result.trace, sorted(result.counts.items()))"
     )
