@@ -31,7 +31,7 @@ RUNS = {
     "backlog": f"backlog {_PEERS} --keys {BACKLOG_JOBS}",
     "applications": f"applications {_APPLICATIONS}",
     "applications-replicated": f"applications-replicated {_APPLICATIONS}",
-    PLAIN_BUILD: f"applications {_ALONE} {_WORKLOADS} --seconds 1",
+    PLAIN_BUILD: f"cpu {_ALONE} {_WORKLOADS} --clients 20",
     "throughput": f"throughput {_PEERS}",
     "cluster": f"cluster {_PEERS.replace(',respkv', ',etcd,respkv')} --seconds 2",
     "write-scaling": f"write-scaling {_ALONE}",

@@ -18,8 +18,11 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from bench.applications.scenarios import REPLICATED, STANDALONE
+from bench.cpu.scenarios import CONTROL
 from bench.faults.lost_writes import CUT_OFF, KILLED, WITH_WAIT
+from bench.harness.bench import Bench
 from bench.json_documents import TEXT
+from bench.overload.rows import ROWS
 from bench.publish import BACKLOG_JOBS, PLAIN_BUILD, WORKLOADS
 from bench.report import BASELINE, CACHE_SIZES, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
 from bench.write_scaling import RATIOS, REQUESTS_BY_PIPELINE, ratio_name
@@ -54,8 +57,7 @@ class Cell(NamedTuple):
 
     def stored(self) -> dict[str, Any]:
         """Return the figure; raise KeyError if the run lacks it."""
-        # The first of a name counts: a latency in ms is followed by its multiple of the limit.
-        figures = {figure["name"]: figure for figure in reversed(_results(self.run)["figures"])}
+        figures = {figure["name"]: figure for figure in _results(self.run)["figures"]}
         return dict(figures[self.figure])
 
     def median(self) -> float:
@@ -130,6 +132,11 @@ def _failover(fault: str, figure: str) -> list[Cell]:
     return [Cell("lost-writes", f"{fault}{wait}: {figure}", build) for wait, build in columns]
 
 
+def _overload(name: str) -> list[Cell]:
+    label = ROWS[name].label.format(ROWS[name].sizes[-1])
+    return _compared("overload", f"{label}, {REPLICATED.name}", [VALKEY])
+
+
 def _single(run: str, figures: dict[str, str]) -> dict[str, Sequence[Cell | Ratio]]:
     """Return rows with one figure of respkv each."""
     return {label: [Cell(run, figure)] for label, figure in figures.items()}
@@ -167,8 +174,15 @@ _ZONES: Final = Table(
         "zones",
         "{}",
         {
-            "3,000 SETs/s: median, ms": "3,000 SETs/s: median",
-            "3,000 SETs/s: p99, ms": "3,000 SETs/s: p99",
+            **{
+                f"{rate:,} {figure}, {unit}": f"{rate:,} {figure}"
+                for rate in Bench.rates
+                for figure, unit in (
+                    ("SETs/s: median", "ms"),
+                    ("SETs/s: p99", "ms"),
+                    ("SETs/s: CPU of all nodes", "cores"),
+                )
+            },
             "scripts/s of 32 clients": "scripts of 32 clients",
         },
     ),
@@ -203,6 +217,23 @@ TABLES: Final = {
     "lost-writes": _FAILOVER._replace(page=README),
     "failover": _FAILOVER,
     "zones": _ZONES,
+    "overload": Table(
+        PAGE,
+        ALWAYS,
+        ("three nodes", "respkv", VALKEY),
+        {
+            label.format(ROWS[name].sizes[-1]): _overload(name)
+            for name, label in {
+                "retry-storm": "retry storm: timely replies, % of capacity",
+                "pooled-storm": "the same from {:,} open connections",
+                "full-cache": "{:,} pipelined SETs at `maxmemory`, with `allkeys-lru`: refused, %",
+                "short-ttls": "{:,} SETs with a TTL of 100 ms: keys left at the last reply, %",
+                "idle-workers": "{:,} idle workers in BRPOP: a node's disk writes, GB a day",
+                "unread-replies": "{:,} unread GETs of 1 MB: a node's memory growth, MB",
+                "idle-tls": "{:,} idle TLS clients that have read 1 MB: the same",
+            }.items()
+        },
+    ),
     "backlog": Table(
         PAGE,
         EVERYSEC,
@@ -240,6 +271,10 @@ TABLES: Final = {
         BY_MODE,
         ("measurement", *_COMPARED),
         {
+            "three nodes, overload and retries (no WAIT): timely replies, % of capacity": _overload(
+                "retry-storm"
+            ),
+            "three zones, 300 SETs/s: median, ms": _compared("zones", "300 SETs/s: median"),
             "three zones, 3,000 SETs/s: median, ms": _compared("zones", "3,000 SETs/s: median"),
             "the same: p99, ms": _compared("zones", "3,000 SETs/s: p99"),
             "three nodes, locks: round trips/s": _compared(*_replicated("lock")[:2]),
@@ -281,9 +316,12 @@ TABLES: Final = {
     "plain-build": Table(
         PAGE,
         EVERYSEC,
-        ("standalone: CPU per unit, µs", "release build", "`pip install .`"),
+        ("standalone: CPU per unit, µs", "release build", "`pip install .`", "the same again"),
         {
-            name: [Cell(PLAIN_BUILD, _cpu(name).figure, build) for build in (COMPILED, BASELINE)]
+            name: [
+                Cell(PLAIN_BUILD, f"{_cpu(name).figure}, everysec", build)
+                for build in (COMPILED, BASELINE, CONTROL)
+            ]
             for name in WORKLOADS
         },
     ),
