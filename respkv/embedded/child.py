@@ -55,9 +55,8 @@ class Child:
         self.clear_faults()
         self._arguments = [f"--{name}={value}" for name, value in values.items()]
         self._log = log
-        self.has_closed_pipe = (
-            False  # it is exiting, but `is_alive` until its last thread has ended
-        )
+        # A dying process closes its pipe first, and `is_alive` until its last thread has ended.
+        self.has_closed_pipe = False
         self._request_id = 0
 
     def clear_faults(self) -> None:
