@@ -20,6 +20,7 @@ from respkv.log.segment import segment_name
 SPARES_TARGET: Final = 2
 # Linux caches a write as one folio, and each later write into it visits all of its blocks.
 ZERO_BYTES_PER_STEP: Final = 256 << 10
+ZERO_BYTES_PER_SYNC: Final = 1 << 20  # the log's syncs wait behind this much at the device
 _PREFIX: Final = "spare-"
 _HEAD_BYTES: Final = 512
 _UNFINISHED: Final = "spare.new"
@@ -36,11 +37,11 @@ def is_disk_full(error: OSError) -> bool:
     return error.errno in DISK_FULL_ERRNOS
 
 
-def fill_with_zeros(file: File, size: int) -> None:
-    """Write `size` zero bytes, so that later writes need no allocation or metadata update."""
-    zeros = bytes(min(ZERO_BYTES_PER_STEP, size))
-    for offset in range(0, size, ZERO_BYTES_PER_STEP):
-        file.write_at(offset, zeros[: size - offset])
+def fill_with_zeros(file: File, end: int, start: int = 0) -> None:
+    """Write zeros up to `end`, so that later writes need no allocation or metadata update."""
+    zeros = bytes(min(ZERO_BYTES_PER_STEP, end - start))
+    for offset in range(start, end, ZERO_BYTES_PER_STEP):
+        file.write_at(offset, zeros[: end - offset])
 
 
 class Spares:
@@ -118,13 +119,16 @@ class Spares:
         return join(self._directory, _UNFINISHED) if self.wanted else None
 
     def fill(self, path: str) -> None:
-        """Fill a file with zeros and sync it; thread-safe, as it touches no shared state."""
-        file = self._fs.open(path, create=True)
-        try:
-            fill_with_zeros(file, self._segment_bytes)
-            file.datasync()
-        finally:
-            file.close()
+        """Fill a file with zeros and sync it; thread-safe, as it changes no shared state.
+
+        It is synced in parts, unless no other spare is left: the log may then need it soon.
+        """
+        with closing(self._fs.open(path, create=True)) as file:
+            for start in range(0, self._segment_bytes, ZERO_BYTES_PER_SYNC):
+                end = min(start + ZERO_BYTES_PER_SYNC, self._segment_bytes)
+                fill_with_zeros(file, end, start)
+                if self.names or end == self._segment_bytes:
+                    file.datasync()
 
     def end(self, path: str, failure: OSError | None) -> None:
         """Add the filled file to the spares, or record that the disk is full.

@@ -10,7 +10,7 @@ from respkv.entry import Entry
 from respkv.errors import InvariantViolation
 from respkv.log.damage import LogDamaged
 from respkv.log.files import DirectoryLocked, join
-from respkv.log.spares import DiskFull
+from respkv.log.spares import DiskFull, Spares
 from respkv.simulation.faulty_disk import FaultyDisk
 from tests.log.small_wal import DIRECTORY, SEGMENT_BYTES, entry, open_wal
 from tests.log.spares import fill_spares
@@ -192,6 +192,18 @@ def test_a_full_disk_is_reported_before_segments_run_out_and_clears_with_space()
     disk.capacity *= 10
     fill_spares(wal)
     assert not wal.full
+
+
+def test_a_spare_is_synced_in_parts_unless_it_is_the_only_one() -> None:
+    disk, size = FaultyDisk(SeededRng(1)), (3 << 20) + 4096
+    spares = Spares(disk, DIRECTORY, size)
+    for syncs in (1, 4):
+        before, path = disk.syncs, spares.begin()
+        spares.fill(path)
+        assert disk.syncs - before == syncs
+        disk.sync_directory(DIRECTORY)
+        assert disk.durable_size(path) == size
+        spares.end(path, None)
 
 
 def test_a_batch_stays_pending_on_a_full_disk_and_is_written_later() -> None:
