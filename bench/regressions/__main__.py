@@ -1,7 +1,8 @@
 """Lists what is more than 20 % worse than in the last release, also when it is repeated.
 
-Runs the cost table, the overload rows and the application workloads on two builds, and needs an
-idle machine. The exit status is 1 if a row stays worse, or could not be measured on both builds.
+Runs the cost table, the overload rows, the application workloads and writes at fixed rates on two
+builds, and needs an idle machine. The exit status is 1 if a row stays worse, or could not be
+measured on both builds.
 """
 
 import argparse
@@ -48,7 +49,10 @@ def _arguments() -> argparse.Namespace:
         help="RESPKV_COMPILE for both builds (default: %(default)s)",
     )
     for option, text in (
-        ("--only", "cost-table, overload, applications, or groups such as 'cost-table/*/3000'"),
+        (
+            "--only",
+            "cost-table, overload, applications, latency, or a pattern: 'cost-table/*/3000'",
+        ),
         ("--skip", "groups to leave out"),
     ):
         parser.add_argument(

@@ -17,6 +17,7 @@ from bench.cliffs.cost_table import TOTALS, cost_table, row_name
 from bench.cliffs.families import FAMILIES, Family
 from bench.cliffs.scenario import CASES, case_name, cliffs
 from bench.harness.bench import Bench
+from bench.latency.scenarios import latency
 from bench.overload.rows import ROWS
 from bench.overload.scenario import MODES, SIZES, overload
 from bench.regressions.verdict import Group
@@ -26,6 +27,8 @@ APPLICATIONS = "applications"
 APPLICATION_ROUNDS = 3
 APPLICATION_SECONDS = 0.7
 OVERLOAD_SECONDS = 2
+LATENCY_ROUNDS = 3
+LATENCY_SECONDS = 3  # long enough for the log to begin a new segment
 COMMAND_SIZE_MAX = 1_000  # the families have the larger collections
 
 
@@ -62,6 +65,10 @@ def _applications(mode: Mode, bench: Bench, repeated: Collection[str]) -> list[F
     return [each for each in applications(mode, bench) if each.unit]  # not the counts of snapshots
 
 
+def _latency(bench: Bench, _: Collection[str]) -> list[Figure]:
+    return latency(replace(bench, rounds=LATENCY_ROUNDS, seconds=LATENCY_SECONDS))
+
+
 GROUPS = [
     Group("cost-table/commands", _commands),
     *[
@@ -77,4 +84,5 @@ GROUPS = [
         Group(f"{APPLICATIONS}/{mode.name}", partial(_applications, mode))
         for mode in (STANDALONE, REPLICATED, CLUSTER)
     ],
+    Group("latency", _latency),
 ]
