@@ -107,7 +107,6 @@ _IMMUTABLE: Final = """
     bio_cpulist text = ""
     cluster-config-file text = nodes.conf
     enable-module-command one-of no|yes|local = no
-    enable-protected-configs one-of no|yes|local = no
     io-threads number 1 128 = 1
     io-threads-do-reads yes-no = no
     rdbchecksum yes-no = yes

@@ -433,6 +433,13 @@ _OPTIONS: Final = (
         "allow the DEBUG command; local allows it for local connections only",
     ),
     Option(
+        "enable-protected-configs",
+        "no",
+        parsers.one_of("no", "yes", "local"),
+        False,
+        "allow CONFIG SET to change dbfilename; local allows it for local connections only",
+    ),
+    Option(
         "hash-max-listpack-entries",
         "512",
         parsers.number(0, parsers.INT64_MAX),

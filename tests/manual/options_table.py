@@ -132,7 +132,7 @@ def tables() -> str:
             "",
             "### Ignored Redis 7.0 parameters",
             "",
-            "These are validated as in Redis, and CONFIG GET returns their values, but they have no effect, except for three that",
+            "These are validated as in Redis, and CONFIG GET returns their values, but they have no effect, except for two that",
             "the [notes](#notes-on-individual-options) describe. The server logs once which of them are set.",
             "",
             f"{_names(ignored)}.",
