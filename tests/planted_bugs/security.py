@@ -10,7 +10,7 @@ BUGS = [
         "conditional command runs under a newer ACL",
         "replica/principal.py",
         [("return self.is_conditional and self.version", "return False and self.version")],
-        test=_MISSED + "[follower]",
+        test=_MISSED + "[reconnected-follower]",
     ),
     PlantedBug(
         "conditional command is a stale read",

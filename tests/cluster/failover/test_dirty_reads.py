@@ -83,20 +83,27 @@ def test_a_function_that_is_not_committed_cannot_be_called(cluster: SimulatedClu
 def test_scripts_behind_one_read_are_invisible_to_the_next_read_of_its_round(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """WATCH releases a pipeline that fills an entry. Hung disks keep it uncommitted."""
+    """WATCH releases a script, then a write that seals its entry. Hung disks keep it uncommitted."""
     with SimulatedReplicatedCluster() as nodes:
         monkeypatch.setattr(writes, "ENTRY_BYTES_MAX", 200)
         leader = nodes.leader()
-        with InlineClient(leader) as writer, InlineClient(leader) as reader:
+        with (
+            InlineClient(leader) as writer,
+            InlineClient(leader) as filler,
+            InlineClient(leader) as reader,
+        ):
             assert (writer("SET x old"), reader("GET x")) == (b"OK", b"old")
             for follower in nodes.followers():
                 follower.hang_disk(1)
-            leader.pause()  # so that both reads arrive in one turn
+            leader.pause()  # so that all reads arrive in one turn
             script = "EVAL \"return redis.call('SET', 'x', 'new')\" 0"
-            writer.send_all("WATCH a", script, "SET a 1", f"SET b {'b' * 200}")
+            writer.send_all("WATCH a", script, "SET a 1")
+            nodes.advance(0.01)
+            filler.send_all("WATCH b", f"SET b {'b' * 200}")
             nodes.advance(0.01)
             reader.send_all("GET x")
             nodes.advance(0.01)
             leader.resume()
             assert reader.reply() == b"old"
-            assert [writer.reply() for _ in range(4)] == [b"OK"] * 4
+            assert [writer.reply() for _ in range(3)] == [b"OK"] * 3
+            assert [filler.reply() for _ in range(2)] == [b"OK"] * 2

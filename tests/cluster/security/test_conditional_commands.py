@@ -65,7 +65,7 @@ def test_a_restricted_user_waits_for_as_many_round_trips_as_default(place: str) 
             assert [round_trips(each, unit) for each in clients] == [1, 1], unit
 
 
-@pytest.mark.parametrize("place", ["leader", "follower", "cluster"])
+@pytest.mark.parametrize("place", ["leader", "follower", "cluster", "reconnected-follower"])
 def test_a_node_that_missed_a_change_runs_nothing_for_the_old_login(place: str) -> None:
     """The new bob has the same permissions, so checking the rules again would not be enough."""
     local = ["PUBLISH a b", "EXEC", f"EVALSHA {SHA} 0", "DBSIZE"]
@@ -87,6 +87,8 @@ def test_a_node_that_missed_a_change_runs_nothing_for_the_old_login(place: str) 
             client.send_all(*unit.replace("KEY", key).split(";"))
         lost_ms = clock() - paused_ms  # as in a virtual machine, so the node notices nothing
         node.machine.monotonic_ms = lambda: clock() - lost_ms
+        if place == "reconnected-follower":  # its writes reach the leader before it sees the change
+            nodes.heal(settle=False)
         node.resume()
         nodes.advance(0.01)
         nodes.heal()
