@@ -81,11 +81,23 @@ def test_a_write_that_needs_a_lost_value_is_not_logged(server: ServerProcess) ->
         assert client.call("MGET", "key", "other") == [b"<value>", b"intact"]
 
 
-@pytest.mark.parametrize("lines", ["DEL key|RPUSH key a", "MULTI|DEL key|RPUSH key a|EXEC"])
+@pytest.mark.parametrize(
+    "lines",
+    [
+        "DEL key|RPUSH key a",
+        "MULTI|DEL key|RPUSH key a|EXEC",
+        "MULTI|DEL key|EXEC|RPUSH key a",
+        "FLUSHDB|RPUSH key a",
+        "FLUSHALL|RPUSH key a",
+    ],
+)
 def test_a_lost_key_can_be_deleted_and_used_in_one_request(server, lines) -> None:
     restart_damaged(server)
     with Client(server.port) as client:
         assert client.pipeline(*lines.split("|"))[-1] in (1, [1, 1])
+    server.kill()
+    server.start()
+    assert server.ask(b"LPOP key") == b"$1\r\na\r\n"
 
 
 def test_a_replay_that_needs_a_lost_value_presents_no_wrong_one(server: ServerProcess) -> None:

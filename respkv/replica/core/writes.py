@@ -305,8 +305,11 @@ class WritePath(ReadPath):
         """Check one write for lost values and for disk space; return False if it is refused or waits."""
         storage, proposals, serial = self._storage, self.proposals, client.batch_serial
         loss = self._loss_in(calls)
+        may_wait = not self._is_within_pipeline(client)
+        if loss is not None and not may_wait:
+            loss = self._loss_in(self._writes_in_flight(client) + calls)
         if loss is not None:
-            if serial > proposals.done_serial:  # the client may have just replaced the key
+            if may_wait and serial > proposals.done_serial:  # the client may have replaced the key
                 self._apply_backpressure(
                     client, 0, 0, submit, lambda: serial <= proposals.done_serial
                 )
@@ -324,9 +327,31 @@ class WritePath(ReadPath):
             self.answer(client, refusal_of(argv, NO_ROOM % (size >> 10, storage.room_bytes >> 10)))
         return False
 
+    def _is_within_pipeline(self, client: Client) -> bool:
+        """Return whether a wait would divide a short pipeline."""
+        is_in_batch = client.batch_serial == self.proposals.current.serial
+        return is_in_batch and _short_pipeline(client) is not None
+
+    def _writes_in_flight(self, client: Client) -> list[Call]:
+        calls: list[Call] = []
+        for batch in [*self.proposals.sealed, self.proposals.current]:
+            for owner, handler, argvs, db, kind, _ in batch.items:
+                if owner is client and kind == LOGGED:
+                    calls += [(db, resolve_logged(argv), argv) for argv in argvs]
+                elif owner is client and isinstance(handler, Transaction) and not handler.watches:
+                    calls += self._calls_of(handler, db)
+        return calls
+
     def _loss_in(self, calls: list[Call]) -> CommandError | None:
         replaced: dict[int, set[bytes]] = {}
+        flushed: set[int] = set()
         for db, command, argv in calls:
+            if command.name == b"FLUSHALL":
+                break
+            if command.name == b"FLUSHDB":
+                flushed.add(db)
+            if db in flushed:
+                continue
             database = self.keyspace.databases[db]
             if database.has_lost_keys():
                 loss = refusal_for_loss(database, command, argv, replaced.setdefault(db, set()))
@@ -396,7 +421,7 @@ class WritePath(ReadPath):
     def _must_wait(self, client: Client, size: int, in_flight: int, room: int) -> bool:
         """Return whether a write that fits by itself must wait for those in flight."""
         proposals = self.proposals
-        if _short_pipeline(client) is not None and client.batch_serial == proposals.current.serial:
+        if self._is_within_pipeline(client):
             return size + in_flight > room
         if self._awaited_serial > proposals.done_serial:  # or smaller ones could starve that write
             return True

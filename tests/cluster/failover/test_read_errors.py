@@ -7,6 +7,7 @@ import pytest
 
 from respkv.node.clients.internal_client import InternalClient
 from tests.cluster.failover.test_damaged_data import DATA, KEY, count, paths, save, set_cache
+from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedNode, SimulatedReplicatedCluster
 
 
@@ -103,3 +104,18 @@ def test_a_leader_survives_a_read_error_in_a_peers_scan(cluster):
     cluster.advance(0.2)
     assert replies[0].text.startswith(b"TRYAGAIN ")
     assert leader.is_running
+
+
+def test_a_write_to_an_unreadable_key_does_not_divide_its_pipeline(cluster):
+    leader = cluster.leader()
+    first, second = InlineClient(leader), InlineClient(leader)
+    fail_reads([leader], errno.EIO)
+    for follower in cluster.followers():
+        follower.hang_disk(0.1)
+    first.send_all("INCR count", f"APPEND {KEY.decode()} !", "INCR count")
+    cluster.advance(0.02)
+    second.send_all("INCR count")
+    fail_reads([leader], 0)
+    before, refusal, after = [first.reply() for _ in range(3)]
+    assert (before, after, second.reply()) == (1, 2, 3)
+    assert refusal.startswith("TRYAGAIN ")
