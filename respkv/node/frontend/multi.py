@@ -253,7 +253,7 @@ class Multi:
         if router.holds_exec(session, transaction, argv):
             return
         if self._node.environment.cross_slot:
-            if session.barriers:  # its WATCH may be in flight
+            if self._has_watched and session.barriers:  # its WATCH may be in flight
                 session.hold(partial(self._count_if_cross_slot, transaction))
             else:
                 self._count_if_cross_slot(transaction)

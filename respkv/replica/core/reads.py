@@ -222,6 +222,8 @@ class ReadPath(ReplicaBase):
 
     def answer_with_batch(self, client: Client) -> None:
         """Make the client's next reply an item of the current batch, which its next write joins."""
+        if client.pipeline is not None and client.pipeline.refusal:
+            return
         if client.barriers:
             client.hold(partial(self.answer_with_batch, client))
         elif not (self.redirects or self.refusals.flags):

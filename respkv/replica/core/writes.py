@@ -76,7 +76,7 @@ class WritePath(ReadPath):
 
     def submit_write(self, client: Client, command: Command, argvs: list[Argv], raw: bytes) -> None:
         """Queue a run of a command that may change the keyspace; `raw` is its RESP form."""
-        if client.barriers and not self._batch_waiting_reads(client):
+        if client.barriers and not self._passes_barriers(client, command.flags):
             hold_write(self, client, partial(self.submit_write, client, command, argvs, raw))
             return
         if self.redirects:
@@ -167,7 +167,7 @@ class WritePath(ReadPath):
         if not raws and not transaction.is_speculative:
             self._submit_read(client, transaction, [argv])
             return
-        if client.barriers and not self._batch_waiting_reads(client):
+        if client.barriers and not self._passes_barriers(client, WRITE):
             submit = partial(self.submit_transaction, client, transaction, raws, argv, changes_db)
             hold_write(self, client, submit)
             return
@@ -244,6 +244,16 @@ class WritePath(ReadPath):
 
     def _log_deferred(self) -> None:
         self._blocked.log_deferred(self)
+
+    def _passes_barriers(self, client: Client, flags: int) -> bool:
+        """Return whether a write need not be held: the reads before it join it, or it is refused.
+
+        Holding a refused write would keep its pipeline's later reads out of the first one's round.
+        """
+        pipeline, refusals = _short_pipeline(client), self.refusals
+        if pipeline is not None and pipeline.refusal and flags & refusals.flags & WRITE:
+            return not refusals.exempts(flags)
+        return self._batch_waiting_reads(client)
 
     def _refuses_late(self, client: Client, argvs: list[Argv]) -> bool:
         if not must_drop(client, client.waited_ms, limit_ms(self)):

@@ -257,3 +257,31 @@ def test_a_read_stays_with_a_deletion_while_memory_is_full() -> None:
             for client in clients:
                 client.send_all(f"GET {token}", f"DEL {token}")
             assert [client.replies(2)[0] for client in clients].count(b"user") == 1
+
+
+@pytest.mark.parametrize(
+    "write",
+    [
+        "SET {t}a 1",
+        "MULTI|SET {t}a 1|EXEC",
+        "PUBLISH news x|SET {t}a 1",
+        "RESPKV.ONCE me 1 SET {t}a 1",
+        "EVAL redis.call(KEYS[1],1) 1 INCR",
+    ],
+)
+def test_reads_see_one_state_although_a_write_between_them_is_refused(write: str) -> None:
+    """The follower's disk has room again before the first read is confirmed."""
+    shape = [GET, *write.split("|"), GET]
+    with placed("follower") as place:
+        cluster, leader, disk = place.cluster, place.cluster.leader(), place.node.machine.disk
+        client, capacity = place.node.raw_client(), disk.capacity
+        with rivals(Placement(cluster, leader, [leader]), INCR.split()):
+            disk.capacity = disk.used + 1000
+            cluster.advance(0.2)
+            cluster.stall(place.node, leader, 0.3)
+            client.send_all(*shape)
+            cluster.advance(0.01)
+            disk.capacity = capacity
+            replies = client.replies(len(shape))
+        assert "MISCONF" in str(replies[-2])
+        assert_not_interleaved(shape, replies)
