@@ -3,7 +3,8 @@
 `python -m tests.planted_bugs` prints a table, and fails if a bug is not caught within the seeds
 that CI runs. A single catch may be luck: `--catches 3` continues until three seeds have failed.
 A run that fails with an AttributeError, NameError, TypeError or ImportError is not a catch: the
-bug is listed as INVALID, because its replacement text is probably out of date.
+bug is listed as INVALID, because its replacement text is probably out of date. So is a bug
+whose seed also fails without it.
 """
 
 import argparse
@@ -15,6 +16,7 @@ import sys
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
+from functools import cache
 from pathlib import Path
 
 from tests.harness.reports import write_report
@@ -73,11 +75,12 @@ def find_catches(bug: PlantedBug, seeds: int, catches: int) -> list[Catch]:
     Raises:
         InvalidBug: the run failed for another reason than the bug.
     """
+    simulation = GRAY if bug.scenario else bug.simulation
     if bug.test:
         command = ["pytest", "-qx", "-p", "no:cacheprovider", "--hypothesis-profile", "unshrunk"]
         command.append(bug.test)
     else:
-        command = [*(GRAY if bug.scenario else bug.simulation).split(), "--jobs", "1"]
+        command = [*simulation.split(), "--jobs", "1"]
         command += ["--seeds", f"1..{seeds}", "--failures", f"{catches}"]
         if bug.scenario:
             command += ["--scenario", bug.scenario]
@@ -104,8 +107,22 @@ def find_catches(bug: PlantedBug, seeds: int, catches: int) -> list[Catch]:
         raise InvalidBug(f"'{bug.name}': {command[0]} exited with {run.returncode}: {output}")
     if bug.test:
         return [(1, symptom) for symptom in re.findall(r"^E +(.*)", run.stdout, re.MULTILINE)[:1]]
-    found = re.findall(r"^seed=(\d+) .*\n  (.*)", run.stdout, re.MULTILINE)
+    found = _failures(run.stdout)
+    for seed, _ in found:
+        if _fails_without_a_bug(simulation, seed):
+            raise InvalidBug(f"'{bug.name}': seed {seed} of {simulation} also fails without it")
+    return found
+
+
+def _failures(output: str) -> list[Catch]:
+    found = re.findall(r"^seed=(\d+) .*\n  (.*)", output, re.MULTILINE)
     return [(int(seed), symptom) for seed, symptom in found]
+
+
+@cache
+def _fails_without_a_bug(simulation: str, seed: int) -> bool:
+    options = "--jobs", "1", "--seeds", f"{seed}..{seed}"
+    return bool(_failures(run_python(str(ROOT), "-m", *simulation.split(), *options).stdout))
 
 
 def seeds_tried(bug: PlantedBug, last: int) -> int:

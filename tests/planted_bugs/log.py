@@ -129,7 +129,8 @@ BUGS = [
             "if written is not None and written.index >= ready.entries[0].index:",
             "if False:",
         ),
-        profile="amnesia",
+        test="tests/consensus/test_pipelining.py::"
+        "test_a_sync_of_entries_that_were_replaced_proves_nothing",
     ),
     PlantedBug(
         "small batch acknowledged before fsync",

@@ -31,7 +31,7 @@ BUGS = [
                 "if False:\n                continue",
             ),
         ],
-        profile="amnesia",
+        test="tests/cluster/failover/test_delayed_forwards.py",
     ),
     PlantedBug(
         "WATCH evaluated at proposal",
@@ -131,7 +131,7 @@ BUGS = [
         [
             (
                 """\
-        if client.barriers and not self._batch_waiting_reads(client):
+        if client.barriers and not self._passes_barriers(client, command.flags):
             hold_write(self, client, partial(self.submit_write, client, command, argvs, raw))
             return
 """,
