@@ -13,7 +13,8 @@ BUGS = [
         "in-flight blocking call is not cancelled",
         "replica/core/blocking.py",
         [("replica.log_internal(self._cancel_command, call.token, reason)", "pass")],
-        share="waiting",
+        test="tests/cluster/failover/test_gone_consumers.py::"
+        "test_a_client_that_closes_before_its_call_commits",
     ),
     PlantedBug(
         "blocked call served after its timeout",
