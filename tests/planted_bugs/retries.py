@@ -90,7 +90,8 @@ BUGS = [
         "admission: the oldest writers get no share",
         "node/admission/queue.py",
         [("self._take(self._waiting, self._oldest_credit, chosen)", "0")],
-        simulation="tests overload",
+        test="tests/node/admission/test_queue.py::"
+        "test_the_oldest_get_a_share_while_the_newest_go_first",
     ),
     PlantedBug(
         "admission: a closed client loses its place",

@@ -55,6 +55,16 @@ def test_the_newest_go_first_only_while_clients_give_up(one_gives_up):
         assert [each.replies(2) for each in clients] == expected[:: -1 if one_gives_up else 1]
 
 
+def test_the_oldest_get_a_share_while_the_newest_go_first():
+    with faulty(SimulatedServer) as (cluster, _):
+        node = cluster.leader()
+        fall_behind(cluster, node, 0.5)
+        gives_up, *clients = [enqueue(cluster, node, *["INCR n"] * 30) for _ in range(60)]
+        gives_up.close()
+        counts = [each.replies(30)[0] for each in clients]
+        assert counts[-1] < counts[0] < counts[len(counts) // 2]
+
+
 def test_waiting_writers_get_busy_behind_a_long_script():
     with faulty(SimulatedServer, "--busy-reply-threshold", "200") as (cluster, _):
         node = cluster.leader()
