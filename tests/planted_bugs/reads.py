@@ -56,7 +56,7 @@ BUGS = [
         "follower read before the read index is applied",
         "replica/core/read_index_queue.py",
         [("confirmed.read_index = read_index", "confirmed.read_index = 0")],
-        test="tests/cluster/failover/test_stale_reads.py",
+        test="tests/node/replicated/test_stale_reads.py",
     ),
     PlantedBug(
         "round confirms a read that arrived later",

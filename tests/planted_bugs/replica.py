@@ -31,7 +31,7 @@ BUGS = [
                 "if False:\n                continue",
             ),
         ],
-        test="tests/cluster/failover/test_delayed_forwards.py",
+        test="tests/node/replicated/test_delayed_forwards.py",
     ),
     PlantedBug(
         "WATCH evaluated at proposal",
