@@ -85,8 +85,8 @@ def smove(keyspace: Keyspace, argv: Argv) -> int:
     source = lookup_set(keyspace, key)
     if source is None:
         return 0
-    destination = lookup_set(keyspace, new_key)
-    if source is destination:
+    lookup_set(keyspace, new_key)  # checks its type
+    if new_key == key:  # two lookups of a flat value can return different objects
         return int(source.contains(member))
     if not source.remove(member):
         return 0

@@ -10,7 +10,7 @@ from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from respkv.keyspace.types.encoding_limits import Limits
 from tests.commands.recorded import COMMANDS
 from tests.commands.reference import Argv, Ours, split
-from tests.keyspace.forms import change_forms
+from tests.keyspace.forms import change_forms, flatten_some
 
 NOW_MS = 1_798_000_000_000
 PACKED_BYTES_MAX = 400
@@ -170,6 +170,15 @@ def test_a_list_that_gets_hot_while_it_rotates_stays_whole(reads: int) -> None:
     ours = Timeless()
     ours.run(";".join(["RPUSH k a", *["LLEN k"] * reads, *["RPOPLPUSH k k"] * 100]))
     assert ours.call(split("LRANGE k 0 -1")) == b"*1\r\n$1\r\na\r\n"
+
+
+def test_a_move_within_a_flat_set_changes_nothing() -> None:
+    ours = Timeless()
+    ours.run("SADD k a b c; EXPIRE k 100")
+    assert flatten_some(ours.keyspace, lambda: True)
+    before = state_digest(ours.keyspace)
+    assert ours.call(split("SMOVE k k a")) == b":1\r\n"
+    assert state_digest(ours.keyspace) == before
 
 
 def test_a_value_that_has_become_small_is_packed() -> None:
