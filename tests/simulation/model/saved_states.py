@@ -5,6 +5,7 @@ from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import NoNode
 from respkv.keyspace.slots import SLOTS, slot_of
+from respkv.keyspace.snapshots.feed_streams import own_names
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from respkv.log.snapshot import (
     CHECKPOINT_PREFIX,
@@ -47,7 +48,11 @@ class Replay:
                 self._split(keyspace, entry, self.children[entry.index])
             else:
                 apply_entry(keyspace, entry)
+            # A split invalidates the feed's former names, which are no keys, for tracking clients.
+            names = own_names(keyspace) if keyspace.has_feed else []
             for key in keyspace.local.changed:
+                if key in names and not keyspace.databases[0].contains(key):
+                    continue
                 if isinstance(key, bytes) and slot_of(key) not in self._slots:
                     raise Violation(f"partition {self.partition} writes the foreign key {key!r}")
             if entry.index in self.digests and self.digests[entry.index] != state_digest(keyspace):
