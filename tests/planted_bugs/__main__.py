@@ -122,7 +122,7 @@ def _failures(output: str) -> list[Catch]:
 @cache
 def _fails_without_a_bug(simulation: str, seed: int) -> bool:
     options = "--jobs", "1", "--seeds", f"{seed}..{seed}"
-    return bool(_failures(run_python(str(ROOT), "-m", *simulation.split(), *options).stdout))
+    return run_python(str(ROOT), "-m", *simulation.split(), *options).returncode != 0
 
 
 def seeds_tried(bug: PlantedBug, last: int) -> int:
