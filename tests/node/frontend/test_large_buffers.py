@@ -41,7 +41,15 @@ def info(server):
 
 
 def wait_for_unread_output(server):
-    wait_until(lambda: info(server)["mem_clients_normal"] > 4 << 20)
+    """Wait until the output stands still. How much of it the kernel has taken by then varies."""
+    sizes = []
+
+    def is_stalled():
+        sizes.append(max(int(each["omem"]) for each in client.client_list()))
+        return sizes[-1] > 0 and sizes[-20:] == [sizes[-1]] * 20
+
+    with redis.Redis(port=server.port) as client:
+        wait_until(is_stalled)
 
 
 @contextlib.contextmanager
