@@ -26,7 +26,8 @@ _WORKLOADS = f"--workloads '{','.join(WORKLOADS)}'"
 _APPLICATIONS = f"{_PEERS} {_WORKLOADS} --log-share 0.25 --minutes 3"
 # What follows `python -m bench --only`, by folder of bench/results
 RUNS = {
-    "lost-writes": f"lost-writes {_VALKEY}",
+    # Election timeouts are random, so the pause needs more rounds.
+    "lost-writes": "lost-writes --builds 'valkey-server,respkv compiled' --rounds 9",
     "zones": f"latency --rtt-ms 1 --sync-ms 1.5 {_PEERS}",
     "backlog": f"backlog {_PEERS} --keys {BACKLOG_JOBS}",
     "applications": f"applications {_APPLICATIONS}",
