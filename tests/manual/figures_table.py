@@ -9,7 +9,6 @@ A row gives a figure of a stored run a label for readers. `python -m bench.publi
 import argparse
 import functools
 import json
-import re
 import statistics
 import sys
 from collections.abc import Callable, Iterable, Sequence
@@ -34,7 +33,6 @@ PLOTS: Final = ROOT / "docs" / "performance"
 RESULTS: Final = ROOT / "bench" / "results"
 END: Final = "<!-- end -->"
 ROUNDS_MIN: Final = 3
-FIXED_CACHE_BYTES: Final = 128 << 20  # the default of 0.5.0, whose results record no size
 ALWAYS: Final = "`appendfsync always`"
 EVERYSEC: Final = "`appendfsync everysec`"
 BY_MODE: Final = f"{EVERYSEC} when standalone, otherwise `always`"
@@ -435,8 +433,8 @@ TABLES: Final = {
                 "longest lag of `backup follow` under pipelined SETs, s": "backup follow, one node: longest lag",
                 "`restore` of 1,000,000 keys and as many writes, s": "restore of 1,000,000 keys and writes, one node",
                 "`import` of a file, strings/s": "import of 1,000,000 strings, one node",
-                "cut-over of a live import at 20,000 writes/s, s": "live import at 20,000 writes/s: cut-over without the comparison",
-                "its comparison, keys/s": "live import at 20,000 writes/s: comparison",
+                "cut-over of a live import at 20,000 writes/s, without the comparison, s": "live import at 20,000 writes/s: cut-over without the comparison",
+                "that comparison, during which writes stay paused, keys/s": "live import at 20,000 writes/s: comparison",
             },
         ),
     ),
@@ -458,20 +456,18 @@ def _runs(table: Table) -> list[str]:
     return list(dict.fromkeys(cell.run for cells in table.rows.values() for cell in cells))
 
 
-def _origin(run: str) -> str:
-    """Return the version that a run measured, and the size of its cache."""
-    about, figures = _results(run)["about"], _results(run)["figures"]
-    if about["version"] == "0.5.0":
-        options = re.findall(r"--cache-memory (\d+)kb", str([each["commands"] for each in figures]))
-        sizes = [int(options[0]) << 10 if options else FIXED_CACHE_BYTES]
-    else:
-        sizes = about[CACHE_SIZES]
+def _version(table: Table) -> str:
+    return " and ".join(sorted({_results(run)["about"]["version"] for run in _runs(table)}))
+
+
+def _cache(run: str) -> str:
+    sizes = _results(run)["about"][CACHE_SIZES]
     shown = dict.fromkeys(f"{size / 2**20:,.0f}" for size in (min(sizes), max(sizes)))
-    return f"{about['version']}, cache of {' to '.join(shown)} MiB"
+    return f"{' to '.join(shown)} MiB"
 
 
 def _with_winner(row: Sequence[Cell | Ratio]) -> list[str]:
-    """Return a row's numbers with the best in bold, and then its origin."""
+    """Return a row's numbers with the best in bold, and then the size of respkv's cache."""
     cells = {cell.build: cell for cell in row if isinstance(cell, Cell)}
     own = cells[COMPILED]
     better = max if Figure(own.figure, own.stored()["unit"]).is_higher_better else min
@@ -480,24 +476,24 @@ def _with_winner(row: Sequence[Cell | Ratio]) -> list[str]:
         _number(cells[build].median()) if build in cells else "not run"
         for build in (COMPILED, REDIS, VALKEY)
     ]
-    return [*(f"**{text}**" if text == best else text for text in texts), _origin(own.run)]
+    return [*(f"**{text}**" if text == best else text for text in texts), _cache(own.run)]
 
 
 def _caption(table: Table) -> str:
     if table.marks_winners:
-        return f"Release build, {table.settings}."
+        return f"Release build of {_version(table)}; {table.settings}."
     reports: dict[str, list[str]] = {}
     folder = "bench/results" if table.page == README else "../bench/results"
     for run in _runs(table):
-        reports.setdefault(_origin(run), []).append(f"[{run}]({folder}/{run}/report.md)")
-    origins = [f"{origin} ({', '.join(links)})" for origin, links in reports.items()]
-    return f"Release build of {', and of '.join(origins)}; {table.settings}."
+        reports.setdefault(_cache(run), []).append(f"[{run}]({folder}/{run}/report.md)")
+    caches = [f"{cache} ({', '.join(links)})" for cache, links in reports.items()]
+    return f"Release build of {_version(table)}, cache of {' or '.join(caches)}; {table.settings}."
 
 
 def markdown(name: str) -> str:
     """Return a table with its plot and its sources."""
     table = TABLES[name]
-    columns = [*table.columns, "respkv's version"] if table.marks_winners else table.columns
+    columns = [*table.columns, "respkv's cache"] if table.marks_winners else table.columns
     lines = [f"| {' | '.join(columns)} |", f"|---|{'--:|' * (len(columns) - 1)}"]
     for label, cells in table.rows.items():
         texts = (
