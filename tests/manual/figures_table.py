@@ -272,6 +272,7 @@ TABLES: Final = {
             "three nodes, overload and retries (no WAIT): timely replies, % of capacity": _overload(
                 "retry-storm"
             ),
+            "the same from a pool of open connections": _overload("pooled-storm"),
             "three zones, 300 SETs/s: median, ms": _compared("zones", "300 SETs/s: median"),
             "three zones, 3,000 SETs/s: median, ms": _compared("zones", "3,000 SETs/s: median"),
             "the same: p99, ms": _compared("zones", "3,000 SETs/s: p99"),
