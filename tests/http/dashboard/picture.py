@@ -27,6 +27,6 @@ def main() -> None:
             page.wait_for_timeout(25_000)
             expect(page.get_by_role("heading", level=1)).to_have_text("Healthy")
             page.get_by_label("Chart: Write latency").hover(position={"x": 260, "y": 50})
-            charts = region(page, "Charts").bounding_box()
-            clip = {**SIZE, "x": 0, "y": 0, "height": charts["y"] + charts["height"] + 18}
+            last = region(page, "Charts").locator(".card", has_text="Fsync time").bounding_box()
+            clip = {**SIZE, "x": 0, "y": 0, "height": last["y"] + last["height"] + 18}
             page.screenshot(path=DOCS / "dashboard.png", clip=clip)
