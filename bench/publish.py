@@ -1,6 +1,6 @@
 """`python -m bench.publish`: measures every figure of the README and the manual, and writes them.
 
-It takes about an hour after the builds, on a machine that does nothing else. Name runs to repeat
+It takes over an hour after the builds, on a machine that does nothing else. Name runs to repeat
 only those.
 """
 
