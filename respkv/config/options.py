@@ -601,6 +601,14 @@ _OPTIONS: Final = (
         "milliseconds a command waits for a leader before it fails",
     ),
     Option(
+        "late-write-ms",
+        "1000",
+        parsers.number(0, 3_600_000),
+        True,
+        "milliseconds a write may wait at a node that is frozen or without a leader, before it is "
+        "dropped if its client has closed; 0: a close never drops a write",
+    ),
+    Option(
         "read-consistency",
         "readindex",
         parsers.one_of("readindex", "lease"),
