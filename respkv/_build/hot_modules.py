@@ -82,7 +82,7 @@ MODULES = {
     "node/runtime/": ("asyncio_runtime", "fsync", "fsync_process", "no_peers", "node_runtime"),
     "node/stats/": ("counters",),
     "replica/": (
-        *("batch", "client", "cluster_time", "delays", "log_writer"),
+        *("batch", "client", "cluster_time", "log_writer", "outages", "peer_clocks"),
         *("maxmemory", "node_storage", "pipeline", "prefetch", "principal", "replica", "runtime"),
     ),
     "replica/admission/": ("cost", "disk", "memory", "refusals"),

@@ -14,6 +14,7 @@ from respkv.cli.connection_options import (
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.suggestions import unknown_option
 from respkv.cluster.info_parser import parse_info
+from respkv.network.backlog_probe import is_backlogged
 from respkv.node.host.container_address import recorded_options
 from respkv.remote.client import Refused, RespClient, Unreachable
 from respkv.remote.refusals import is_leaderless
@@ -167,6 +168,10 @@ def _health(options: _Options) -> tuple[bool, str]:
     Deployments use the plain `healthcheck` as their liveness probe, so it must not fail for a
     condition that a restart cannot fix, such as a lost quorum or a full disk.
     """
+    if options.check != "--ready" and is_backlogged(
+        options.host, options.port, min(2.0, options.timeout)
+    ):
+        return True, "alive, but busy: new connections wait to be accepted"
     if verdict := _health_without_login(options):
         return verdict
     is_loaded, reply = _ping(options)

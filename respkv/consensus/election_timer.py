@@ -25,7 +25,7 @@ class ElectionTimer:
     def __init__(self, rng: Rng, promised: bool) -> None:
         self.timeout_ticks = ELECTION_TIMEOUT_TICKS
         self._rng = rng
-        self._elapsed_ticks = 0
+        self.elapsed_ticks = 0
         self._due_ticks = 0
         self._is_leaderless = True
         self._since_promise_ticks = 0 if promised else PROMISE_TICKS
@@ -39,23 +39,23 @@ class ElectionTimer:
 
     def tick(self) -> None:
         """Advance the timer by one heartbeat interval."""
-        self._elapsed_ticks += 1
+        self.elapsed_ticks += 1
         self._since_promise_ticks += 1
 
     def restart(self) -> None:
         """Start counting from zero, with the same timeout."""
-        self._elapsed_ticks = 0
+        self.elapsed_ticks = 0
 
     def draw(self, leaderless: bool = False) -> None:
         """Restart with a new random timeout, which avoids split votes."""
-        self._elapsed_ticks = 0
+        self.elapsed_ticks = 0
         self._is_leaderless = leaderless
         shortest = ELECTION_TIMEOUT_TICKS if leaderless else self.timeout_ticks
         self._due_ticks = shortest + self._rng.below(shortest + 1)
 
     def expire_soon(self, rank: int) -> None:
         """Make the timer expire soon, two ticks later for each `rank`; promises still apply."""
-        self._elapsed_ticks = self.timeout_ticks
+        self.elapsed_ticks = self.timeout_ticks
         self._due_ticks = self.timeout_ticks + 1 + 2 * rank
 
     def promise(self) -> None:
@@ -68,8 +68,8 @@ class ElectionTimer:
 
     def is_within_timeout(self) -> bool:
         """Return whether less than the election timeout has passed since the last restart."""
-        return self._elapsed_ticks < self.timeout_ticks
+        return self.elapsed_ticks < self.timeout_ticks
 
     def is_due(self) -> bool:
         """Return whether the timer has expired and no lease promise forbids campaigning."""
-        return self._elapsed_ticks >= self._due_ticks and not self.has_promised()
+        return self.elapsed_ticks >= self._due_ticks and not self.has_promised()

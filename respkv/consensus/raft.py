@@ -272,6 +272,10 @@ class Raft:
                 busy = True
         return busy
 
+    def silent_ticks(self) -> int:
+        """Return for how long a follower has not heard from its leader; 0 on a leader."""
+        return 0 if self.role == LEADER else self._timer.elapsed_ticks
+
     def heartbeats(self) -> list[Message]:
         """Return a heartbeat for each follower: all that a leader may send while it `is_held`."""
         return [self._heartbeat(*item) for item in self._followers.progress.items()]

@@ -9,7 +9,7 @@ import stat
 from collections.abc import Callable
 from typing import Final
 
-from respkv.network.acceptor import Diverter, SocketAcceptor
+from respkv.network.acceptor import AcceptLimit, SocketAcceptor
 from respkv.system import system
 
 WILDCARD_HOSTS: Final = {"*": "0.0.0.0", "::*": "::"}
@@ -24,9 +24,9 @@ class ListeningPorts:
         factory: Callable[[], asyncio.BaseProtocol],
         options: str,
         backlog: int = 100,
-        diverts: Diverter | None = None,
+        limit: AcceptLimit | None = None,
     ) -> None:
-        self._diverts = diverts
+        self._limit = limit
         self._factory = factory
         self._options = options  # the options that set the address, for error messages
         self._backlog = backlog
@@ -98,7 +98,7 @@ class ListeningPorts:
 
     def _serve(self, sockets: list[socket.socket]) -> None:
         self._sockets = sockets
-        self._servers = [SocketAcceptor(opened, self._factory, self._diverts) for opened in sockets]
+        self._servers = [SocketAcceptor(opened, self._factory, self._limit) for opened in sockets]
 
 
 def check_can_listen(address: str, port: int, options: str) -> None:

@@ -25,6 +25,7 @@ from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.network.peer.fault_hook import FaultHook
 from respkv.node.acl.access_control import AccessControl
 from respkv.node.acl.conditional import ConditionalCommands
+from respkv.node.admission.connections import ConnectionGrowth
 from respkv.node.admission.queue import AdmissionQueue
 from respkv.node.backup.service import BackupService
 from respkv.node.clients.gaps import Gaps
@@ -63,8 +64,8 @@ from respkv.node.stats.slowlog import SlowCommandRecorder
 from respkv.replica.client import Client
 from respkv.replica.cluster_time import ClusterTime
 from respkv.replica.core.base import internal_command
-from respkv.replica.delays import LATE_MS
 from respkv.replica.maxmemory import MemoryGuard
+from respkv.replica.outages import LATE_MS
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.scripts.cache import ScriptCache
@@ -125,7 +126,7 @@ class Node:
         self.run_id = run_id
         self.clients: dict[int, Session] = {}
         self.stats = NodeStats()
-        self.client_memory = ClientMemory(self.clients, self._count_eviction)
+        self.client_memory = ClientMemory(self.clients, memory_limit.has_free, self._count_eviction)
         self.loaded_keys = 0  # at startup
         self.cache_advice_bytes = 0  # a `cache-memory` to try; see `cache_watch.py`
         self.write_refusal = b""  # the error for writes while the disk or the WAL is full
@@ -153,7 +154,7 @@ class Node:
         self.environment = NodeEnvironment(self.command_stats, self)
         self.slow_calls = SlowCommandRecorder(config, runtime.now_ms, self.command_stats)
         self.monitors = Monitors(self._monitors_changed)
-        self.pause = Pause(loop, runtime.now_ms, self._pause_changed)
+        self.pause = Pause(loop, runtime.now_ms, self._pause_changed, lambda: runtime.delayed_ms)
         self.sharding_pause = Pause(loop, runtime.now_ms, self.update_guard)  # for one commit
         self.stalls = Stalls(runtime, self.clients)
         self.transfer_pause = Pause(loop, runtime.monotonic_ms, self.update_guard)
@@ -211,7 +212,8 @@ class Node:
         self.admission = AdmissionQueue(
             runtime, self.replicas, self.memory, self.command_stats, self._is_paused
         )
-        runtime.on_behind = self.admission.note_behind
+        self.connection_growth = ConnectionGrowth(runtime, self.admission, self.stalls)
+        runtime.on_behind, runtime.check_stall = self.admission.note_behind, self.check_stall
         self.backups = BackupService(config, runtime, self.replicas, self.snapshot_managers)
         self.checkpoints = CheckpointScheduler(config, runtime, self.snapshot_managers)
         runtime.notifier = Notifier(
@@ -329,9 +331,12 @@ class Node:
                 client.peer,
             )
 
-    def check_stall(self) -> int:
+    def check_stall(self) -> None:
         """See `Stalls.check`. While a standalone server stalls, no write overtakes another."""
-        return self.stalls.check(self.cluster is not None and not self.loading)
+        if self.cluster is None:
+            self.runtime.awake_ms = self.runtime.monotonic_ms()
+        else:
+            self.stalls.check(self.replicas)
 
     def end_blocking(self, client: Session) -> None:
         """Cancel the blocked call of a closed or half-closed client, so that it pops nothing."""
@@ -502,6 +507,7 @@ class Node:
         self.bulk_bytes_max: int = config["proto-max-bulk-len"]
         failover_ms = config["cluster-hold-ms"] + 2 * config["cluster-election-timeout-ms"]
         self.runtime.late_ms = max(LATE_MS, failover_ms)
+        self.runtime.delayed_ms = config["late-write-ms"] or 1 << 60
         self.slow_calls.config_changed()
         larger = config["commandlog-request-larger-than"]
         self.large_request_bytes: int = larger if larger >= 0 else 1 << 60
@@ -604,7 +610,6 @@ class Node:
         """Reset the counters, for CONFIG RESETSTAT."""
         self.alarms.acknowledge()
         self.command_stats.reset()
-        self.admission.abandoned = 0
         self.stats = NodeStats(self.stats.unknown_outcomes)
         self.scripts.evicted = 0
         for hour in self.environment.cross_slot:

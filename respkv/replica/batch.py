@@ -66,7 +66,7 @@ class Batch:
         self.since = 0.0  # arrival of the first item, by the clock of `CommandStats`
         self.began_ms = 0  # likewise, by `Runtime.awake_ms`
         self.began_work_ms = 0  # likewise, by `Runtime.clients_work_ms`
-        self.earlier_waits: dict[Client, int] | None = None  # of writes that joined it delayed
+        self.arrivals: dict[Client, int] | None = None  # of the writes that are much older
         self.has_reply_in_parts = False  # which would be encoded whole in a batch with scripts
         self.memory_bytes = 0  # of its replies and results, under a memory limit
         self.cost = 0  # estimated bytes of its commands' results; see `CostEstimator`
@@ -98,21 +98,20 @@ class Batch:
         """Whether the batch may commit: it is in this node's log, or was sent to the leader."""
         return self.state in (PROPOSED, SENT)
 
-    def note_wait(self, client: Client) -> None:
+    def note_arrival(self, client: Client) -> None:
         """Record that a write of the client has waited before it joined."""
-        if self.earlier_waits is None:
-            self.earlier_waits = {}
-        self.earlier_waits.setdefault(client, client.waited_ms)
+        if self.arrivals is None:
+            self.arrivals = {}
+        self.arrivals.setdefault(client, client.arrived_ms)
 
-    def waited_ms(self, client: Client, now_ms: int) -> int:
-        """Return how long the client's writes have waited by now."""
-        earlier = self.earlier_waits
-        return now_ms - self.began_ms + (0 if earlier is None else earlier.get(client, 0))
+    def arrived_ms(self, client: Client) -> int:
+        """Return when the client's first write reached the node."""
+        return self.began_ms if self.arrivals is None else self.arrivals.get(client, self.began_ms)
 
     def new_part(self) -> "Batch":
         """Return an empty batch for some of this one's items."""
         part = Batch(self.serial, QUEUED)
-        part.began_ms, part.earlier_waits = self.began_ms, self.earlier_waits
+        part.began_ms, part.arrivals = self.began_ms, self.arrivals
         part.began_work_ms = self.began_work_ms
         return part
 

@@ -1,7 +1,7 @@
 """A client as a replica sees it: its reply buffer and its outstanding commands."""
 
 from collections.abc import Callable
-from typing import Protocol
+from typing import Final, Protocol
 
 from respkv.errors import CommandError
 from respkv.replica.pipeline import Pipeline
@@ -9,6 +9,8 @@ from respkv.replica.principal import NODE, Principal
 from respkv.wire.reply import Reply, encode
 from respkv.wire.run import Argv
 from respkv.wire.streamed_reply import Encoded
+
+UNDATED: Final = 1 << 60  # the `arrived_ms` of a client without a socket
 
 
 class BlockedCallHandle(Protocol):
@@ -60,7 +62,7 @@ class Client:
         # may have changed them.
         self.batch_serial: int = 0
         self.barriers: int = 0
-        self.held: list[tuple[int, Pipeline | None, Callable[[], None]]] = []
+        self.held: list[tuple[int, Pipeline | None, int, Callable[[], None]]] = []
         self.reads_followers: bool = False  # READONLY: accepts stale reads from a follower
         self.pipeline: Pipeline | None = None  # of the current command; None if that came alone
         self.input_serial: int = 0  # `Runtime.inputs` when its last requests arrived; 0 if unknown
@@ -73,10 +75,8 @@ class Client:
         self.has_held_message: bool = False  # a message may wait for its commands in flight
         self.has_forwarded_message: bool = False  # one may have yet to come back from the leader
         self.written_index: int = 0  # the last applied entry with a write of this client
-        self.waited_ms: int = 0  # by the current command, if it was delayed; see `delays.py`
-        self.has_given_up: bool = False  # it closed while a write was delayed: no later one runs
-        self.advanced_ms: int = 0  # when a write last left `held`
-        self.standstill_ms: int = 0  # the longest wait for that, since `held` was last empty
+        self.arrived_ms: int = UNDATED  # when the current command reached the node, at the earliest
+        self.is_late: bool = False  # a write was refused as late, so no later command may run
 
     @property
     def is_tracking(self) -> bool:
@@ -85,11 +85,14 @@ class Client:
 
     def hold(self, submit: Callable[[], None]) -> None:
         """Defer a submission until the client has no `barriers`."""
-        self.held.append((self.db, self.pipeline, submit))
+        self.held.append((self.db, self.pipeline, self.arrived_ms, submit))
 
     def poll_closed(self) -> bool:
         """Like `has_closed`, and also true if the close has arrived but is not read yet."""
         return self.has_closed
+
+    def mark_late(self) -> None:
+        """Handle the refusal of a late write. A connection sets `is_late`, and then closes."""
 
     def keep_replies(self) -> None:
         """Make the replies so far final, so that no read of the current pipeline runs again."""

@@ -17,6 +17,7 @@ from typing import Final
 
 from respkv.clock import TimeSlice
 from respkv.commands.table import Command, resolve_logged
+from respkv.consensus.election_timer import TICK_MS
 from respkv.consensus.messages import Message
 from respkv.consensus.raft import LEADER
 from respkv.entry import COMMANDS, Entry
@@ -41,7 +42,7 @@ from respkv.replica.batch import (
 )
 from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaParts
-from respkv.replica.core.forwarding import Forwarder, refuse_lost_scripts
+from respkv.replica.core.forwarding import Forwarder, may_forward, refuse_lost_scripts
 from respkv.replica.core.late_writes import drop_late_writes
 from respkv.replica.core.message_forwarding import (
     discard_messages,
@@ -148,6 +149,7 @@ class Replica(ProposalPath):
                 self._executor.refuse_waiting(self)
             return
         has_work = self.raft.tick()
+        self._note_leader()
         # Commands may be waiting for a timeout, such as that of a failed leadership transfer.
         has_work |= self.poison.needs_bound and self.poison.find_bound(self.follows)
         if self.poison.tick() or has_work or not self.is_settled:
@@ -402,7 +404,11 @@ class Replica(ProposalPath):
         leading_term = self.raft.term if self.raft.role == LEADER else 0
         if leading_term == self.leading_term:
             return
+        self.runtime.notice_stall()
+        if self.leading_term:
+            self.outages.end_term(self.runtime.monotonic_ms())
         self.leading_term, self._fence_index = leading_term, 0
+        self._note_leader()
         if leading_term:
             self.log_clock.begin_term()
             self.proposals.begin_leading()
@@ -424,9 +430,15 @@ class Replica(ProposalPath):
             if not raft.leader_id and self._known_leader[0]:
                 self._without_leader_since_ms = self.runtime.monotonic_ms()
             self._known_leader = (raft.leader_id, raft.term)
+            self._note_leader()
             if self.leading_term == 0:
                 self._move_reads_to_batch()  # their ReadIndex request went to the old leader
             self.peers.leader_changed(raft.leader_id, raft.term)
+
+    def _note_leader(self) -> None:
+        now_ms = self.runtime.monotonic_ms()
+        heard_ms = now_ms - self.raft.silent_ticks() * TICK_MS
+        self.outages.note_leader(self.leads or may_forward(self), heard_ms, now_ms)
 
     def _advance_log_clock(self) -> None:
         raft = self.raft
@@ -802,10 +814,13 @@ class Replica(ProposalPath):
             batch.requeue()
             if batch.origin is not None or batch.is_abandoned:
                 batch.items, batch.origin = [], None
+            if batch.items:
+                self.outages.add(batch.began_ms, self.runtime.monotonic_ms())
             self._blocked.withdraw_cancelled(self, batch)
             if batch.may_have_crashed_leader:
                 refuse_lost_scripts(self.proposals, batch)
             self.proposals.has_unproposed = True
+        self._note_leader()
         if self.proposals.has_older_term:  # a follower does this when it forwards
             drop_late_writes(self, self.proposals.unproposed())
         self.proposals.recheck_older_term(self.leading_term)

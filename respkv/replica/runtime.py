@@ -11,8 +11,9 @@ from respkv.clock import Clock, Rng
 from respkv.consensus.messages import Message
 from respkv.keyspace.local import Change
 from respkv.replica.client import Client
-from respkv.replica.delays import LATE_MS, PeerClocks
 from respkv.replica.node_storage import NodeStorage
+from respkv.replica.outages import DELAYED_MS, LATE_MS, STALL_MS, Intervals
+from respkv.replica.peer_clocks import PeerClocks
 from respkv.replica.protocol.forward import Forward, ForwardAnswer
 from respkv.replica.protocol.forwarded_messages import SentMessages
 from respkv.replica.protocol.snapshot_transfer import SnapshotAck, SnapshotChunk
@@ -46,6 +47,9 @@ class Runtime(Clock):
     storage: NodeStorage
     peer_clocks: PeerClocks
     awake_ms: int = 0  # a recent `monotonic_ms`; it precedes any stall that is not noticed yet
+    check_stall: Callable[[], None]  # updates `awake_ms`, `freezes` and the replicas' outages
+    freezes: Intervals  # of the process
+    delayed_ms: int = DELAYED_MS  # `late-write-ms`
     late_ms: int = LATE_MS  # or more, if the options let a failover take longer
     clients_work_ms: int = 0  # the time that the batches of this node's clients have taken to run
     behind_ms: int = 1 << 30  # `on_behind` is called if a batch waits for more of that than this
@@ -62,6 +66,11 @@ class Runtime(Clock):
     def monotonic_us(self) -> int:
         """Like `monotonic_ms`, in microseconds."""
         raise NotImplementedError
+
+    def notice_stall(self) -> None:
+        """Record a stall that has just ended: any callback may be the first one after it."""
+        if self.fast_monotonic_ms() - self.awake_ms >= STALL_MS:
+            self.check_stall()
 
     def call_soon(self, call: Callable[[], object]) -> None:
         """Schedule a call for the next turn."""

@@ -44,12 +44,21 @@ class Linux(Posix):
     has_sync_process = True
     _wants_huge_pages = True
     _group_limit = 0
+    _schedstat = -1  # a descriptor
 
     def poll_socket(self, fd: int) -> tuple[bool, bool]:
         poll = select.poll()
         poll.register(fd, select.POLLIN | select.POLLRDHUP)
         events = dict(poll.poll(0)).get(fd, 0)
         return events != 0, events & ~select.POLLIN != 0
+
+    def runnable_ms(self) -> int:
+        with suppress(OSError):  # the kernel may lack these statistics
+            if self._schedstat < 0:
+                self._schedstat = os.open("/proc/thread-self/schedstat", os.O_RDONLY)
+            waited_ns = int(os.pread(self._schedstat, 128, 0).split()[1])
+            return super().runnable_ms() + waited_ns // 1_000_000
+        return super().runnable_ms()
 
     def allocate(self, fd: int, size: int) -> None:
         os.posix_fallocate(fd, 0, size)

@@ -36,6 +36,10 @@ class System(ABC):
 
     # --- sockets -----------------------------------------------------------------------------
 
+    def runnable_ms(self) -> int:
+        """Return for how long the main thread has run or, if that is known, waited for a CPU."""
+        return time.thread_time_ns() // 1_000_000
+
     def poll_socket(self, fd: int) -> tuple[bool, bool]:
         """Return whether a socket is readable, and whether its peer is known to have closed.
 

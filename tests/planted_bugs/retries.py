@@ -28,32 +28,32 @@ BUGS = [
     ),
     PlantedBug(
         "late: a closed client's write runs",
-        "replica/delays.py",
-        [("client.has_given_up = True", "pass")],
+        "replica/core/late_writes.py",
+        [("client.poll_closed()", "False")],
         simulation=_DELAYS,
     ),
     PlantedBug(
         "late: no limit without a close",
-        "replica/delays.py",
-        [(" or 0 < limit_ms <= waited_ms", "")],
+        "replica/core/late_writes.py",
+        [("delay_ms >= runtime.late_ms + transfer_ms", "False")],
         simulation=_DELAYS,
     ),
     PlantedBug(
         "late: input of a frozen node counts as new",
         "node/clients/stalls.py",
-        [("client.note_stall(stall_ms)", "pass")],
+        [("client.note_stall(before_ms, is_long)", "pass")],
         simulation=_DELAYS,
     ),
     PlantedBug(
         "late: the listen queue counts as new",
         "node/clients/stalls.py",
-        [("runtime.run_waits(self._accepting(stall_ms))", "pass")],
+        [("runtime.run_waits(self._accepting(before_ms))", "pass")],
         simulation=_DELAYS,
     ),
     PlantedBug(
         "late: a forwarded batch has no deadline",
         "replica/core/forwarding.py",
-        [("replica.runtime.monotonic_ms() <= message.deadline_ms", "message.deadline_ms != PROBE")],
+        [("_is_in_time(replica, message.deadline_ms)", "message.deadline_ms != PROBE")],
         simulation=_DELAYS,
     ),
     PlantedBug(
@@ -87,16 +87,26 @@ BUGS = [
         simulation=_PLANNED,
     ),
     PlantedBug(
-        "admission: the oldest writers get no share",
+        "admission: the newest writers go first",
         "node/admission/queue.py",
-        [("self._take(self._waiting, self._oldest_credit, chosen)", "0")],
-        test="tests/node/admission/test_queue.py::"
-        "test_the_oldest_get_a_share_while_the_newest_go_first",
+        [
+            (
+                "client, writer in self._waiting.items():",
+                "client, writer in reversed(self._waiting.items()):",
+            )
+        ],
+        test="tests/node/admission/test_queue.py::test_the_oldest_go_first",
     ),
     PlantedBug(
-        "admission: a closed client loses its place",
+        "admission: a closed client is dropped",
         "node/admission/queue.py",
-        [("if self.is_active and has_unsubmitted():", "if False:")],
+        [("client.admit()", "client.abort() if client.has_closed else client.admit()")],
         simulation="tests overload",
+    ),
+    PlantedBug(
+        "late: a pipeline goes on behind a late write",
+        "replica/core/late_writes.py",
+        [("client.mark_late()", "pass")],
+        test="tests/node/clients/test_late_writes.py::test_nothing_runs_behind_a_late_write",
     ),
 ]

@@ -9,9 +9,9 @@ from respkv.commands.table import resolve
 from respkv.consensus.messages import VOTE_REPLY, Message
 from respkv.log.wal import Wal
 from respkv.replica.client import BlockedCallHandle, Client
-from respkv.replica.delays import PeerClocks
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.node_storage import NodeStorage
+from respkv.replica.peer_clocks import PeerClocks
 from respkv.replica.recovery import recovering_replica
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.steps import Steps, failure_of, finish
@@ -44,7 +44,7 @@ class OneVoter(Clock):
     """A replica together with a fake of every interface in `respkv.replica.runtime`."""
 
     inputs, has_quick_syncs, send_broadcasts = 0, True, None  # see `Runtime`
-    awake_ms, late_ms = 0, 1 << 60
+    awake_ms, delayed_ms, late_ms = 0, 1 << 60, 1 << 60
     clients_work_ms, behind_ms = 0, 1 << 60
     export_in_child = None  # see `CheckpointHooks`
 
@@ -77,6 +77,9 @@ class OneVoter(Clock):
     def monotonic_ms(self) -> int:
         """Return the monotonic clock, which advances with `tick`."""
         return self.now
+
+    def notice_stall(self) -> None:
+        """Do nothing: there is no process that could stall."""
 
     def monotonic_us(self) -> int:
         """Like `monotonic_ms`, in microseconds."""

@@ -8,7 +8,7 @@ from contextvars import ContextVar
 from typing import Final
 
 from respkv.http.problems import unavailable
-from respkv.replica.delays import DELAYED_MS
+from respkv.replica.outages import DELAYED_MS
 
 DELAYED_SECONDS: Final = DELAYED_MS / 1000
 LATE_SECONDS: Final = 5.5  # above `RETRY_SECONDS`, whose errors name the cause

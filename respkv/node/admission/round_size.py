@@ -37,8 +37,7 @@ class RoundSize:
     """
 
     def __init__(self, runtime: NodeRuntime) -> None:
-        self.whole_ms = ROUND_MS
-        self.target_ms = float(ROUND_MS)  # this node's share of that
+        self.target_ms = ROUND_MS
         self._runtime = runtime
         self._syncs, self._sync_seconds, self._sync_ms = 0, 0.0, 0.0
         self._estimates: dict[int, _Estimate] = {}  # by kind
@@ -48,11 +47,8 @@ class RoundSize:
         """Forget what commands cost: the next overload may have others."""
         self._estimates, self._admitted = {}, {}
 
-    def tick(self, nodes: int) -> None:
-        """Lengthen the rounds by the latency of a commit, during which the node would be idle.
-
-        So many `nodes` share that time.
-        """
+    def tick(self) -> None:
+        """Lengthen the rounds by the latency of a commit, during which the node would be idle."""
         runtime = self._runtime
         if runtime.syncs > self._syncs:
             seconds = (runtime.sync_seconds - self._sync_seconds) / (runtime.syncs - self._syncs)
@@ -60,8 +56,7 @@ class RoundSize:
             self._sync_ms += (sync_ms - self._sync_ms) / 4
             self._syncs, self._sync_seconds = runtime.syncs, runtime.sync_seconds
         latency_ms = min(self._sync_ms + runtime.peer_clocks.round_trip_ms(), LATENCY_MS_MAX)
-        self.whole_ms = int(ROUND_MS + 2 * latency_ms)
-        self.target_ms = self.whole_ms / max(nodes, 1)
+        self.target_ms = int(ROUND_MS + 2 * latency_ms)
 
     def share_of(self, work: Work) -> float:
         """Return the share of a round that these commands take."""
@@ -79,7 +74,7 @@ class RoundSize:
 
     def record(self, work_ms: int, elapsed_ms: int) -> None:
         """Adapt to a round that has been answered; its time is divided by the estimated shares."""
-        wanted_ms = max(self.target_ms, min(WORK_SHARE_MIN * elapsed_ms, LATENCY_MS_MAX))
+        wanted_ms = max(float(self.target_ms), min(WORK_SHARE_MIN * elapsed_ms, LATENCY_MS_MAX))
         shares = sum([commands / each.size for each, commands in self._admitted.items()])
         for each, commands in self._admitted.items():
             part = commands / each.size / shares

@@ -12,6 +12,7 @@ CONNECTION_BYTES: Final = 6 << 10  # measured, of an idle connection
 TLS_BYTES: Final = 40 << 10  # in addition: OpenSSL's state and buffers
 LIMIT_BYTES_MIN: Final = 128 << 10  # as in Valkey, so that an operator can still connect
 DEFAULT_SHARE: Final = 4  # of the node's memory limit
+REQUEST_COPIES: Final = 2  # that are made while a command or a transaction is logged
 RECOUNT_SHARE: Final = 32  # of the budget: the least growth between two counts of all clients
 
 
@@ -23,9 +24,15 @@ def total_bytes(client: Session) -> int:
 class ClientMemory:
     """Clients report when they grow, but not when they shrink: an eviction first counts again."""
 
-    def __init__(self, clients: dict[int, Session], on_evicted: Callable[[], None]) -> None:
+    def __init__(
+        self,
+        clients: dict[int, Session],
+        has_free: Callable[[int], bool],
+        on_evicted: Callable[[], None],
+    ) -> None:
         self.limit_bytes = 0  # 0: none
         self._clients = clients
+        self._has_free = has_free
         self._on_evicted = on_evicted
         self._is_default = False  # only buffers count, so that idle connections cause no eviction
         self._sizes: dict[int, int] = {}  # by client id
@@ -78,18 +85,30 @@ class ClientMemory:
         sizes = self._sizes = {n: self._size_of(client) for n, client in self._clients.items()}
         self._used_bytes = sum(sizes.values())
         evicted: list[tuple[Session, int]] = []
-        if self._used_bytes > limit:
+        if self._used_bytes > limit and (not self._is_default or self._exhaust_memory()):
             for number in sorted(sizes, key=sizes.__getitem__, reverse=True):
                 if self._used_bytes <= limit or not sizes[number]:
                     break
-                if not self._clients[number].no_evict:
-                    evicted.append((self._clients[number], sizes[number]))
+                client = self._clients[number]
+                is_sender = self._is_default and 2 * client.read_ahead_bytes() > sizes[number]
+                if not (client.no_evict or is_sender):
+                    evicted.append((client, sizes[number]))
                     self._used_bytes -= sizes.pop(number)
         self._recount_above = max(limit, self._used_bytes + limit // RECOUNT_SHARE)
         for client, size in evicted:
             self._log(client, size)
             self._on_evicted()
             client.abort()
+
+    def _exhaust_memory(self) -> bool:
+        """Return whether the default budget must evict: the process would not survive otherwise.
+
+        Input that the server chose to read is no reason, because TCP can slow its sender down.
+        """
+        clients = [client for client in self._clients.values() if not client.is_aborted]
+        held_bytes = self._used_bytes - sum([client.read_ahead_bytes() for client in clients])
+        request_bytes = max([client.unfinished_bytes() for client in clients], default=0)
+        return held_bytes > self.limit_bytes and not self._has_free(REQUEST_COPIES * request_bytes)
 
     def _size_of(self, client: Session) -> int:
         if client.is_aborted:

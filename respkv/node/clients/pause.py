@@ -10,12 +10,20 @@ from respkv.node.runtime.loop import Loop, Timer
 class Pause:
     """A node's pause state. As in Redis, a new pause never shortens or weakens the active one."""
 
-    def __init__(self, loop: Loop, now_ms: Callable[[], int], changed: Callable[[], None]) -> None:
+    def __init__(
+        self,
+        loop: Loop,
+        now_ms: Callable[[], int],
+        changed: Callable[[], None],
+        grace_ms: Callable[[], int] | None = None,
+    ) -> None:
+        """With `grace_ms`, a closed client that has been held so long loses its commands."""
+        self._grace_ms = grace_ms
         self.active = False
         self._all = False
         self._applies_to: Callable[[Session], bool] | None = None  # None: to all clients
         self._ends_ms = 0
-        self._waiting: dict[int, Session] = {}
+        self._waiting: dict[Session, int] = {}  # since when
         self._timer: Timer | None = None
         self._now_ms = now_ms
         self._loop = loop
@@ -40,21 +48,29 @@ class Pause:
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
+        self.drop_closed()
         waiting, self._waiting = self._waiting, {}
-        for client in waiting.values():
+        for client in waiting:
             client.resume()
+
+    def drop_closed(self) -> None:
+        """Discard the held commands of clients that have closed, as Redis does."""
+        if self._grace_ms is not None:
+            for client, since_ms in list(self._waiting.items()):
+                if self._now_ms() - since_ms >= self._grace_ms() and client.poll_closed():
+                    client.close_now()
 
     def limit_to(self, applies_to: Callable[[Session], bool]) -> None:
         """End the pause for all other clients."""
         self._applies_to = applies_to
-        for client in list(self._waiting.values()):
+        for client in list(self._waiting):
             if not applies_to(client):
                 self.forget(client)
                 client.resume()
 
     def forget(self, client: Session) -> None:
         """Remove a disconnected client."""
-        self._waiting.pop(client.id, None)
+        self._waiting.pop(client, None)
 
     def hold_if_paused(self, client: Session, command: Command, writes: bool) -> bool:
         """Hold the client if the pause applies to its command, and return whether it does."""
@@ -65,12 +81,12 @@ class Pause:
         if self._applies_to is not None and not self._applies_to(client):
             return False
         client.last_command = command.display_name
-        self._waiting[client.id] = client
+        self._waiting[client] = self._now_ms()
         return True
 
     def holds(self, client: Session) -> bool:
         """Return whether the pause holds this client."""
-        return client.id in self._waiting
+        return client in self._waiting
 
     def remaining(self) -> tuple[int, bool]:
         """Return the remaining milliseconds (0 without a pause), and whether reads wait too."""

@@ -82,7 +82,6 @@ class Session(Client):
         self.peer = ""
         self.local = ""
         self.closing = False
-        self.has_waited_for_setup = False  # with its first input, which is all so far
         self.is_aborted = False  # its buffers are about to be freed
         self.no_evict = False
         self.rdb_content = ""  # what REPLCONF has asked SYNC to send: "keys" or "functions"
@@ -176,8 +175,16 @@ class Session(Client):
         """Estimate all memory of the client beyond that of an idle connection."""
         return 0
 
-    def note_stall(self, stall_ms: int) -> None:
-        """Count a stall of the process as a wait of all input so far, whether read or not."""
+    def read_ahead_bytes(self) -> int:
+        """Return the part of `buffer_bytes` that the server need not have read yet."""
+        return 0
+
+    def unfinished_bytes(self) -> int:
+        """Return the size of the command or transaction that the client is still sending."""
+        return 0
+
+    def note_stall(self, began_ms: int, is_long: bool) -> None:
+        """Date the unread input to the start of a stall. A long one can make its writes late."""
 
     # --- suspending requests -----------------------------------------------------------------
 
@@ -204,8 +211,8 @@ class Session(Client):
         """Run the suspended requests, until one of them suspends the connection again."""
         raise NotImplementedError
 
-    def admit(self, waited_ms: int) -> None:
-        """Run the requests that wait in the admission queue; `waited_ms` counts as their delay."""
+    def admit(self) -> None:
+        """Run the requests that wait in the admission queue."""
         raise NotImplementedError
 
     def end_prefetch(self) -> None:
@@ -278,11 +285,6 @@ class Session(Client):
     @property
     def is_answered(self) -> bool:
         """Whether every command has been answered, and no streamed reply is outstanding."""
-        raise NotImplementedError
-
-    @property
-    def is_abandoned(self) -> bool:
-        """Whether the client has sent EOF, and its requests are blocked or have waited too long."""
         raise NotImplementedError
 
     def quit(self) -> None:

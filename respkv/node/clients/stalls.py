@@ -1,45 +1,61 @@
-"""Notices that the process has not run for a while, and marks the input that waited meanwhile."""
+"""Notices that the process has not read its sockets for a while, and dates the input in them."""
 
 from collections.abc import Callable
 from typing import Final
 
 from respkv.node.clients.session import Session
 from respkv.node.runtime.node_runtime import NodeRuntime
-from respkv.replica.delays import DELAYED_MS, FULL_SOCKET_BYTES_MIN
+from respkv.replica.outages import STALL_MS
+from respkv.replica.replica import Replica
 from respkv.steps import Waits
 
 ACCEPTING_TURNS: Final = 16  # enough to set up the connections of a full listen queue
+FULL_SOCKET_BYTES_MIN: Final = 16 << 10  # less input than this cannot have filled a socket
 READ_AHEAD_BYTES_MAX: Final = 64 << 20  # of all clients together
 READ_AHEAD_POLL_SECONDS: Final = 0.05  # a sender with more data goes on within a round trip
 READ_AHEAD_POLLS_MAX: Final = 10
 
 
 class Stalls:
-    """Maintains `Runtime.awake_ms`. A stall is a frozen process, or a very long turn."""
+    """Maintains `Runtime.awake_ms`.
+
+    A stall is a long turn, a freeze, or both. The process was frozen for the part in which it
+    neither ran nor waited for a CPU.
+    """
 
     def __init__(self, runtime: NodeRuntime, clients: dict[int, Session]) -> None:
-        self.accept_wait_ms = 0  # how long a connection that is set up now may have waited
         self._runtime = runtime
         self._clients = clients
-        self._recent_ms: list[int] = []
+        self._runnable_ms = 0  # at the last check
+        self._recent_ms: list[int] = []  # when the stalls began whose connections are being set up
         self._read_ahead_bytes = 0  # since the last moment at which no client was read ahead
         self._readers = 0
 
-    def check(self, delays_input: bool) -> int:
-        """Record that the process runs. Return the stall that has delayed input, if any."""
-        runtime = self._runtime
-        before_ms, runtime.awake_ms = runtime.awake_ms, runtime.monotonic_ms()
-        stall_ms = runtime.awake_ms - before_ms
-        if stall_ms < DELAYED_MS or not delays_input:
-            return 0
-        for client in self._clients.values():
-            client.note_stall(stall_ms)
-        runtime.run_waits(self._accepting(stall_ms))
-        return stall_ms
+    @property
+    def queued_since_ms(self) -> int:
+        """When the stall began that the listen queue may have waited through; 0: there is none."""
+        return self._recent_ms[0] if self._recent_ms else 0
 
-    def accepted_since_ms(self) -> int:
-        """Return since when a connection that is accepted now may have waited."""
-        return self._runtime.awake_ms - self.accept_wait_ms
+    def check(self, replicas: Callable[[], list[Replica]]) -> None:
+        """Record that the process of a node with peers runs, and any stall before that."""
+        runtime = self._runtime
+        before_ms, runnable_ms = runtime.awake_ms, self._runnable_ms
+        now_ms = runtime.awake_ms = runtime.monotonic_ms()
+        self._runnable_ms = runtime.runnable_ms()
+        if now_ms - before_ms < STALL_MS:
+            return
+        frozen_from_ms = min(before_ms + self._runnable_ms - runnable_ms, now_ms)
+        runtime.freezes.add(frozen_from_ms, now_ms)
+        for replica in replicas():
+            if replica.leads:
+                replica.outages.leader_stalls.add(before_ms, now_ms)
+            else:
+                replica.outages.add(frozen_from_ms, now_ms)
+        is_long = now_ms - before_ms >= min(runtime.delayed_ms, runtime.late_ms)
+        for client in self._clients.values():
+            client.note_stall(before_ms, is_long)
+        if is_long:
+            runtime.run_waits(self._accepting(before_ms))
 
     def reading_ahead(self, client: Session, end: Callable[[], None]) -> Waits:
         """Call `end` once a suspended client's input has ceased, or the client has closed.
@@ -63,10 +79,8 @@ class Stalls:
         self._read_ahead_bytes += size
         return self._read_ahead_bytes < READ_AHEAD_BYTES_MAX
 
-    def _accepting(self, stall_ms: int) -> Waits:
-        self._recent_ms.append(stall_ms)
-        self.accept_wait_ms = max(self._recent_ms)
+    def _accepting(self, began_ms: int) -> Waits:
+        self._recent_ms.append(began_ms)
         for _ in range(ACCEPTING_TURNS):
             yield 0
-        self._recent_ms.remove(stall_ms)
-        self.accept_wait_ms = max(self._recent_ms, default=0)
+        self._recent_ms.remove(began_ms)

@@ -1,6 +1,5 @@
 """Decides whether a client's requests wait in the admission queue, and what they count as."""
 
-from collections.abc import Iterable
 from typing import Final
 
 from respkv.commands.table import SCRIPT, lookup
@@ -9,7 +8,6 @@ from respkv.node.frontend.lookahead import first_write, written_slots
 from respkv.node.frontend.once import ONCE, wrapped_calls
 from respkv.node.node import Node
 from respkv.node.routing.router import UNROUTED, ClusterRouter
-from respkv.replica.client import Client
 from respkv.wire.run import Argv, Run
 
 COMMAND_BYTES: Final = 1_024  # a longer command counts as several
@@ -42,9 +40,3 @@ def _kind_of(argv: Argv) -> int:
     if command is None:
         return 0
     return hash(argv[1] if command.flags & SCRIPT and len(argv) > 1 else command.name)
-
-
-def submitters_of(node: Node, client: Session) -> Iterable[Client]:
-    """Return a live view of what stands for a client at the replicas."""
-    router = node.router
-    return router.partition_clients(client) if isinstance(router, ClusterRouter) else [client]

@@ -52,7 +52,8 @@ from respkv.node.runtime.loop import Timer
 from respkv.replica.apply.transaction import PUBLISHES, execute
 from respkv.replica.batch import database_number, time_in_pipeline
 from respkv.replica.client import BlockedCallHandle
-from respkv.replica.delays import TOO_LATE, must_drop
+from respkv.replica.core.late_writes import is_late_anywhere
+from respkv.replica.outages import TOO_LATE
 from respkv.replica.pipeline import Pipeline
 from respkv.replica.principal import Principal
 from respkv.scripts.cache import is_evalsha
@@ -202,6 +203,7 @@ class Dispatcher(Session):
         count = len(argvs[0])
         if (
             node.guarded
+            or self.is_late
             or not self.authenticated
             or command.flags & NEVER_FAST
             or command.subcommands
@@ -315,6 +317,9 @@ class Dispatcher(Session):
     def _dispatch_checked(self, argv: Argv, refusal: bytes = b"") -> None:
         """Run one command on the checked path: lookup, AUTH, ACL, loading and CLIENT PAUSE."""
         node = self.node
+        if self.is_late:
+            node.router.answer(self, CommandError(TOO_LATE))
+            return
         command = lookup(argv[0])
         if command is None and argv[0].upper() in FROM_BROWSERS:
             node.warn_cross_protocol(self)
@@ -482,7 +487,7 @@ class Dispatcher(Session):
                 self._run_in_order(command, argv)
             else:
                 self._wait_until_answered(command, argv)
-        elif (self.waited_ms or self.has_given_up) and name in INDIRECT_WRITES and self._is_late():
+        elif name in INDIRECT_WRITES and is_late_anywhere(node.runtime, node.replicas(), self):
             node.router.answer(self, CommandError(TOO_LATE))
         elif name == b"WATCH":
             self.multi.watch(self, argv)
@@ -504,10 +509,6 @@ class Dispatcher(Session):
             reply = _run_timed(command.handler, self, argv)
             if reply is not LATER and reply is not LATER_UNTIMED:
                 node.router.answer(self, reply)
-
-    def _is_late(self) -> bool:
-        limit_ms = 0 if self.node.cluster is None else self.node.runtime.late_ms
-        return must_drop(self, self.waited_ms, limit_ms)
 
     def _change_tracking(self, command: Command, argv: Argv) -> None:
         """Run CLIENT TRACKING. The invalidations of earlier commands follow the old options."""

@@ -1,14 +1,15 @@
-"""A connection's requests that have not run yet, and how long they have waited."""
+"""A connection's requests that have not run yet, and when they arrived."""
 
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
 from respkv.network.socket_state import socket_state
+from respkv.node.clients.stalls import FULL_SOCKET_BYTES_MIN
 from respkv.node.frontend.buffers.query_buffer import QueryBuffer
 from respkv.node.frontend.dispatch import Dispatcher
 from respkv.node.node import Node
-from respkv.replica.delays import DELAYED_MS, FULL_SOCKET_BYTES_MIN
+from respkv.replica.outages import STALL_MS
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Argv, Run, encode_command
 
@@ -30,14 +31,14 @@ class ConnectionInput(Dispatcher):
         self._state = RUNNING
         self._waiting: list[Run] | None = None  # parsed requests; None exactly while RUNNING
         self._backlog = QueryBuffer()  # unparsed bytes that follow `_waiting`
-        self._read_pause_reasons: set[str] = set()
+        self._runs_backlog = False  # one chunk in each turn
+        self._is_reading = True
         self._is_lost = False  # the socket is closed; requests that had arrived may still run
         self._when_answered: Callable[[], None] | None = None
-        self._deferred_ms = 0  # since when the first of `_waiting` has waited; 0: not counted
-        self._is_paused = False  # that wait is for the end of CLIENT PAUSE
-        # `waited_ms` holds for the requests that begin within so many more bytes of input,
-        self._delayed_bytes = 0
-        self._delayed_unread = 0  # and for at most so many that are still in the socket.
+        self._unread_ms = 0  # since when input may have waited in the socket,
+        self._unread_bytes = 0  # and how much at most
+        self._partial_ms = 0  # when the incomplete request began to arrive; 0: there is none
+        self._may_hide_close = False  # the socket may have filled up during a long stall
         self._reading_ahead: list[Run] | None = None  # `_waiting`, during `Stalls.reading_ahead`
 
     def input_bytes(self) -> int:
@@ -46,19 +47,9 @@ class ConnectionInput(Dispatcher):
     def _has_input(self) -> bool:
         return bool(self._waiting) or self._backlog.size > 0
 
-    def _pause_reading(self, reason: str) -> None:
-        """Pause reading, because the client sends faster than its requests run.
-
-        A client in a blocking command is still read, so that a disconnect is detected.
-        """
-        self._read_pause_reasons.add(reason)
-        if not (self.closing or self._is_lost):
-            self._transport.pause_reading()
-
-    def _resume_reading(self, reason: str) -> None:
-        self._read_pause_reasons.discard(reason)
-        if not (self._read_pause_reasons or self.closing or self._is_lost):
-            self._transport.resume_reading()
+    def _update_reading(self) -> None:
+        """Pause or resume reading from the socket."""
+        raise NotImplementedError
 
     # --- suspending requests -----------------------------------------------------------------
 
@@ -73,8 +64,6 @@ class ConnectionInput(Dispatcher):
         self._suspend(DEFERRED)
 
     def wait_with(self, argvs: list[Argv]) -> None:
-        if self.node.cluster is not None or self.node.guarded:
-            self._count_wait()
         self.wait()
         waiting = self._waiting
         if waiting is not None and argvs:
@@ -88,8 +77,6 @@ class ConnectionInput(Dispatcher):
             self._state = state
 
     def block_when_answered(self, call: Callable[[], None]) -> None:
-        if self.node.cluster is not None:
-            self._count_wait()
         self._suspend(BLOCKED)
         self._when_answered = call
         self._check_answered()
@@ -98,10 +85,6 @@ class ConnectionInput(Dispatcher):
         call = self._when_answered
         if call is not None and self.node.router.is_idle(self):
             self._when_answered = None
-            if self._state == BLOCKED and self._deferred_ms:
-                if self.blocked is None:
-                    self._end_wait()
-                self._deferred_ms = 0  # the client has asked for any other wait
             call()
 
     # --- delayed input; see "Late writes" in replica/DESIGN.md -------------------------------
@@ -109,49 +92,43 @@ class ConnectionInput(Dispatcher):
     def poll_closed(self) -> bool:
         return self.has_closed or self._is_lost or socket_state(self._transport)[1]
 
-    def note_stall(self, stall_ms: int) -> None:
-        self._note_delay(stall_ms, not self._is_lost and socket_state(self._transport)[0])
+    def note_stall(self, began_ms: int, is_long: bool) -> None:
+        if not self._is_lost and socket_state(self._transport)[0]:
+            self._note_unread(began_ms)
+            self._may_hide_close |= is_long
 
-    def _count_wait(self) -> None:
-        """Before the connection is suspended: its requests will wait for others than itself."""
-        if self._waiting is None:
-            self._deferred_ms = self.node.runtime.fast_monotonic_ms()
-            self._is_paused = self.node.guarded and self.node.pause.holds(self)
+    def _note_unread(self, since_ms: int) -> None:
+        if self._unread_bytes <= 0:
+            self._unread_ms, self._unread_bytes = since_ms, SOCKET_BYTES_MAX
 
-    def _end_wait(self) -> int:
-        """Add the wait to the requests. Return when it began, or 0 for a pause, which has no limit."""
-        began_ms, self._deferred_ms = self._deferred_ms, 0
-        waited_ms = self.node.runtime.fast_monotonic_ms() - began_ms
-        if waited_ms >= DELAYED_MS:
-            is_unread = bool(self._read_pause_reasons) and socket_state(self._transport)[0]
-            self._note_delay(DELAYED_MS if self._is_paused else waited_ms, is_unread)
-        return 0 if self._is_paused else began_ms
-
-    def _note_delay(self, waited_ms: int, is_in_socket: bool) -> None:
-        self._end_delay()
-        if is_in_socket or self._has_input() or self._parser.buffered_bytes:
-            self.waited_ms = max(self.waited_ms, waited_ms)
-            self._delayed_bytes = self._backlog.size
-            if is_in_socket:
-                self._delayed_unread = SOCKET_BYTES_MAX
-
-    def _read_delayed(self, size: int) -> None:
-        """Count bytes that have waited in the socket. Once that is empty, further input is new."""
-        self._delayed_bytes += size
-        if self._reading_ahead is not None:
-            if not self.node.stalls.count_read_ahead(size):
-                self._end_read_ahead(self._reading_ahead)
-        elif size >= FULL_SOCKET_BYTES_MIN and self._delayed_unread == SOCKET_BYTES_MAX:
-            self._read_ahead()
-        has_more = self._reading_ahead is not None or socket_state(self._transport)[0]
-        self._delayed_unread = max(self._delayed_unread - size, 0) if has_more else 0
-        if not self._delayed_unread:
+    def _date_input(self, size: int) -> int:
+        """Return when the bytes that were just read have arrived, at the earliest."""
+        node = self.node
+        arrived_ms = node.runtime.awake_ms
+        if node.runtime.fast_monotonic_ms() - arrived_ms >= STALL_MS:
+            node.check_stall()
+            self._note_unread(arrived_ms)
+            self._may_hide_close |= node.stalls.queued_since_ms != 0
+        if self._unread_bytes <= 0:
+            return arrived_ms
+        if self._reading_ahead is not None and not node.stalls.count_read_ahead(size):
             self._end_read_ahead(self._reading_ahead)
+        if self._may_hide_close and size >= FULL_SOCKET_BYTES_MIN:
+            self._read_ahead()
+        self._may_hide_close = False
+        self._unread_bytes -= size
+        self._check_unread()
+        return self._unread_ms
+
+    def _check_unread(self) -> None:
+        """Once the socket is empty, further input is new."""
+        if self._reading_ahead is None and (self._is_lost or not socket_state(self._transport)[0]):
+            self._unread_bytes = 0
 
     def _read_ahead(self) -> None:
         node = self.node
         # After `self._waiting is None`, compiled code would insist on None despite `wait`.
-        if node.cluster is not None and not self.is_waiting and not self._read_pause_reasons:
+        if not (self.is_waiting or self._runs_backlog):
             self.wait()
             self._reading_ahead = self._waiting
             end = partial(self._end_read_ahead, self._waiting)
@@ -160,11 +137,6 @@ class ConnectionInput(Dispatcher):
     def _end_read_ahead(self, runs: list[Run] | None) -> None:
         if runs is not None and runs is self._reading_ahead:
             self._reading_ahead = None
-            self._read_delayed(0)
+            self._check_unread()
             if runs is self._waiting:
                 self.resume()
-
-    def _end_delay(self) -> None:
-        has_unparsed = self._delayed_bytes + self._parser.buffered_bytes > 0
-        if not (has_unparsed or self._waiting or self._delayed_unread):
-            self.waited_ms = 0

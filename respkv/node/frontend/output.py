@@ -8,6 +8,7 @@ from respkv.buffers import concatenate
 from respkv.config import BufferLimit
 from respkv.errors import CommandError, StillIndexing, TryAgain
 from respkv.network.socket_writer import SocketWriter
+from respkv.node.frontend.buffers.query_buffer import CHUNK_BYTES
 from respkv.node.frontend.buffers.streamed_output import StreamedOutput
 from respkv.node.frontend.input import STREAMING, ConnectionInput
 from respkv.node.node import Node
@@ -234,9 +235,19 @@ class ConnectionOutput(ConnectionInput):
         elif streamed.probe is not None:
             self.node.runtime.prefetch(streamed.probe, partial(self.node.long_replies.add, self))
             return False
-        elif self._reads_slowly:
+        elif self._reads_slowly and not self._is_backlog_high():
             streamed.is_stalled = True
-        return has_more and not self._reads_slowly
+            self._update_reading()
+        return has_more and not streamed.is_stalled
+
+    def _is_backlog_high(self) -> bool:
+        """Return whether to produce replies although the client does not read them.
+
+        It may read only once it has sent everything, so either its input or its replies must be
+        buffered. Letting the smaller one grow takes at most twice the memory of the better choice.
+        """
+        bytes_max = max(self._encoded_bytes(), CHUNK_BYTES)
+        return self._backlog.size > min(bytes_max, self.node.input_limit_bytes // 4)
 
     def _long_sent(self) -> None:
         self.node.slow_calls.record_streamed(self, self._streamed_bytes)

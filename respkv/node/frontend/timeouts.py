@@ -1,4 +1,4 @@
-"""Client timeouts: closes idle clients, slow readers and abandoned connections."""
+"""Client timeouts: closes idle clients and slow readers."""
 
 from respkv.node.clients.session import Session
 from respkv.node.node import Node
@@ -20,8 +20,7 @@ def close_due(node: Node) -> None:
             continue
         if checks_output and client.output_limit.soft:
             client.check_output()
-        if client.is_abandoned:  # disconnected while its requests were suspended
-            client.abort()
+    node.pause.drop_closed()
     node.update_client_budget()
     node.client_memory.tick()
 

@@ -260,6 +260,11 @@ class MemoryLimit:
             free = (self._usable_bytes - self._unevictable_bytes - used) * self._host.scale
         return max(free - unused, self.share_bytes() // COMMAND_SHARE_MIN)
 
+    def has_free(self, wanted_bytes: int) -> bool:
+        """Return whether the process is measured to have room to grow by so much."""
+        free = self._resident.free_bytes(wanted_bytes, self._runtime.monotonic_ms())
+        return free is not None and free > wanted_bytes
+
     def _least_cache_bytes(self) -> int:
         cache: int = self._config["cache-memory"]
         return min(cache, self._usable_bytes // CACHE_SHARE_MIN)

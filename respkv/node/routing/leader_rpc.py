@@ -19,7 +19,7 @@ from respkv.commands.table import Command, resolve_logged
 from respkv.errors import CommandError, DataDamaged, LeadersChanged
 from respkv.node.clients.internal_client import InternalClient
 from respkv.replica.client import Client
-from respkv.replica.delays import DELAYED_MS
+from respkv.replica.outages import DELAYED_MS
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Runtime
 from respkv.semantics import LEADER_RPC_SEMANTICS
@@ -107,7 +107,8 @@ class LeaderRpc:
         Before that, the view and `on_split` learn of the partition's last split before the command.
         """
         # The caller repeats a flush that came late, unless its client has closed meanwhile.
-        delay_ms = DELAYED_MS if argv[0].upper() in (b"FLUSHALL", b"FLUSHDB") else TIMEOUT_MS
+        is_flush = argv[0].upper() in (b"FLUSHALL", b"FLUSHDB")
+        delay_ms = min(self._clock.delayed_ms, DELAYED_MS) if is_flush else TIMEOUT_MS
         self._call(partition, encode_command(argv), client, None, on_split, delay_ms)
 
     def change(self, partition: int, argv: Argv, is_repeat: bool, client: Client) -> None:

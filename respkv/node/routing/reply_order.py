@@ -50,6 +50,11 @@ class PartitionClient(Client):
         """Return whether a call precedes the next reply; if so, `publish` runs before that reply."""
         return self._reply_order.insert_behind_calls(self, OrderedCall(publish, False))
 
+    def mark_late(self) -> None:
+        """Refuse the connection's later commands too."""
+        self.is_late = True
+        self.connection.mark_late()
+
     def poll_closed(self) -> bool:
         """Return whether the connection's client has closed."""
         return self.connection.poll_closed()

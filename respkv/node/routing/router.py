@@ -5,7 +5,7 @@
 connection's `ReplyOrder` merges their replies back into request order.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
@@ -43,7 +43,8 @@ from respkv.node.runtime.loop import Loop
 from respkv.replica.apply.transaction import Transaction, execute
 from respkv.replica.apply.watch import WatchList
 from respkv.replica.client import Client
-from respkv.replica.delays import TOO_LATE, must_drop
+from respkv.replica.core.late_writes import exceeds_limits, is_late, is_late_anywhere
+from respkv.replica.outages import TOO_LATE
 from respkv.replica.pipeline import Pipeline
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Runtime
@@ -103,10 +104,6 @@ class ClusterRouter:
         """Return whether every command of the client has been answered."""
         reply_order = self._reply_orders.get(connection.id)
         return reply_order is None or not (reply_order.awaited or reply_order.in_fan_out)
-
-    def partition_clients(self, connection: Session) -> Iterable[PartitionClient]:
-        """Return a live view of a connection's partition clients."""
-        return self._reply_order(connection).partition_clients.values()
 
     def answer(self, connection: Session, reply: Reply) -> None:
         """Queue a ready reply behind the client's outstanding ones."""
@@ -390,6 +387,14 @@ class ClusterRouter:
             replica = self._leading(slot)
             if replica is None and not command.flags & WRITE:
                 replica = self._following(connection, slot)
+            if (
+                logged
+                and replica is not None
+                and is_late(replica, connection, connection.arrived_ms)
+            ):
+                for _ in argvs[position:]:  # those of other partitions too
+                    self._reject(connection, CommandError(TOO_LATE))
+                break
             if replica is not None:
                 source = self._expecting(connection, reply_order, replica)
                 if command.flags & BLOCKING:
@@ -554,8 +559,7 @@ class ClusterRouter:
                 connection, reply_order, partition, self.moved, self._runtime
             )
         source.principal = connection.principal
-        source.waited_ms = connection.waited_ms
-        source.has_given_up |= connection.has_given_up
+        source.arrived_ms = connection.arrived_ms
         return source
 
     def _expecting(
@@ -683,7 +687,7 @@ class ClusterRouter:
         self, writer: Session | None, began_ms: int, submit: Callable[[], None]
     ) -> bool:
         waited_ms = self._runtime.monotonic_ms() - began_ms
-        if writer is not None and must_drop(writer, waited_ms, 0):
+        if writer is not None and exceeds_limits(self._runtime, writer, waited_ms):
             return False
         if waited_ms >= self._config["cluster-hold-ms"]:
             return False
@@ -697,7 +701,7 @@ class ClusterRouter:
             connection.call_when_answered(lambda: None)
             return
         writer = connection if command.flags & WRITE else None
-        if writer is not None and must_drop(writer, writer.waited_ms, self._runtime.late_ms):
+        if writer is not None and is_late_anywhere(self._runtime, self.replicas.values(), writer):
             for _ in argvs:
                 self._reject(connection, CommandError(TOO_LATE))
             return

@@ -83,6 +83,10 @@ class AsyncioRuntime(NodeRuntime):
         """Like `monotonic_ms`, in microseconds."""
         return self._clock_ns() // 1000
 
+    def runnable_ms(self) -> int:
+        """Return for how long the event loop has run, or has waited for a CPU."""
+        return system.runnable_ms()
+
     def fast_monotonic_ms(self) -> int:
         """Read the monotonic clock once a millisecond; librt's wall clock costs a tenth as much."""
         now = wall_seconds()

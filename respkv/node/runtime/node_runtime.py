@@ -8,8 +8,9 @@ from respkv.clock import Rng
 from respkv.log.wal import Wal
 from respkv.node.runtime.loop import Loop
 from respkv.replica.client import Client
-from respkv.replica.delays import PeerClocks
 from respkv.replica.log_writer import LogWriter
+from respkv.replica.outages import Intervals
+from respkv.replica.peer_clocks import PeerClocks
 from respkv.replica.runtime import Runtime
 from respkv.steps import Waits
 
@@ -33,6 +34,7 @@ class NodeRuntime(Runtime):
     def __init__(self, loop: Loop, rng: Rng) -> None:
         self.rng = rng
         self.peer_clocks = PeerClocks()
+        self.freezes = Intervals()
         self.has_failed = False  # nothing is applied or sent any more
         self.is_closed = False  # no scheduled call runs any more
         self.current_client: Client | None = None  # the client whose input is being dispatched
@@ -57,6 +59,10 @@ class NodeRuntime(Runtime):
         self._seal_requested = False
         self._noted_lsn = 0  # `wal.next_lsn` when `_seal_due_ms` was set
         self._seal_due_ms = 0
+
+    def runnable_ms(self) -> int:
+        """Return for how long the event loop has run, or has waited for a CPU."""
+        return 0
 
     # --- stopping ----------------------------------------------------------------------------
 

@@ -31,6 +31,7 @@ from respkv.replica.core.proposal_queue import ProposalQueue
 from respkv.replica.core.read_index_queue import ReadIndexQueue
 from respkv.replica.core.routing import FORWARDING, REROUTING, Routing
 from respkv.replica.log_writer import LogClient, LogWriter
+from respkv.replica.outages import Outages
 from respkv.replica.pipeline import Pipeline
 from respkv.replica.runtime import Peers, Runtime
 from respkv.semantics import PRINCIPAL_SEMANTICS
@@ -65,6 +66,7 @@ class ReplicaBase(LogClient):
         self.replay_ms = 0  # the time that the entries after the saved state have taken to run
         self.work_ms = 0  # this partition's share of `Runtime.clients_work_ms`
         self.refusals = Refusals()
+        self.outages = Outages(runtime.monotonic_ms())
         self.proposals = ProposalQueue()
         self.log_clock = LogClock(runtime, partition, raft)
         keyspace.local.clock.source = self.log_clock.now_us
@@ -205,11 +207,11 @@ class ReplicaBase(LogClient):
         client.barriers -= 1
         while client.held and not client.barriers:
             held, client.held = client.held, []
-            selected_db, current = client.db, client.pipeline
-            for position, (db, pipeline, submit) in enumerate(held):
-                client.db, client.pipeline = db, pipeline
+            selected_db, current, latest_ms = client.db, client.pipeline, client.arrived_ms
+            for position, (db, pipeline, arrived_ms, submit) in enumerate(held):
+                client.db, client.pipeline, client.arrived_ms = db, pipeline, arrived_ms
                 submit()
-                client.db, client.pipeline = selected_db, current
+                client.db, client.pipeline, client.arrived_ms = selected_db, current, latest_ms
                 # The reads of one pipeline share a round.
                 if client.barriers and (
                     client.held
@@ -219,8 +221,6 @@ class ReplicaBase(LogClient):
                     # Submissions that this one deferred are in `client.held`; the rest follows.
                     client.held.extend(held[position + 1 :])
                     break
-            if not client.held:
-                client.standstill_ms = 0
 
     # --- batching ----------------------------------------------------------------------------
 

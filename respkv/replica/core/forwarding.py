@@ -19,8 +19,8 @@ from respkv.replica.core.blocking import BlockedClients
 from respkv.replica.core.late_writes import drop_late_writes
 from respkv.replica.core.message_forwarding import collect_messages, would_overtake
 from respkv.replica.core.proposal_queue import ProposalQueue
-from respkv.replica.delays import BYTES_PER_MS, DELAYED_MS
 from respkv.replica.log_writer import PACE_US
+from respkv.replica.outages import BYTES_PER_MS, DELAYED_MS
 from respkv.replica.protocol.forward import (
     BEGUN,
     ENDED,
@@ -44,7 +44,7 @@ from respkv.semantics import (
     SESSION_SEMANTICS,
 )
 
-SLACK_MAX_MS: Final = 1_750
+SLACK_MAX_MS: Final = 1_000
 SLACK_DECAY_MS: Final = 10  # each tick
 
 
@@ -96,7 +96,8 @@ class Forwarder:
             return False
         now_us = replica.runtime.monotonic_us()
         now_ms = now_us // 1000
-        if now_ms - batch.began_ms >= DELAYED_MS or batch.earlier_waits is not None:
+        replica.runtime.notice_stall()
+        if batch.began_ms < replica.outages.last_ms or batch.arrivals is not None:
             drop_late_writes(replica, [batch])
         sent = collect_messages(batch)
         if sent is not None and replica.raft.semantics >= MESSAGE_ORDER_SEMANTICS:
@@ -141,6 +142,9 @@ class Forwarder:
         batches = self._unanswered(replica, answer.number)
         if answer.status == LATE:  # a leader that is always slow must still get batches
             self._slack_ms = min(2 * self._slack_ms + DELAYED_MS // 2, SLACK_MAX_MS)
+        replica.runtime.notice_stall()
+        began_ms = min([batch.began_ms for batch in batches if batch.items], default=now_ms)
+        replica.outages.add(began_ms, now_ms)
         drop_late_writes(replica, batches)
         for batch in batches:
             self._blocked.withdraw_cancelled(replica, batch)
@@ -155,7 +159,8 @@ class Forwarder:
         """`now_ms` precedes the check for late writes, since the process may freeze after that."""
         if replica.raft.semantics < DEADLINE_SEMANTICS:
             return 0
-        delay_ms = DELAYED_MS + self._slack_ms + self._proposals.pending_bytes // BYTES_PER_MS
+        delay_ms = min(replica.runtime.delayed_ms, DELAYED_MS)
+        delay_ms += self._slack_ms + self._proposals.pending_bytes // BYTES_PER_MS
         return replica.runtime.peer_clocks.deadline(replica.raft.leader_id, now_ms + delay_ms)
 
     def _send(self, replica: ReplicaBase, batch: Batch, deadline_ms: int) -> None:
@@ -254,7 +259,7 @@ class Forwarder:
             return False
         status = MISSING
         if message.epoch == sender.epoch:
-            if not message.deadline_ms or replica.runtime.monotonic_ms() <= message.deadline_ms:
+            if not message.deadline_ms or _is_in_time(replica, message.deadline_ms):
                 if not message.scripts or sender.resolve_scripts(message):
                     sender.number += 1
                     return True
@@ -328,6 +333,15 @@ def may_forward(replica: ReplicaBase) -> bool:
         and replica.applied_term == raft.term
         and not replica.state.is_lost
     )
+
+
+def _is_in_time(replica: ReplicaBase, deadline_ms: int) -> bool:
+    """Return whether a batch has met its deadline, apart from a stall of this leader."""
+    missed_ms = replica.runtime.monotonic_ms() - deadline_ms
+    if missed_ms <= 0 or deadline_ms == PROBE:
+        return missed_ms <= 0
+    replica.runtime.notice_stall()
+    return missed_ms <= replica.outages.leader_stalls.longest_since(deadline_ms - DELAYED_MS)
 
 
 def _placeholder(term: int, number: int) -> Batch:

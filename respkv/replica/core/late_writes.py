@@ -1,62 +1,54 @@
-"""Keeps writes that have waited too long out of the log; `replica/delays.py` has the limits."""
+"""Keeps late writes out of the log; `replica/outages.py` says what makes a write late."""
 
-from collections.abc import Callable
-from functools import partial
+from collections.abc import Iterable
 
 from respkv.errors import CommandError
-from respkv.replica.batch import COLLECTING, COMPOSED, LOCAL, LOGGED, READ, Batch, replying
+from respkv.replica.apply.transaction import PUBLISHES
+from respkv.replica.batch import COLLECTING, COMPOSED, LOCAL, LOGGED, QUEUED, READ, Batch, replying
 from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaBase
-from respkv.replica.delays import BYTES_PER_MS, DELAYED_MS, TOO_LATE, must_drop
+from respkv.replica.outages import BYTES_PER_MS, TOO_LATE
 from respkv.replica.principal import PRINCIPAL_COMMAND
+from respkv.replica.runtime import Runtime
 from respkv.wire.run import EXEC, MULTI
 
 
-def limit_ms(replica: ReplicaBase) -> int:
-    """Return the wait after which a write is refused; 0 if no other node could take its retry."""
-    if replica.is_sole_voter:
-        return 0
-    return replica.runtime.late_ms + replica.proposals.peak_bytes // BYTES_PER_MS
+def is_late(replica: ReplicaBase, client: Client, arrived_ms: int) -> bool:
+    """Return whether a write must be refused. If so, the client's later commands must be too."""
+    if arrived_ms >= replica.outages.last_ms or replica.is_sole_voter:
+        return client.is_late
+    transfer_ms = replica.proposals.peak_bytes // BYTES_PER_MS
+    delay_ms = replica.outages.longest_since(arrived_ms)
+    return exceeds_limits(replica.runtime, client, delay_ms, transfer_ms)
 
 
-# --- writes that wait behind a barrier -----------------------------------------------------------
+def is_late_anywhere(runtime: Runtime, replicas: Iterable[ReplicaBase], client: Client) -> bool:
+    """Like `is_late`, for a write that the node passes on by a client of its own, to any leader."""
+    if exceeds_limits(runtime, client, runtime.freezes.longest_since(client.arrived_ms)):
+        return True
+    return any([is_late(replica, client, client.arrived_ms) for replica in replicas])
 
 
-def hold_write(replica: ReplicaBase, client: Client, submit: Callable[[], None]) -> None:
-    """Like `Client.hold`; the submission will see its wait in `Client.waited_ms`."""
-    if replica.is_sole_voter and not (client.waited_ms or replica.is_idle(client)):
-        client.hold(submit)  # it waits for the client's own commands
-    else:
-        held_ms = replica.runtime.awake_ms
-        client.hold(partial(_submit_held, replica, client, submit, held_ms, client.waited_ms))
-
-
-def _submit_held(
-    replica: ReplicaBase, client: Client, submit: Callable[[], None], held_ms: int, before_ms: int
-) -> None:
-    """Count only the longest standstill, so that a long pipeline that advances is not delayed."""
-    now_ms = replica.runtime.monotonic_ms()
-    client.standstill_ms = max(client.standstill_ms, now_ms - max(held_ms, client.advanced_ms))
-    client.advanced_ms = now_ms
-    waited_ms = min(client.standstill_ms, now_ms - held_ms)
-    of_input = client.waited_ms
-    client.waited_ms = before_ms + (waited_ms if waited_ms >= DELAYED_MS else 0)
-    submit()
-    client.waited_ms = of_input
-
-
-# --- writes in batches ---------------------------------------------------------------------------
+def exceeds_limits(runtime: Runtime, client: Client, delay_ms: int, transfer_ms: int = 0) -> bool:
+    """Like `is_late`, for a write whose delay is known."""
+    if delay_ms >= runtime.late_ms + transfer_ms or (
+        delay_ms >= runtime.delayed_ms and client.poll_closed()
+    ):
+        client.mark_late()
+        return True
+    return client.is_late
 
 
 def drop_late_writes(replica: ReplicaBase, batches: list[Batch]) -> None:
     """Replace the late writes of these batches, which no leader has or will accept, with errors."""
-    now_ms, limit, proposals = replica.runtime.monotonic_ms(), limit_ms(replica), replica.proposals
-    if any([_drop_from(batch, now_ms, limit) for batch in batches]):
-        for batch in [*proposals.unproposed(), proposals.current]:  # those clients' later writes
-            _drop_from(batch, now_ms, limit)
+    proposals = replica.proposals
+    if any([_drop_from(replica, batch) for batch in batches]):
+        for batch in [*proposals.sealed, proposals.current]:  # those clients' later commands
+            if batch.state in (QUEUED, COLLECTING):
+                _drop_from(replica, batch)
 
 
-def _drop_from(batch: Batch, now_ms: int, limit: int) -> bool:
+def _drop_from(replica: ReplicaBase, batch: Batch) -> bool:
     if batch.origin is not None:
         return False
     refused: set[Client] = set()
@@ -67,12 +59,15 @@ def _drop_from(batch: Batch, now_ms: int, limit: int) -> bool:
             if (
                 client is not None
                 and not client.is_blocked
-                and must_drop(client, batch.waited_ms(client, now_ms), limit)
+                and is_late(replica, client, batch.arrived_ms(client))
             ):
                 refused.add(client)
             are_kept.append(client not in refused)
+        elif client is not None and client.is_late and not client.is_blocked:
+            refused.add(client)
         # A read may rely on the SELECT of a refused transaction.
-        if client in refused and kind in (LOGGED, COMPOSED, READ):
+        is_message = kind == LOCAL and len(argvs[0]) > 0 and argvs[0][0].upper() in PUBLISHES
+        if client in refused and (is_message or kind in (LOGGED, COMPOSED, READ)):
             error = replying(CommandError(TOO_LATE))
             batch.items[position] = (client, error, [[] for _ in argvs], db, LOCAL, principal)
     if not refused:

@@ -20,6 +20,7 @@ from respkv.commands.table import (
     Command,
     resolve_logged,
 )
+from respkv.consensus.election_timer import TICK_MS
 from respkv.errors import CommandError, Discarded, HugeCommand
 from respkv.replica.admission.cost import (
     COST_MAX,
@@ -44,10 +45,10 @@ from respkv.replica.batch import COMPOSED, LOGGED, Argv, database_number, select
 from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaParts
 from respkv.replica.core.blocking import BlockedClients
-from respkv.replica.core.late_writes import hold_write, limit_ms
+from respkv.replica.core.late_writes import is_late
 from respkv.replica.core.reads import ReadPath
-from respkv.replica.delays import TOO_LATE, must_drop
 from respkv.replica.node_storage import AMPLE
+from respkv.replica.outages import TOO_LATE
 from respkv.replica.pipeline import Pipeline
 from respkv.replica.prefetch import refusal_for_read_error
 from respkv.wire.run import EXEC, MULTI, encode_command
@@ -77,7 +78,7 @@ class WritePath(ReadPath):
     def submit_write(self, client: Client, command: Command, argvs: list[Argv], raw: bytes) -> None:
         """Queue a run of a command that may change the keyspace; `raw` is its RESP form."""
         if client.barriers and not self._passes_barriers(client, command.flags):
-            hold_write(self, client, partial(self.submit_write, client, command, argvs, raw))
+            client.hold(partial(self.submit_write, client, command, argvs, raw))
             return
         if self.redirects:
             self._redirect_all(client, argvs)
@@ -86,7 +87,7 @@ class WritePath(ReadPath):
         if may_block and client.has_closed:
             self.answer(client, unblock_reply(b"GONE"))
             return
-        if (client.waited_ms or client.has_given_up) and self._refuses_late(client, argvs):
+        if self._refuses_late(client, argvs):
             return
         if command.flags & self.refusals.flags and not self._is_exempt(client, command, argvs):
             if len(argvs) > 1 and self.refusals.refuses_only_new_keys():
@@ -140,8 +141,8 @@ class WritePath(ReadPath):
             self._charge_memory(need)
         batch.payload_bytes += len(raw)
         client.batch_serial = batch.serial
-        if client.waited_ms:
-            batch.note_wait(client)
+        if client.arrived_ms < self.runtime.awake_ms - TICK_MS:
+            batch.note_arrival(client)
         if len(batch.items) == 1:
             self._date(batch)
             self.log_writer.touch(self)
@@ -169,12 +170,12 @@ class WritePath(ReadPath):
             return
         if client.barriers and not self._passes_barriers(client, WRITE):
             submit = partial(self.submit_transaction, client, transaction, raws, argv, changes_db)
-            hold_write(self, client, submit)
+            client.hold(submit)
             return
         if self.redirects:
             self._redirect_all(client, [argv])
             return
-        if (client.waited_ms or client.has_given_up) and self._refuses_late(client, [argv]):
+        if self._refuses_late(client, [argv]):
             return
         if self.refusals.growth and transaction.may_grow:
             self.answer(client, Discarded(self.refusals.growth))
@@ -238,8 +239,8 @@ class WritePath(ReadPath):
             self._charge_memory(need)
         if changes_db:
             batch.payload_db = -1
-        if client.waited_ms:
-            batch.note_wait(client)
+        if client.arrived_ms < self.runtime.awake_ms - TICK_MS:
+            batch.note_arrival(client)
         self.join_batch(client, transaction, [argv], COMPOSED)
 
     def _log_deferred(self) -> None:
@@ -256,7 +257,7 @@ class WritePath(ReadPath):
         return self._batch_waiting_reads(client)
 
     def _refuses_late(self, client: Client, argvs: list[Argv]) -> bool:
-        if not must_drop(client, client.waited_ms, limit_ms(self)):
+        if not is_late(self, client, client.arrived_ms):
             return False
         for _ in argvs:
             self.answer(client, CommandError(TOO_LATE))
@@ -542,7 +543,7 @@ class WritePath(ReadPath):
         submit: Callable[[], None],
         is_due: Callable[[], bool] | None = None,
     ) -> None:
-        hold_write(self, client, submit)
+        client.hold(submit)
         client.barriers += 1  # the client's next commands wait behind it
         self._backpressured.append((client, size, cost, is_due))
 

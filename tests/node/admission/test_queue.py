@@ -1,8 +1,9 @@
-"""While a node is behind, writers wait; none is refused, and no abandoned write is overtaken."""
+"""While a node is behind, writers wait; none is refused or dropped."""
 
 import pytest
 
 from tests.harness.simulated import SimulatedServer
+from tests.node.frontend.placements import placed
 from tests.node.recovery.faults import MODES, faulty
 
 
@@ -25,7 +26,7 @@ def enqueue(cluster, node, *commands):
 
 
 @pytest.mark.parametrize("mode", MODES)
-def test_a_closed_client_is_dropped_if_it_has_waited_and_otherwise_keeps_its_place(mode):
+def test_a_closed_client_keeps_its_place(mode):
     with faulty(MODES[mode]) as (cluster, _):
         node = cluster.leader()
         fall_behind(cluster, node, 0.2)
@@ -35,13 +36,13 @@ def test_a_closed_client_is_dropped_if_it_has_waited_and_otherwise_keeps_its_pla
         gave_up.close()
         enqueue(cluster, node, "RPUSH order at-once").close()
         cluster.advance(0.003)
-        assert cluster.nodes[-1].call("RPUSH", "order", "later") == 2
-        assert node.call("LRANGE", "order", "0", "-1") == [b"at-once", b"later"]
-        assert node.info("respkv")["admissions_abandoned"] == "1"
+        assert node.call("RPUSH", "order", "later") == 3
+        assert node.call("LRANGE", "order", "0", "-1") == [b"gave-up", b"at-once", b"later"]
+        assert node.info("respkv")["admissions_abandoned"] == "0"
 
 
 @pytest.mark.parametrize("one_gives_up", [False, True])
-def test_the_newest_go_first_only_while_clients_give_up(one_gives_up):
+def test_the_oldest_go_first(one_gives_up):
     with faulty(SimulatedServer) as (cluster, _):
         node = cluster.leader()
         fall_behind(cluster, node, 0.2)
@@ -52,17 +53,7 @@ def test_the_newest_go_first_only_while_clients_give_up(one_gives_up):
         if one_gives_up:
             first.close()
         expected = [[None, 1], [b"1", 2], [b"2", 3], [b"3", 4]]
-        assert [each.replies(2) for each in clients] == expected[:: -1 if one_gives_up else 1]
-
-
-def test_the_oldest_get_a_share_while_the_newest_go_first():
-    with faulty(SimulatedServer) as (cluster, _):
-        node = cluster.leader()
-        fall_behind(cluster, node, 0.5)
-        gives_up, *clients = [enqueue(cluster, node, *["INCR n"] * 30) for _ in range(60)]
-        gives_up.close()
-        counts = [each.replies(30)[0] for each in clients]
-        assert counts[-1] < counts[0] < counts[len(counts) // 2]
+        assert [each.replies(2) for each in clients] == expected
 
 
 def test_waiting_writers_get_busy_behind_a_long_script():
@@ -79,29 +70,31 @@ def test_waiting_writers_get_busy_behind_a_long_script():
 
 
 @pytest.mark.parametrize("mode", MODES)
-def test_a_pipeline_that_advances_in_steps_keeps_its_place_after_a_close(mode):
+def test_a_pipeline_that_advances_in_steps_runs_after_a_close(mode):
     with faulty(MODES[mode]) as (cluster, _):
         node = cluster.leader()
         fall_behind(cluster, node, 0.1)
         enqueue(cluster, node, *["WATCH other", "MULTI", "INCR n", "EXEC"] * 4).close()
-        cluster.advance(0.003)
+        cluster.advance(1)
         assert node.call("INCR", "n") == 5
 
 
-def test_a_write_is_late_after_the_queue_of_a_node_with_peers_has_stood_still():
-    with faulty(MODES["replicated"], "--busy-reply-threshold", "0") as (cluster, _):
-        node = cluster.leader()
-        node.call("SET", "load", "slow")
-        script = enqueue(cluster, node, ["EVAL", "while true do end", "0", "x" * 40_000])
-        writer = enqueue(cluster, node, "INCR n")
-        cluster.advance(5.5)
+@pytest.mark.parametrize("place", ["standalone", "leader", "follower", "cluster"])
+def test_no_wait_behind_work_makes_a_write_late(place):
+    with placed(place, "--busy-reply-threshold", "0") as at:
+        cluster, node = at.cluster, at.node
+        script = enqueue(cluster, node, ["EVAL", "while true do end", "1", "{t}n"])
+        writes = ["INCR {t}n", "WATCH {t}other", "MULTI", "INCR {t}n", "EXEC"]
+        enqueue(cluster, node, "CLIENT REPLY OFF", *writes).close()
+        patient = enqueue(cluster, node, *writes)
+        cluster.advance(7)
         assert node.call("SCRIPT", "KILL") == b"OK"
         script.reply()
-        assert str(writer.reply()).startswith("TRYAGAIN")
-        assert writer.call("INCR", "n") == 1
+        patient.replies(5)
+        assert node.call("INCR", "{t}n") == 5
 
 
-def test_patient_writers_are_not_overtaken_until_they_are_late():
+def test_patient_writers_are_served_while_others_give_up():
     with faulty(MODES["replicated"]) as (cluster, _):
         node = cluster.leader()
         fall_behind(cluster, node, 0.2)
@@ -115,15 +108,6 @@ def test_patient_writers_are_not_overtaken_until_they_are_late():
             hasty[0].close()
             cluster.advance(0.1)
         assert [each.reply() for each in patient] == [b"OK"] * 12
-
-
-def test_a_closed_pipeline_keeps_its_place_behind_a_long_round():
-    with faulty(SimulatedServer) as (cluster, _):
-        node = cluster.leader()
-        fall_behind(cluster, node, 0.6)
-        enqueue(cluster, node, *["WATCH other", "MULTI", "INCR n", "EXEC"] * 4).close()
-        cluster.advance(0.003)
-        assert node.call("INCR", "n") == 5
 
 
 def test_many_cheap_writes_make_no_room_for_many_expensive_ones():

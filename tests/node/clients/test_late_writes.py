@@ -65,7 +65,7 @@ def test_an_abandoned_write_does_not_come_back(fault, closes):
         for key, client in clients.items():
             client.send_all(*WRITES.get(key, ["SET new old"]))
             group.advance(0.002)
-        group.advance(0.5 if closes else 6)
+        group.advance(1.1 if closes else 6)
         for client in clients.values() if closes else ():
             client.close()
         assert other.call("MSET", *[word for key in clients for word in (key, "new")]) == b"OK"
@@ -81,7 +81,7 @@ def test_an_abandoned_write_does_not_come_back(fault, closes):
 
 @pytest.mark.parametrize("has_script", [False, True])
 def test_a_late_batch_keeps_the_writes_of_the_clients_that_still_wait(has_script):
-    with SimulatedReplicatedCluster() as group:
+    with SimulatedReplicatedCluster("--late-write-ms", "250") as group:
         leader, node = group.leader(), group.followers()[0]
         gone, waiting, subscriber = connect(node), connect(node), connect(leader)
         subscriber.call("SUBSCRIBE", "news")
@@ -114,11 +114,60 @@ def test_a_short_freeze_refuses_nothing_and_a_long_one_only_what_has_waited():
             replies.append(client.reply())
         assert replies[0] == 1
         assert is_refusal(replies[1])
-        assert client.call("INCR", "n") == 2
+        assert client.reply() == "closed"
         idle.send("INCR", "n")
         idle.close()
         group.advance(0.1)
-        assert client.call("GET", "n") == b"3"
+        assert node.call("GET", "n") == b"2"
+
+
+@pytest.mark.parametrize(
+    ("limit_ms", "seconds", "runs"), [(1000, 0.8, 1), (300, 0.5, 0), (0, 3, 1)]
+)
+def test_an_option_sets_the_freeze_that_drops_a_closed_write(limit_ms, seconds, runs):
+    with SimulatedReplicatedCluster("--late-write-ms", str(limit_ms)) as group:
+        node = group.followers()[0]
+        with connect(node) as client:
+            node.pause()
+            client.send("SET", "k", "v")
+        group.advance(seconds)
+        node.resume()
+        group.advance(1)
+        assert node.call("EXISTS", "k") == runs
+
+
+def test_a_stall_of_a_node_that_has_led_throughout_makes_no_write_late():
+    with SimulatedReplicatedCluster("--cluster-election-timeout-ms", "5000") as group:
+        leader, clients = group.leader(), [connect(node) for node in group.nodes]
+        group.advance(2)
+        leader.pause()
+        for client in clients:
+            client.send_all("INCR n", "WATCH other", "MULTI", "INCR n", "EXEC")
+            client.close()
+        group.advance(3)
+        leader.resume()
+        group.advance(1)
+        assert leader.call("GET", "n") == b"6"
+
+
+@pytest.mark.parametrize("fault", [freeze_leader, freeze_follower])
+def test_nothing_runs_behind_a_late_write(fault):
+    with SimulatedReplicatedCluster() as group:
+        node, begin, end = fault(group)
+        client = connect(node)
+        begin()
+        client.send_all("RPUSH list 1")
+        group.advance(5.5)
+        client.send_all("RPUSH list 2", "PUBLISH done 1")
+        client.send_bytes(b"RPUSH li")
+        group.advance(0.01)
+        end()
+        assert all(map(is_refusal, client.replies(3)))
+        group.advance(10)
+        client.send_bytes(b"st 3\r\n")
+        assert is_refusal(client.reply())
+        assert client.reply() == "closed"
+        assert node.call("EXISTS", "list") == 0
 
 
 def test_a_long_pipeline_that_advances_runs_after_its_client_has_closed():
@@ -137,7 +186,7 @@ def test_a_pause_drops_the_write_of_a_closed_client_and_refuses_no_other():
         assert node.call("CLIENT", "PAUSE", "6000", "WRITE") == b"OK"
         waiting = connect(node)
         waiting.send("INCR", "n")
-        group.advance(5)
+        group.advance(4)
         with connect(node) as gone:
             gone.send("INCR", "n")
             group.advance(0.5)
@@ -180,7 +229,7 @@ def test_a_write_behind_a_command_that_waits_for_peers_does_not_come_back():
     first = {"load": [["SCRIPT", "LOAD", SCRIPT]], "wait": ["SET other 1", "WAIT 1 10"]}
     with SimulatedReplicatedCluster() as group:
         leader, node = group.leader(), group.followers()[0]
-        group.delay(leader, node, 0.6)
+        group.stall(leader, node, 1.4)
         for key, commands in first.items():
             with connect(node) as client:
                 client.send_all(*commands, f"SET {key} old")
@@ -206,7 +255,7 @@ def test_a_suspended_standalone_server_refuses_nothing():
 
 @pytest.mark.parametrize("waits_in", ["socket", "link"])
 def test_an_abandoned_flush_spares_later_writes_in_cluster_mode(waits_in):
-    with SimulatedCluster("--cluster-partitions", "4") as cluster:
+    with SimulatedCluster("--cluster-partitions", "4", "--late-write-ms", "250") as cluster:
         node, other = cluster.nodes[:2]
         key = cluster.key_led_by(other)
         with connect(node) as client:
@@ -233,6 +282,7 @@ def test_a_real_process_drops_what_closed_clients_have_left_in_its_sockets(tmp_p
             client.send_all(*[write] * (40 if key == "long" else 1))  # more than the socket takes
             client.close()
         wait_until(lambda: any(each.call("ROLE")[0] == b"master" for each in others))
+        assert others[0].call("BLPOP", "none", "1") is None  # longer than late-write-ms
         group.resume(node)
         wait_until(lambda: node.call("SET", "ready", "1") == b"OK")
         assert node.call("EXISTS", *clients) == 0

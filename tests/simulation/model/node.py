@@ -203,7 +203,6 @@ class SimulatedNode(Machine):
                 self.world.count("truncations", replica.raft.truncations)
             admitted = self.node.command_stats.waits["admission"].calls
             self.world.count("waits for admission", admitted)
-            self.world.count("waits for admission abandoned", self.node.admission.abandoned)
             self.world.count("damage repaired", self.storage.damage_repairs)
             for manager in self.snapshot_managers.values():
                 self.world.count("snapshots installed", manager.installed)

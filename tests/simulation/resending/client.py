@@ -14,6 +14,7 @@ from tests.harness.sockets import let_pass
 from tests.simulation.resending.history import Attempt
 
 LATENESS_MAX = 7 * SECOND  # "Late writes" in docs/guarantees.md
+DELAY_MAX = 1_100 * MILLISECOND  # `late-write-ms` and a tick
 SCRIPT = "return redis.call('RPUSH', KEYS[1], ARGV[1])"
 FORMS = ("RPUSH", "RPUSH", "LLEN and RPUSH", "MULTI", "WATCH and MULTI", "EVAL")
 PIPELINE_LENGTHS = (1, 1, 1, 2, 3)
@@ -100,7 +101,8 @@ class ResendingClient:
                 world.count("writes unanswered")
                 attempt.deadline = attempt.sent + LATENESS_MAX
                 if self._closes:
-                    attempt.deadline = min(attempt.deadline, world.now + self.close_margin)
+                    dropped = max(world.now, attempt.sent + DELAY_MAX)
+                    attempt.deadline = min(attempt.deadline, dropped + self.close_margin)
         if failed:
             self._leave(failed[0].refusal)
         return [attempt.write for attempt in failed]

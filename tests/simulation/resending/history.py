@@ -50,15 +50,20 @@ def check_no_late_write(attempts: list[Attempt], applied: list[int]) -> None:
             raise Violation(f"an abandoned write came back: {old} ran after {new}")
 
 
-def check_not_overtaken(attempts: list[Attempt], applied: list[int]) -> None:
-    """Like `check_no_late_write`, for any newer acknowledged attempt: also the write's own repeat."""
-    newest = 0
-    for number in applied:
-        if attempts[number].is_acknowledged:
-            newest = max(newest, number)
-        old, new = attempts[number], attempts[newest]
-        if newest > number and new.sent > old.deadline:
-            raise Violation(f"an abandoned write was overtaken: {old} ran after {new}")
+def check_all_ran(attempts: list[Attempt], applied: list[int]) -> None:
+    """Check that every attempt took effect, even if its client did not wait for the reply."""
+    if dropped := set(range(len(attempts))) - set(applied):
+        raise Violation(f"a healthy node dropped a write: {attempts[min(dropped)]}")
+
+
+def check_no_hole(attempts: list[Attempt], applied: list[int]) -> None:
+    """Check that no write took effect behind one of its pipeline that was refused as late."""
+    refused_at = None
+    for number, attempt in enumerate(attempts):
+        if "waited too long" in attempt.refusal:
+            refused_at = attempt.sent
+        elif attempt.sent == refused_at and number in applied:
+            raise Violation(f"a write ran behind a late one: {attempt}")
 
 
 def check_counted_once(attempts: list[Attempt], applied: list[int]) -> None:

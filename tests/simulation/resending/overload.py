@@ -1,4 +1,4 @@
-"""Resending clients overload a node: none starves, and no abandoned write is overtaken.
+"""Resending clients overload a node: none starves, and no write is refused or dropped.
 
 python -m tests overload [--seed N | --seeds A..B] [--seconds 20]
 
@@ -23,7 +23,7 @@ HASTY_CLIENTS = 14
 TIMEOUTS_MS = (2, 100, 100, 150, 150, 200, 200, 300)  # the first is a close right after sending
 STORM_SECONDS = 6
 RAMP_UP = 500 * MILLISECOND  # until the node is behind
-PATIENT_WAIT_MAX = 4 * SECOND  # an eighth of the capacity serves the patient clients much sooner
+PATIENT_WAIT_MAX = 4 * SECOND
 
 
 class HastyClient(ResendingClient):
@@ -72,16 +72,14 @@ class Overload(Scenario):
         self._node.call("CONFIG", "RESETSTAT")
         for client in self.clients:
             client.busy_time = range(self.world.now, self.world.now + STORM_SECONDS * SECOND)
-            client.close_margin = MILLISECOND  # until the close has arrived
         self.cluster.advance(STORM_SECONDS)
         fields = self._node.info("respkv")
         assert int(fields["admissions_waited"]), "the storm does not overload the node"
         self.world.count("waits for admission", int(fields["admissions_waited"]))
-        self.world.count("waits for admission abandoned", int(fields["admissions_abandoned"]))
 
     def check(self, attempts: list[history.Attempt], applied: list[int]) -> None:
         history.check_replies(attempts, applied)
-        history.check_not_overtaken(attempts, applied)
+        history.check_all_ran(attempts, applied)
         for attempt in attempts:
             if (wait := attempt.ended - attempt.sent) > PATIENT_WAIT_MAX:
                 raise Violation(f"a client starved for {wait / SECOND:.1f} s: {attempt}")

@@ -58,6 +58,7 @@ class Scenario(ABC):
         """Check the history of one client."""
         history.check_replies(attempts, applied)
         history.check_no_late_write(attempts, applied)
+        history.check_no_hole(attempts, applied)
 
     def before_write(self, keyspace: Keyspace, argv: Argv) -> None:  # noqa: B027
         """Inject no fault into command handlers."""

@@ -1,6 +1,5 @@
 """The query buffer: unparsed bytes that a client sends while its earlier requests wait."""
 
-from collections import deque
 from typing import Final
 
 CHUNK_BYTES: Final = 64 << 10  # input that runs in one turn: 10 ms for the shortest commands
@@ -11,22 +10,20 @@ class QueryBuffer:
 
     def __init__(self) -> None:
         self.size = 0
-        self._chunks: deque[bytearray] = deque()
+        self._chunks: list[tuple[bytearray, int]] = []  # each with the arrival of its first byte
 
-    def add(self, data: bytes) -> None:
+    def add(self, data: bytes, arrived_ms: int) -> None:
         """Append received bytes."""
         chunks = self._chunks
         for at in range(0, len(data), CHUNK_BYTES):
             part = data[at : at + CHUNK_BYTES]
-            if not chunks or len(chunks[-1]) + len(part) > CHUNK_BYTES:
-                chunks.append(bytearray())
-            chunks[-1] += part
+            if not chunks or len(chunks[-1][0]) + len(part) > CHUNK_BYTES:
+                chunks.append((bytearray(), arrived_ms))
+            chunks[-1][0].extend(part)
         self.size += len(data)
 
-    def pop_chunk(self) -> bytes:
-        """Remove and return the next chunk, or b"" if the buffer is empty."""
-        if not self._chunks:
-            return b""
-        data = bytes(self._chunks.popleft())
+    def pop_chunk(self) -> tuple[bytes, int]:
+        """Remove the next chunk, and return it with its time of arrival."""
+        data, arrived_ms = self._chunks.pop(0)
         self.size -= len(data)
-        return data
+        return bytes(data), arrived_ms

@@ -1,28 +1,8 @@
-"""The limits on how long a write may wait, and deadlines for the messages that carry writes.
-
-A client that gives up on a write repeats it elsewhere, and goes on. If the first attempt ran later,
-it would undo acknowledged writes. See "Late writes" in `DESIGN.md`.
-"""
+"""Predicts the peers' clocks, for the deadlines of messages that carry writes."""
 
 from typing import Final
 
-from respkv.errors import NOTHING_CHANGED
-from respkv.replica.client import Client
-
-DELAYED_MS: Final = 250  # after this wait, a write is dropped if its client has closed
-LATE_MS: Final = 5_000  # after this wait it is refused anyway, since the close may have been lost
-BYTES_PER_MS: Final = 4 << 10  # large writes get time to be transferred at this rate
-FULL_SOCKET_BYTES_MIN: Final = 16 << 10  # less input than this cannot have filled a socket
 READINGS_MAX: Final = 3  # of one peer's clock
-
-TOO_LATE: Final = b"TRYAGAIN this write has waited too long in the server; " + NOTHING_CHANGED
-
-
-def must_drop(client: Client, waited_ms: int, limit_ms: int) -> bool:
-    """Return whether a write that has waited so long must not run. A limit of 0 is none."""
-    if waited_ms >= DELAYED_MS and not client.has_given_up and client.poll_closed():
-        client.has_given_up = True
-    return client.has_given_up or 0 < limit_ms <= waited_ms
 
 
 class PeerClocks:
@@ -42,7 +22,8 @@ class PeerClocks:
         self._offsets[node] = min(readings)
         steady = min(self._steady_offsets.get(node, readings[-1]), readings[-1])
         self._steady_offsets[node] = max(steady, peer_ms - answered_ms)
-        self._round_trips[node] = min(self._round_trips.get(node, LATE_MS), answered_ms - asked_ms)
+        trip_ms = answered_ms - asked_ms
+        self._round_trips[node] = min(self._round_trips.get(node, trip_ms), trip_ms)
 
     def round_trip_ms(self) -> int:
         """Return the time of a round trip to the nearest peer, without the effects of load."""

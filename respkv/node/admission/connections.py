@@ -1,0 +1,47 @@
+"""Limits how fast the number of connections grows.
+
+In a retry storm the connected clients then stay few enough to be answered in time. The others wait
+in the kernel's listen queue, where they cost nothing.
+"""
+
+from typing import Final
+
+from respkv.network.acceptor import AcceptLimit
+from respkv.node.admission.queue import AdmissionQueue
+from respkv.node.clients.stalls import Stalls
+from respkv.node.runtime.node_runtime import NodeRuntime
+
+GROWTH_PER_TURN: Final = 4
+# While the node is behind, the acceptor pauses after so many.
+GROWTH_WHILE_WRITERS_WAIT: Final = 2
+GROWTH_WHILE_BEHIND: Final = 8
+VACANCIES_MAX: Final = 128
+
+
+class ConnectionGrowth(AcceptLimit):
+    """A client that leaves with all its replies makes room for another, beyond the growth."""
+
+    def __init__(self, runtime: NodeRuntime, queue: AdmissionQueue, stalls: Stalls) -> None:
+        self._runtime = runtime
+        self._queue = queue
+        self._stalls = stalls
+        self._vacancies = 0
+
+    def note_vacancy(self) -> None:
+        """Count a client that has waited for all its replies, and has then left."""
+        self._vacancies = min(self._vacancies + 1, VACANCIES_MAX)
+
+    def allowed(self) -> int:
+        self._runtime.notice_stall()
+        if self._stalls.queued_since_ms:  # only an empty queue separates old connections from new
+            return super().allowed()
+        return self._growth() + self._vacancies
+
+    def count(self, accepted: int) -> bool:
+        self._vacancies = max(self._vacancies - accepted, 0)
+        return self._queue.is_active and not self._stalls.queued_since_ms
+
+    def _growth(self) -> int:
+        if not self._queue.is_active:
+            return GROWTH_PER_TURN
+        return GROWTH_WHILE_WRITERS_WAIT if len(self._queue) else GROWTH_WHILE_BEHIND
