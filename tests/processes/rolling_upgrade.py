@@ -142,6 +142,7 @@ def upgrade(directory: Path, released: Path, writers: int, is_replicated: bool) 
                     if number == 1 or (name, number) == ("down", 2):  # the other version loads it
                         assert node.call("SAVE") == b"OK"
                     during(result, f"stop {number}", lambda node=node: stop(node))
+                    load.wait_for_all_keys()  # a retry that meets the next process gets LOADING
                     node.source = source
                     during(
                         result,
@@ -166,6 +167,7 @@ def upgrade(directory: Path, released: Path, writers: int, is_replicated: bool) 
             node = local_cluster.nodes[0]
             assert node.call("SAVE") == b"OK"
             during(result, "stop 1", lambda: stop(node))
+            load.wait_for_all_keys()
             _check_refusal(released, released_semantics, node.directory, is_replicated)
             during(result, "start 1", lambda: start(local_cluster, node, shares))
             workload.check()
