@@ -145,14 +145,15 @@ class RealFileSystem:
 
         The kernel kills the process if a modified page cannot be given disk space. Copy-on-write
         file systems may need new space for any write, so on those the result is private memory
-        instead.
+        instead. So it is where the volume refuses shared mappings, as FUSE and 9p may.
         """
         file = RealFileSystem.open(self, path, create=True)
         try:
             file.write_at(0, bytes(size))
-            if not system.may_map(path):
-                return memoryview(bytearray(size))
-            return memoryview(mmap.mmap(file.fd, size))
+            if system.may_map(path):
+                with contextlib.suppress(OSError):
+                    return memoryview(mmap.mmap(file.fd, size))
+            return memoryview(bytearray(size))
         finally:
             file.close()
 

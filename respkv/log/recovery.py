@@ -148,7 +148,10 @@ class Recovery:
         """Check that the log reaches its recorded end; without any file, see `refuse_missing_log`."""
         if lsn <= self.last_lsn or not (self.segments or self._cut):
             return
-        why = f"the log ends with batch {self.last_lsn}, but batches up to {lsn} were durable"
+        why = (
+            f"the log ends with batch {self.last_lsn}, but batches up to {lsn} were durable. "
+            "Either they are lost, or this directory was copied while its server was running"
+        )
         if self._cut is not None:
             raise LogDamaged(self._cut[0], self._cut[1], why)
         last = self.segments[-1]

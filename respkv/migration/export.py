@@ -167,7 +167,7 @@ def new_file(path: Path, replaces: bool) -> Iterator[IO[bytes]]:
         with open(descriptor, "w+b") as file:
             yield file
             file.flush()
-            with suppress(FileNotFoundError, PermissionError):
+            with suppress(OSError):  # there is none, or the volume does not let us choose an owner
                 old = path.stat()
                 os.fchown(descriptor, old.st_uid, old.st_gid)
                 os.fchmod(descriptor, old.st_mode & 0o777)

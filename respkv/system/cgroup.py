@@ -1,5 +1,6 @@
 """Reads the memory limit of a Linux control group, of version 1 or 2."""
 
+import os
 from contextlib import suppress
 from pathlib import Path, PurePosixPath
 from typing import Final
@@ -7,8 +8,8 @@ from typing import Final
 _ABSENT: Final = (FileNotFoundError, NotADirectoryError, PermissionError)
 
 
-def cgroup_memory_limits(root: Path = Path("/")) -> list[int]:
-    """Return the limits of this process's group and of its ancestors, in bytes.
+def cgroup_memory_limits(root: Path = Path("/"), with_ancestors: bool = True) -> list[int]:
+    """Return the limits of this process's group, and by default of its ancestors, in bytes.
 
     A container may have its own group at the mount point, whatever path the kernel reports. That
     case needs no code of its own, because the mount point is the last of the ancestors.
@@ -31,11 +32,13 @@ def cgroup_memory_limits(root: Path = Path("/")) -> list[int]:
             continue
         mount, group = root / "sys/fs/cgroup" / controllers, PurePosixPath(path.lstrip("/"))
         directories = [mount / each for each in (group, *group.parents)]
+        if not with_ancestors:
+            directories = [each for each in directories if os.path.isdir(each)][:1]
         for directory in directories:
             for name in names:
                 with suppress(*_ABSENT, ValueError):  # a group without a limit has "max"
                     limits.append(int((directory / name).read_bytes()))
-        if controllers:
+        if controllers and with_ancestors:
             limits += _inherited_limit(directories)
     return limits
 

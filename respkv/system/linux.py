@@ -45,6 +45,7 @@ class Linux(Posix):
     _wants_huge_pages = True
     _group_limit = 0
     _schedstat = -1  # a descriptor
+    _has_own_limit = False
 
     def poll_socket(self, fd: int) -> tuple[bool, bool]:
         poll = select.poll()
@@ -152,8 +153,13 @@ class Linux(Posix):
     def group_memory_limit(self) -> int:
         with suppress(OSError):  # a lack of descriptors or of memory does not lift the limit
             limits = [each for each in cgroup_memory_limits() if 0 < each < self.memory_bytes()]
+            own = cgroup_memory_limits(with_ancestors=False) if limits else []
             self._group_limit = min(limits, default=0)
+            self._has_own_limit = any(each in limits for each in own)
         return self._group_limit
+
+    def has_own_memory_limit(self) -> bool:
+        return self._has_own_limit
 
     def share_heap(self) -> None:
         # glibc has up to eight arenas a core, and each keeps its threads' largest freed buffers.

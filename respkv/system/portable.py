@@ -216,6 +216,10 @@ class System(ABC):
         """Return the limit on this process's group, if it is below the machine's memory; else 0."""
         return 0
 
+    def has_own_memory_limit(self) -> bool:
+        """Return whether `group_memory_limit` last found a limit on the group itself."""
+        return False
+
     def share_heap(self) -> None:
         """Make all threads allocate from one heap; call it before any thread starts."""
 

@@ -2,6 +2,8 @@
 
 import os
 import secrets
+from contextlib import suppress
+from functools import partial
 
 from respkv import file_names
 from respkv.config import Config, ConfigError
@@ -34,8 +36,9 @@ def write_atomically(path: str, content: bytes) -> None:
     mode = os.stat(path).st_mode & 0o777 if os.path.exists(path) else 0o600
     temporary = file_names.temporary_name(path, secrets.randbits(64))
     try:
-        with open(temporary, "wb") as file:
-            os.chmod(temporary, mode)
+        with open(temporary, "wb", opener=partial(os.open, mode=mode)) as file:
+            with suppress(OSError):  # a volume may show every file as another user's
+                os.chmod(temporary, mode)  # restores the bits that the umask has removed
             file.write(content)
             file.flush()
             os.fsync(file.fileno())

@@ -66,6 +66,7 @@ class HostMemory(NamedTuple):
     release: Callable[[], None] = lambda: None  # returns the free heap to the system
     machine_bytes: int = 0  # 0: unknown
     scale: int = 1  # divides the usable memory, so that the simulator's few keys can fill it
+    has_own_limit: Callable[[], bool] = lambda: True  # False: `group_limit` is only inherited
 
 
 class ResidentMemory:
@@ -176,6 +177,7 @@ class MemoryLimit:
         self.index_bytes_max = 0  # together with the search indexes and the pinned values
         self._config = config
         self._host = host
+        self._has_own_limit = host.has_own_limit()
         self._runtime = runtime
         self._resident = ResidentMemory(host)
         self._usable_bytes = 0
@@ -193,9 +195,9 @@ class MemoryLimit:
 
     def read_group_limit(self) -> None:
         """Follow a change of the control group's limit, as by `docker update`."""
-        limit_bytes = self._host.group_limit()
-        if limit_bytes != self.group_limit_bytes:
-            self.group_limit_bytes = limit_bytes
+        found = self._host.group_limit(), self._host.has_own_limit()
+        if found != (self.group_limit_bytes, self._has_own_limit):
+            self.group_limit_bytes, self._has_own_limit = found
             self.config_changed()
 
     def config_changed(self) -> None:
@@ -225,16 +227,19 @@ class MemoryLimit:
                 logger.info("there is no memory limit now: cache-memory is %dmb", cache // MIB)
 
     def _default_cache_bytes(self) -> int:
-        """Return this node's share. Only a limit takes it below the option's declared default."""
+        """Return this node's share. Only a limit takes it below the option's declared default.
+
+        An inherited limit never raises it: others share that limit, as all pods of a node do.
+        """
         config, machine = self._config, self._host.machine_bytes
         least: int = OPTIONS["cache-memory"].default_value()
+        size: int = min(machine // MACHINE_SHARE, MACHINE_CACHE_BYTES_MAX)
+        size //= max(config["processes"], 1)
         if self.limit_bytes:
             usable = usable_bytes(config, lower_limit(self.limit_bytes, machine))
-            size = max(usable, USABLE_BYTES_MIN) // CACHE_SHARE
-            least = min(least, size)
-        else:
-            size = min(machine // MACHINE_SHARE, MACHINE_CACHE_BYTES_MAX)
-            size //= max(config["processes"], 1)
+            fitting = max(usable, USABLE_BYTES_MIN) // CACHE_SHARE
+            least = min(least, fitting)
+            size = fitting if self._has_own_limit or config["memory-limit"] else min(size, fitting)
         size //= config["servers-per-host"]
         return max(size, least) // MIB * MIB
 

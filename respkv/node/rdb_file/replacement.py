@@ -103,8 +103,7 @@ class Replacement:
             os.fsync(file.fileno())
         new = fingerprint(self._unfinished)
         self.check()  # again: the conversion may have taken minutes
-        now_ns = time.time_ns()
-        os.utime(self._unfinished, ns=(now_ns, now_ns))  # LASTSAVE, also after a restart
+        self._touch()
         new[1] = self._unfinished.stat().st_mtime_ns  # the file system may round it
         name, record = self.name, self._record
         write_record(self._directory, record | {name + NEXT: new})
@@ -115,6 +114,15 @@ class Replacement:
         with suppress(OSError):  # the next save or start completes the record
             write_record(self._directory, settled(record | {name + NEXT: new}, {name: new}))
         return float(new[1] // 10**9)
+
+    def _touch(self) -> None:
+        """Set the modification time, which is LASTSAVE also after a restart, if the volume allows."""
+        now_ns = time.time_ns()
+        try:
+            os.utime(self._unfinished, ns=(now_ns, now_ns))
+        except OSError:  # only the owner may choose a time, but any writer may ask for the volume's
+            with suppress(OSError):
+                os.utime(self._unfinished)
 
     def _finds_valkey(self, record: Fingerprints) -> bool:
         paths = filter(Path.is_file, map(Path(self._directory).joinpath, record))

@@ -1,5 +1,6 @@
 """Rule 11 (log/DESIGN.md) on whole nodes: the recorded end, and a start after a lost block."""
 
+import shutil
 from contextlib import closing
 from pathlib import Path
 
@@ -7,7 +8,7 @@ import pytest
 import redis
 
 from respkv.cli.wal import wal
-from respkv.log.durable_end import MAPPED, read_durable_end
+from respkv.log.durable_end import MAPPED, STORED, read_durable_end
 from respkv.simulation.host import DIRECTORY
 from respkv.simulation.machine import SEGMENT_BYTES, Machine
 from tests.harness.client import InlineClient
@@ -72,3 +73,21 @@ def test_a_zeroed_block_stops_the_server_until_it_is_salvaged(
         server.kill()
         server.start()
         assert server.ask(b"EXISTS saved new") == b":2\r\n"
+
+
+@pytest.mark.system
+def test_the_refusal_of_a_copy_with_a_later_end_names_that_cause(tmp_path: Path) -> None:
+    with ServerProcess(tmp_path / "data") as server:
+        assert server.ask(b"SET before 1") == b"+OK\r\n"
+        shutil.copytree(
+            server.directory, tmp_path / "copy", ignore=shutil.ignore_patterns("spare*")
+        )
+        assert server.ask(b"SET during 1") == b"+OK\r\n"
+    shutil.copy(server.directory / STORED, tmp_path / "copy")
+    with closing(ServerProcess(tmp_path / "copy")) as copy:
+        copy.launch()
+        assert copy.process.wait(60) == 1
+        assert "was copied while its server was running" in copy.log_text()
+        assert wal(["salvage", str(copy.directory), "--accept-loss"]) == 0
+        copy.start()
+        assert copy.ask(b"EXISTS before") == b":1\r\n"

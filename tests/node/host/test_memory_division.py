@@ -3,7 +3,8 @@
 import pytest
 import redis
 
-from respkv.config import ConfigError, read_config
+from respkv.config import Config, ConfigError, read_config
+from respkv.node.host.memory_limit import HostMemory, MemoryLimit
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster, SimulatedServer
 
 MIB = 1 << 20
@@ -110,6 +111,21 @@ def test_the_default_cache_fits_the_machine(machine, limit, sharing, cache):
             node.machine.config.set(*sharing, "the test")
         node.redis().config_set("memory-limit", limit * MIB)
         assert storage(node, "cache_limit_bytes") == cache * MIB
+
+
+@pytest.mark.parametrize(
+    ("inherited", "stated", "cache"), [(22_000, 0, 1024), (256, 0, 55), (22_000, 4096, 1175)]
+)
+def test_a_limit_that_all_pods_share_does_not_raise_the_default_cache(inherited, stated, cache):
+    with SimulatedServer() as server:
+        node = server.nodes[0]
+        config = Config()
+        config.set("memory-limit", str(stated * MIB), "the test")
+        host = HostMemory(
+            lambda: inherited * MIB, machine_bytes=24_000 * MIB, has_own_limit=lambda: False
+        )
+        MemoryLimit(config, host, node.machine.node.runtime)
+        assert config["cache-memory"] == cache * MIB
 
 
 def test_the_lower_limit_applies_and_the_default_cache_follows_it():

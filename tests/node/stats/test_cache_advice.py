@@ -148,22 +148,31 @@ def test_there_is_no_advice_if_the_memory_allows_no_size_that_helps(memory_bytes
 
 
 @pytest.mark.parametrize(
-    ("groups", "files", "limits"),
+    ("groups", "files", "limits", "own"),
     [
-        ("0::/a/b", {"a/b/memory.max": "max", "a/b/memory.high": "7", "a/memory.max": "5"}, [7, 5]),
-        ("0::/", {"memory.max": "5"}, [5]),
-        ("4:memory:/docker/1\n3:cpu:/\n0::/", {"memory/memory.limit_in_bytes": "5"}, [5]),
-        ("0::/a", {"b/memory.max": "5"}, []),
-        ("4:memory:/ecs/1/2", {"memory/memory.stat": "rss 1\nhierarchical_memory_limit 5"}, [5]),
+        (
+            "0::/a/b",
+            {"a/b/memory.max": "max", "a/b/memory.high": "7", "a/memory.max": "5"},
+            [7, 5],
+            1,
+        ),
+        ("0::/pods/a", {"pods/a/memory.max": "max", "pods/memory.max": "5"}, [5], 0),
+        ("0::/", {"memory.max": "5"}, [5], 1),
+        ("4:memory:/docker/1\n3:cpu:/\n0::/", {"memory/memory.limit_in_bytes": "5"}, [5], 1),
+        ("0::/a", {"b/memory.max": "5"}, [], 0),
+        ("4:memory:/ecs/1/2", {"memory/memory.stat": "rss 1\nhierarchical_memory_limit 5"}, [5], 0),
     ],
 )
-def test_the_limits_of_a_cgroup_include_those_of_its_ancestors(tmp_path, groups, files, limits):
+def test_the_limits_of_a_cgroup_include_those_of_its_ancestors(
+    tmp_path, groups, files, limits, own
+):
     assert cgroup_memory_limits(tmp_path) == []
     contents = {f"sys/fs/cgroup/{name}": text for name, text in files.items()}
     for name, text in {"proc/self/cgroup": groups, **contents}.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(f"{text}\n")
     assert cgroup_memory_limits(tmp_path) == limits
+    assert cgroup_memory_limits(tmp_path, with_ancestors=False) == limits[:own]
 
 
 def read_until_advised(server):
