@@ -12,6 +12,7 @@ from respkv.admin.health import (
     client_warnings,
     cluster_problems,
     failures_tolerated,
+    policy_warnings,
 )
 from respkv.admin.operations import operation_lines, repairs_of, split_of
 from respkv.cluster.info_parser import parse_cluster_nodes, parse_info
@@ -30,7 +31,7 @@ class ClusterHealth:
     repairs: list[RepairStatus]
     split: dict[str, Any] | None
     operations: list[str]  # those two in words
-    warnings: list[Problem]  # about clients; the cluster is healthy all the same
+    warnings: list[Problem]  # about options and clients; the cluster is healthy all the same
 
 
 def fetch_infos(
@@ -82,7 +83,7 @@ def collect_health(target: Target) -> ClusterHealth:
         repairs_of(found),
         split_of(found),
         operation_lines(found, addresses),
-        client_warnings(found),
+        policy_warnings(infos, addresses) + client_warnings(found),
     )
 
 

@@ -55,20 +55,20 @@ def set_options(session: Connection, words: Argv) -> Reply:
     cluster = _cluster_for(node, changes)
     _check(node, changes)
     if cluster is None:
-        return _set_here(node, changes)
+        return _set_here(session, changes)
     own = [change for change in changes if not change.option.is_shared]
     undo: list[_Change] = []
 
     def prepare() -> Argv:
         texts = _check(node, changes)  # again, because the users and the limits are current now
         before = _current(node, own)
-        _set_here(node, own)
+        _set_here(session, own)
         undo.extend(before)
         return node.settings.set_command(texts)
 
     def refused() -> None:
         with suppress(CommandError):  # logged: another program has taken the old port meanwhile
-            _set_here(node, undo)
+            _set_here(session, undo)
 
     return _commit(session, cluster, prepare, refused, _password_in(changes))
 
@@ -83,8 +83,8 @@ def set_options_in_transaction(session: Connection, words: Argv) -> Reply:
     cluster = _cluster_for(node, changes)
     texts = _check(node, changes)
     if cluster is None:
-        return _set_here(node, changes)
-    _set_here(node, [change for change in changes if change.name != PASSWORD])
+        return _set_here(session, changes)
+    _set_here(session, [change for change in changes if change.name != PASSWORD])
 
     def prepare() -> Argv:
         _check_connected(session)
@@ -108,7 +108,7 @@ def set_local_options(session: Connection, words: Argv) -> Reply:
     """Change options on this node only, whatever their scope."""
     changes = _parse(session, words)
     _check(session.node, changes)
-    return _set_here(session.node, changes)
+    return _set_here(session, changes)
 
 
 def reset_options(session: Connection, words: Argv) -> Reply:
@@ -206,13 +206,13 @@ def _not_set(name: str, reason: str) -> CommandError:
 # --- on this node --------------------------------------------------------------------------------
 
 
-def _set_here(node: Node, changes: list[_Change]) -> Reply:
+def _set_here(session: Connection, changes: list[_Change]) -> Reply:
     """Apply checked changes to this node: all of them, or none.
 
     Raises:
         CommandError: this machine cannot provide what an option needs.
     """
-    config = node.config
+    node, config = session.node, session.node.config
     names = [change.name for change in changes]
     # Only these can fail, and only these can be undone: a shared password may be just a hash.
     own = [change for change in changes if not change.option.is_shared]
@@ -233,6 +233,13 @@ def _set_here(node: Node, changes: list[_Change]) -> Reply:
     if "bind" in names and node.cluster is not None:  # the peer port has moved too
         warn_of_empty_secret(config, node.users.requires_password)
     node.config_changed()
+    if (
+        "appendfsync" in names
+        and config["appendfsync"] == "always"
+        and not node.fsync_checks.is_synced()
+    ):
+        session.hold_output()  # the reply says that all acknowledged writes are on this disk
+        node.fsync_checks.sync(session.end_hold)
     if PASSWORD in names:
         node.users.password_changed()
     return OK

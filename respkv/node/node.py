@@ -161,7 +161,9 @@ class Node:
         self.polling_hosts: Callable[[], set[str]] = lambda: set()  # see SentinelPort
         self.stop_pause = Pause(loop, runtime.monotonic_ms, self.update_guard)
         self.pauses = [self.stop_pause, self.sharding_pause, self.transfer_pause, self.pause]
-        self.replication_waits = ReplicationWaits(loop, self._count_acks, self._answer)
+        self.replication_waits = ReplicationWaits(
+            loop, self.clients, self._written_indexes, self._count_acks, self._answer
+        )
         self.fsync_checks = FsyncChecks(
             runtime, loop, self.replicas, self._reachable_peers, self._call_peers
         )
@@ -481,6 +483,9 @@ class Node:
         )
         self.router.read_any(self._barrier_command, [b"RESPKV.USERS", b"", b""], reader)
 
+    def _written_indexes(self, client: Session) -> dict[int, int]:
+        return self.router.written_indexes(client)
+
     def _count_acks(self, client: Session) -> tuple[int, bool]:
         """Return how many peers have all the client's writes, and whether the count can grow."""
         if self.cluster is None:
@@ -561,6 +566,7 @@ class Node:
     def adopt(self, replica: Replica) -> None:
         """Give a new replica this node's options and statistics."""
         replica.sweeps = self.sweeps
+        replica.on_writes_doubted = self.replication_waits.doubt_writes
         replica.log_clock.cluster_time = self.cluster_time
         self._configure(replica)
         replica.keyspace.attach(self.environment)

@@ -293,6 +293,13 @@ class LogWriter:
             self.syncing_lsn = self._wal.next_lsn - 1
             self._runtime.start_sync(self.syncing_lsn)
 
+    def sync_unawaited(self) -> None:
+        """Start a sync unless one is in progress. Under `always`, it must not overlap a batch's."""
+        if self.wait_for_sync and self._in_flight is None:
+            self.sync_as_batch()
+        else:
+            self.sync_in_background()
+
     def sync_as_batch(self) -> None:
         """Sync as if for an empty batch, which the next one waits for. None may be in flight."""
         step = self._in_flight = self._spare

@@ -20,7 +20,7 @@ from respkv.commands.table import Command, resolve_logged
 from respkv.consensus.election_timer import TICK_MS
 from respkv.consensus.messages import Message
 from respkv.consensus.raft import LEADER
-from respkv.entry import COMMANDS, Entry
+from respkv.entry import COMMANDS, CONFIGURATION, Entry
 from respkv.errors import CommittedEntryConflict, InvariantViolation
 from respkv.groups import group_name
 from respkv.keyspace.cluster_wide.functions import Libraries
@@ -101,6 +101,10 @@ class Replica(ProposalPath):
         self._without_leader_since_ms = runtime.monotonic_ms()
         self.hold_ms = 1_500  # how long commands wait while there is no leader
         self.busy_after_ms = 5_000  # clients get BUSY once a script has run this long; 0: never
+        # The last applied entry that began a term or changed the members. Every policy syncs those,
+        # so only later entries can be lost. All of them have its term.
+        self.synced_index = self.applied_index
+        self.on_writes_doubted: Callable[[int, int], None] | None = None  # see `doubt_writes`
         self.sweeps = True  # DEBUG SET-ACTIVE-EXPIRE
 
     # --- events ------------------------------------------------------------------------------
@@ -132,6 +136,12 @@ class Replica(ProposalPath):
                 "appendfsync always, a power loss costs no write",
                 group_name(self.partition),
             )
+            self.doubt_writes()
+
+    def doubt_writes(self) -> None:
+        """Report that the partition may continue without the entries after `synced_index`."""
+        if self.log_writer.unawaited_lsn and self.on_writes_doubted is not None:
+            self.on_writes_doubted(self.partition, self.synced_index)
 
     def tick(self) -> None:
         """Advance all timers by one heartbeat interval (100 ms)."""
@@ -751,6 +761,8 @@ class Replica(ProposalPath):
         self.notify_changes(None)
         if self.runtime.send_broadcasts is not None:  # before the reads that wait for this entry
             self.runtime.send_broadcasts()
+        if entry.term != self.applied_term or entry.kind == CONFIGURATION:
+            self.synced_index = entry.index
         self.applied_index = entry.index
         self.applied_term = entry.term
         if batch is not None and batch.messages is not None:
@@ -968,6 +980,7 @@ class Replica(ProposalPath):
         self._abandon_up_to(index, term)
         if term > self.applied_term:
             self._requeue_lost(term)
+            self.doubt_writes()  # a snapshot does not tell where the earlier term ended
         self._replace_keyspace(keyspace, index, term)
         self._blocked.abandon_all()  # the outcome of the blocked calls is unknown here
 
@@ -1063,6 +1076,8 @@ class Replica(ProposalPath):
         self.notify_changes(None)
         if self.watches_changes and (self.applied_index or self.routing.forwards_writes):
             self.runtime.notifier.changes_missed()
+        if term > self.applied_term:
+            self.synced_index = index
         self.applied_index, self.applied_term = index, term
         self.read_queue.forget_served()
         self._stored.clear()

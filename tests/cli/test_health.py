@@ -221,3 +221,12 @@ def test_every_probe_passes_while_a_script_is_busy(tmp_path: Path) -> None:
             assert (result.returncode, "BUSY" in result.stdout) == (0, True), probe
         assert tool(node, "wait-ready --timeout 5").returncode == 0
         assert node.ask(b"SCRIPT KILL") == b"+OK\r\n"
+
+
+def test_the_check_names_the_nodes_whose_fsync_policies_differ(tmp_path: Path) -> None:
+    with LocalReplicated(tmp_path, "--appendfsync", "everysec") as cluster:
+        first, second, _ = cluster.nodes
+        assert "appendfsync" not in tool(first, "cluster check").stdout
+        assert second.call("CONFIG", "SET", "appendfsync", "always") == b"OK"
+        expected = f"appendfsync differs between the nodes: always on 127.0.0.1:{second.port}; "
+        assert expected in tool(first, "cluster check").stdout

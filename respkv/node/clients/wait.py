@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from functools import partial
+from typing import Final
 
 from respkv.commands.arguments import int64_or_none
 from respkv.commands.common.blocking import UNBLOCKED
@@ -11,6 +12,10 @@ from respkv.node.runtime.loop import Loop, Timer
 from respkv.wire.reply import Reply
 
 Progress = Callable[[], tuple[Reply, bool]]  # returns the reply so far, and whether it is final
+
+_MAY_BE_LOST: Final = (
+    b"UNBLOCKED earlier writes of this connection may have been lost in a failover"
+)
 
 
 def parse_wait_timeout_ms(argument: bytes) -> int:
@@ -35,14 +40,20 @@ class ReplicationWaits:
     def __init__(
         self,
         loop: Loop,
+        clients: dict[int, Session],
+        written_indexes: Callable[[Session], dict[int, int]],
         count_acks: Callable[[Session], tuple[int, bool]],
         answer: Callable[[Session, Reply], None],
     ) -> None:
         """`count_acks` returns how many peers have a client's writes, and whether more may."""
         self._loop = loop
+        self._clients = clients
+        self._written_indexes = written_indexes
         self.count_acks = count_acks
         self._answer_now = answer
         self._calls: dict[Session, _WaitCall] = {}
+        # The clients whose writes may be lost. Once one is told, it has its indexes of that moment.
+        self._doubted: dict[Session, dict[int, int]] = {}
 
     def __len__(self) -> int:
         return len(self._calls)
@@ -50,6 +61,35 @@ class ReplicationWaits:
     def has(self, client: Session) -> bool:
         """Return whether a client is blocked in WAIT or WAITAOF."""
         return client in self._calls
+
+    def doubt_writes(self, partition: int, index: int) -> None:
+        """Never confirm the writes after `index` so far: other entries may take their indexes."""
+        for client in self._clients.values():
+            written = self._written_indexes(client)
+            if written.get(partition, 0) > index and self._doubted.get(client) != written:
+                self._doubted[client] = {}
+        if self._calls:
+            self._loop.call_soon(self.poll)
+
+    def report_doubt(self, client: Session) -> bool:
+        """Return whether to tell the client that its writes may be lost.
+
+        That ends with its first write after it was told. So neither a later write nor a repeated
+        WAIT hides a loss, and a pooled connection becomes usable again.
+        """
+        reported = self._doubted.pop(client, None)
+        if reported is None:
+            return False
+        written = self._written_indexes(client)
+        if reported and reported != written:
+            return False
+        self._doubted[client] = written
+        return True
+
+    def _checked(self, client: Session, progress: Progress) -> tuple[Reply, bool]:
+        if self.report_doubt(client):
+            return Unblocked(_MAY_BE_LOST), True
+        return progress()
 
     def timer_of(self, client: Session) -> Timer | None:
         """Return the timer of a client that is blocked with a timeout."""
@@ -81,10 +121,10 @@ class ReplicationWaits:
         """Reply to a suspended client once its progress is final, or after the timeout."""
         if client.closing:
             return
-        call = self._calls[client] = _WaitCall(progress)
+        call = self._calls[client] = _WaitCall(partial(self._checked, client, progress))
         if not self._answer_if_done(client, call) and timeout_ms:
             call.timer = self._loop.call_later(
-                timeout_ms / 1000, lambda: self._answer(client, progress()[0])
+                timeout_ms / 1000, lambda: self._answer(client, call.progress()[0])
             )
 
     def poll(self) -> None:
@@ -98,7 +138,11 @@ class ReplicationWaits:
             self._answer_if_done(client, self._calls[client])
 
     def forget(self, client: Session) -> None:
-        """Remove a client from WAIT, and cancel its timer."""
+        """Remove a client that has closed."""
+        self._doubted.pop(client, None)
+        self._remove_call(client)
+
+    def _remove_call(self, client: Session) -> None:
         call = self._calls.pop(client, None)
         if call is not None and call.timer is not None:
             call.timer.cancel()
@@ -110,6 +154,6 @@ class ReplicationWaits:
         return is_over
 
     def _answer(self, client: Session, reply: Reply) -> None:
-        self.forget(client)
+        self._remove_call(client)
         self._answer_now(client, reply)
         self._loop.call_soon(client.resume)

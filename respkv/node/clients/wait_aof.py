@@ -19,6 +19,9 @@ from respkv.wire.run import Argv
 
 # The RPC. Each argument is an entry, as "partition term index"; the reply lists those on disk.
 FSYNC: Final = b"FSYNC"
+# An argument that asks to match all terms. Releases up to 0.6.0 ignore it, as an unknown partition.
+# Their own requests never move on to a later term, so a compacted entry must pass by its index.
+EXACT: Final = b"-1 0 0"
 POLL_SECONDS: Final = 0.001  # for a local fsync
 RETRY_SECONDS_MIN: Final = 0.002  # for peers that lack an entry
 RETRY_SECONDS_MAX: Final = 0.2
@@ -34,6 +37,14 @@ def parse_waitaof(argv: Argv) -> tuple[int, int, int]:
     if replicas is None or replicas < 0:
         raise CommandError(b"ERR value is out of range, must be positive")
     return local, replicas, parse_wait_timeout_ms(argv[3])
+
+
+def _term_from(replica: Replica, index: int) -> int:
+    """Return the term of the entry at `index`, or that of the snapshot which covers it.
+
+    A snapshot of some term has all earlier entries of that term, since one leader appended them.
+    """
+    return replica.raft.term_at(max(index, replica.raft.log.base_index))
 
 
 class FsyncChecks:
@@ -68,7 +79,7 @@ class FsyncChecks:
         waiting, durable_lsn = self._waiting, self._runtime.wal.durable_lsn
         self._waiting = [(lsn, then) for lsn, then in waiting if lsn > durable_lsn]
         if self._waiting:
-            self._runtime.log_writer.sync_in_background()
+            self._runtime.log_writer.sync_unawaited()
             self.loop.call_later(POLL_SECONDS, self._poll)
         for lsn, then in waiting:
             if lsn <= durable_lsn:
@@ -76,14 +87,18 @@ class FsyncChecks:
 
     def handle_request(self, _: int, argv: Argv, answered: Callable[[Reply], None]) -> None:
         """Serve a peer's FSYNC, whose entries are committed."""
-        rafts = {replica.partition: replica.raft for replica in self.replicas()}
-        held = []
+        replicas = {replica.partition: replica for replica in self.replicas()}
+        held, is_exact = [], EXACT in argv
         for entry in argv[1:]:
             partition, term, index = map(int, entry.split())
-            raft = rafts.get(partition)
-            if raft is None or raft.persisted_index < index:
+            replica = replicas.get(partition)
+            if replica is None or replica.awaits_record or replica.raft.persisted_index < index:
                 continue
-            if raft.commit_index >= index or raft.term_at(index) == term != 0:
+            if term and (is_exact or index >= replica.raft.log.base_index):
+                is_held = _term_from(replica, index) == term
+            else:
+                is_held = replica.raft.commit_index >= index
+            if is_held:
                 held.append(entry)
         self.sync(partial(answered, held))
 
@@ -103,17 +118,11 @@ class FsyncWait:
         self._checks = checks
         self._wanted = local, replicas
         self._changed = changed
-        terms = {
-            replica.partition: replica.raft.term_at(written.get(replica.partition, 0))
-            for replica in checks.replicas()
-        }
         # Without writes, the replicas of one partition count, preferably of one that is led here.
         led = [replica.partition for replica in checks.replicas() if replica.leads]
-        indexes = written or {min(led or terms, default=0): 0}
-        self._holders: dict[bytes, set[int]] = {
-            b"%d %d %d" % (partition, terms.get(partition, 0), index): set()
-            for partition, index in indexes.items()
-        }
+        local_partitions = [replica.partition for replica in checks.replicas()]
+        partitions = list(written) or [min(led or local_partitions, default=0)]
+        self._holders: dict[int, set[int]] = {partition: set() for partition in partitions}
         self._asked: set[int] = set()  # the peers whose reply is outstanding
         self._is_due = True
         self._retry_seconds = RETRY_SECONDS_MIN
@@ -152,17 +161,31 @@ class FsyncWait:
         self._is_due = False
         self._checks.loop.call_later(self._retry_seconds, self._retry)
         self._retry_seconds = min(2 * self._retry_seconds, RETRY_SECONDS_MAX)
+        wanted = self._entries()
         for peer in self._checks.peers():
-            entries = [entry for entry, holders in self._holders.items() if peer not in holders]
+            entries = [wanted[at] for at, holders in self._holders.items() if peer not in holders]
             if entries and peer not in self._asked:
                 self._asked.add(peer)
-                self._checks.call([peer], [FSYNC, *entries], partial(self._answered, peer))
+                self._checks.call([peer], [FSYNC, EXACT, *entries], partial(self._answered, peer))
+
+    def _entries(self) -> dict[int, bytes]:
+        """Return, by partition, an entry that only a log with the client's writes can have.
+
+        It is of the last applied term, because a peer forgets earlier terms when it compacts its
+        log. The term is 0 if the client has not written, or if the replica has moved away.
+        """
+        entries = {at: b"%d 0 %d" % (at, self._written.get(at, 0)) for at in self._holders}
+        for replica in self._checks.replicas():
+            if (at := replica.partition) in self._written:
+                index = max(self._written[at], replica.synced_index)
+                entries[at] = b"%d %d %d" % (at, _term_from(replica, index), index)
+        return entries
 
     def _answered(self, peer: int, replies: dict[int, Reply]) -> None:
         self._asked.remove(peer)
         held = replies.get(peer)
         for entry in held if isinstance(held, list) else ():
-            self._holders[entry].add(peer)
+            self._holders[int(entry.split()[0])].add(peer)
         self._changed()
 
     def _retry(self) -> None:

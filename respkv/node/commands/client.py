@@ -187,6 +187,8 @@ def _waitaof_in_transaction(session: Connection, argv: Argv) -> Reply:
     """Report at once what is known without asking the peers."""
     parse_waitaof(argv)
     node = session.node
+    if node.replication_waits.report_doubt(session):
+        return [0, 0]
     is_persisted = all(
         each.raft.persisted_index >= each.raft.commit_index for each in node.replicas()
     )

@@ -187,7 +187,8 @@ def unwatch(session: Connection, argv: Argv) -> Reply:
 def _wait_in_transaction(session: Connection, argv: Argv) -> Reply:
     """Return the current number of acknowledging replicas: WAIT does not block in a transaction."""
     _wait_arguments(argv)
-    return session.node.replication_waits.count_acks(session)[0]
+    waits = session.node.replication_waits
+    return 0 if waits.report_doubt(session) else waits.count_acks(session)[0]
 
 
 @command(name="WAIT", arity=3, flags=CONNECTION | NOSCRIPT, group="generic",

@@ -157,6 +157,7 @@ class Rebalancer:
         except OSError:
             return  # the disk is full: retry on a later tick
         replica.leave()
+        replica.doubt_writes()
         self._busy.add(partition)
         logger.info(
             "%s: deleting the local replica, which has moved to another node", group_name(partition)

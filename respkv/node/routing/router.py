@@ -293,7 +293,10 @@ class ClusterRouter:
 
     def written_indexes(self, connection: Session) -> dict[int, int]:
         """Return the log index of the client's last write in each partition that it wrote to."""
-        sources = self._reply_order(connection).partition_clients.values()
+        reply_order = self._reply_orders.get(connection.id)
+        if reply_order is None:
+            return {}
+        sources = reply_order.partition_clients.values()
         return {each.partition: each.written_index for each in sources if each.written_index}
 
     def acknowledging_replicas(self, connection: Session) -> tuple[int, bool]:

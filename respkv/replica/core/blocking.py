@@ -379,6 +379,7 @@ class BlockedClients:
         if replica.routing.forwards_writes and isinstance(reply, SlotMoved):  # no router yet
             leader = replica.raft.leader_id
             reply = CommandError(replica.peers.redirection(call.client, leader, call.argv))
+        call.client.written_index = replica.keyspace.context.index  # this entry has served it
         self._finish_call(call, reply)
         replica.reply_all(call.client, [reply])
 

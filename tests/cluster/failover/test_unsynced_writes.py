@@ -184,3 +184,94 @@ def test_everysec_loses_at_most_the_last_second():
         lose_power(node)
         cluster.start(node)
         assert 24 <= int(node.call("GET", "tenths")) < 35
+
+
+@policies
+@pytest.mark.parametrize(
+    "lines", ["{}", "MULTI;{};EXEC", "MULTI;SET other 1;{};EXEC", "{} maxmemory 1gb"]
+)
+@pytest.mark.parametrize("kind", [SimulatedServer, SimulatedReplicatedCluster])
+def test_a_switch_to_always_syncs_the_earlier_writes_before_its_reply(kind, lines, policy):
+    with kind("--appendfsync", policy) as cluster:
+        assert cluster.leader().call("SET", "key", "value") == b"OK"
+        for node in cluster.nodes:
+            node.hang_disk(0.2)
+            node.pipeline(*lines.format("CONFIG SET appendfsync always").split(";"))
+        lose_power(*cluster.nodes)
+        cluster.start(*cluster.nodes)
+        assert cluster.leader().call("GET", "key") == b"value"
+
+
+@pytest.mark.parametrize("wait", ["WAITAOF 1 2 0", "WAITAOF 0 1 0", "WAIT 3 0"])
+@pytest.mark.parametrize("compacts", [False, True])
+def test_no_wait_confirms_a_write_whose_index_another_entry_has_taken(wait, compacts):
+    with SimulatedReplicatedCluster("--appendfsync", "no") as cluster:
+        node, others = cluster.leader(), cluster.followers()
+        waiting, later, writing, in_multi = clients = [InlineClient(node) for _ in range(4)]
+        reader = InlineClient(node)
+        assert node.pipeline("SET key synced", "WAITAOF 1 2 0")[1] == [1, 2]
+        assert [client("SET key lost") for client in clients] == [b"OK"] * 4
+        cluster.cut(node)
+        waiting.send_all(wait)
+        reboot(*others)
+        wait_until(lambda: others[0].machine.booted and others[0].call("GET", "key") == b"synced")
+        for _ in range(20):
+            others[0].call("INCR", "count")
+        if compacts:
+            assert [each.call("SAVE") for each in others] == [b"OK"] * 2
+            cluster.advance(1)
+        cluster.heal()
+        assert "may have been lost" in str(waiting.reply())
+        wait_until(lambda: local_value(node, "key") == b"synced")
+        for reply in later.pipeline("WAIT 2 0", "WAITAOF 1 0 0", "WAITAOF 1 2 0"):
+            assert "may have been lost" in str(reply)
+        assert "may have been lost" in str(writing.pipeline("SET other 1", wait)[1])
+        assert in_multi.pipeline("MULTI", "WAIT 2 0", "WAITAOF 1 2 0", "EXEC")[3] == [0, [0, 0]]
+        assert reader("WAITAOF 1 2 0") == [1, 2]
+        for client in clients:
+            assert client.pipeline("SET key again", "WAITAOF 1 2 0", "WAIT 2 0")[1:] == [[1, 2], 2]
+
+
+def test_waitaof_reports_a_lost_write_in_cluster_mode():
+    with SimulatedCluster("--appendfsync", "no", "--cluster-partitions", "4") as cluster:
+        node, *others = cluster.nodes
+        client, key = node.raw_client(), cluster.key_led_by(node)
+        assert client.call("SET", key, "lost") == b"OK"
+        cluster.cut(node)
+        client.send("WAITAOF", "1", "2", "0")
+        reboot(*others)
+        cluster.advance(5)
+        cluster.heal()
+        assert cluster.at_leader(b"GET", key) is None
+        assert "may have been lost" in str(client.reply())
+
+
+@pytest.mark.parametrize(("policy", "is_cut"), [("no", False), ("always", True)])
+def test_waitaof_confirms_a_write_that_has_survived_a_failover_and_a_compaction(policy, is_cut):
+    with SimulatedReplicatedCluster("--appendfsync", policy) as cluster:
+        leader, (node, other) = cluster.leader(), cluster.followers()
+        client = InlineClient(node)
+        assert client("SET key value") == b"OK"
+        if is_cut:
+            cluster.cut(node)
+        leader.kill()
+        leader.launch()
+        cluster.advance(5)
+        for each in (leader, other):
+            assert each.pipeline("SET other 1", "SAVE") == [b"OK"] * 2
+        cluster.advance(1)
+        cluster.heal()
+        assert client.pipeline("WAITAOF 1 2 5000", "WAIT 2 5000") == [[1, 2], 2]
+
+
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_waitaof_confirms_the_writes_to_a_replica_that_has_moved_away(seed):
+    options = "--appendfsync", "no", "--cluster-partitions", "4"
+    with SimulatedCluster(*options, count=4, seed=seed) as cluster:
+        node = cluster.nodes[3]
+        client, key = node.raw_client(), cluster.key_led_by(node)
+        cluster.nodes[0].call("RESPKV.MEMBERS", "DRAIN", node.call("CLUSTER", "MYID"))
+        while client.call("SET", key, "value") == b"OK":
+            cluster.advance(0.002)
+        wait_until(lambda: not node.machine.partitions)
+        assert client.call("WAITAOF", "0", "2", "5000")[1] >= 2

@@ -44,3 +44,16 @@ def test_the_local_count_waits_for_the_fsync_and_can_be_unblocked() -> None:
         cluster.advance(0.5)
         assert node.call("CLIENT", "UNBLOCK", str(number)) == 1
         assert client.reply() == [1, 2]
+
+
+def test_the_write_of_a_blocked_call_is_the_entry_that_serves_it() -> None:
+    with SimulatedReplicatedCluster() as cluster:
+        node, (slow, _) = cluster.leader(), cluster.followers()
+        client = node.raw_client()
+        client.send("BLMOVE", "jobs", "taken", "LEFT", "LEFT", "0")
+        cluster.advance(0.2)
+        slow.hang_disk(0.8)
+        node.call("RPUSH", "jobs", "job")
+        assert client.reply() == b"job"
+        assert client.pipeline("WAIT 2 100", "WAITAOF 1 2 100") == [1, [1, 1]]
+        assert client.call("WAITAOF", "1", "2", "0") == [1, 2]
