@@ -132,7 +132,7 @@ BUGS = [
             (
                 """\
         if client.barriers and not self._passes_barriers(client, command.flags):
-            hold_write(self, client, partial(self.submit_write, client, command, argvs, raw))
+            client.hold(partial(self.submit_write, client, command, argvs, raw))
             return
 """,
                 "",

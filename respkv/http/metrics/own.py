@@ -46,7 +46,7 @@ OWN: Final = {
     "admissions_abandoned": (
         "counter",
         "admissions_abandoned_total",
-        "Clients that gave up waiting for admission",
+        "Always 0: admission drops no write",
     ),
     "ready": ("gauge", "ready", "1 while the node serves clients"),
     "failures_tolerated": ("gauge", "failures_tolerated", "Further nodes that may fail"),

@@ -4,6 +4,7 @@ import contextlib
 import os
 import socket
 import ssl
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -106,6 +107,51 @@ def test_a_client_may_send_everything_before_it_reads(tmp_path, limit):
         client.send_all(*["GET page"] * 40, *[["SET", "k", PAGE[:100_000]]] * 200)
         client.socket.shutdown(socket.SHUT_WR)
         assert client.replies(241) == [PAGE] * 40 + [b"OK"] * 200 + ["closed"]
+
+
+def write_before_reading(client, reads):
+    client.send_all(*reads)
+    for _ in range(300):
+        client.send("SET", "k", PAGE)
+    assert client.replies(len(reads) + 300)[len(reads) :] == [b"OK"] * 300
+
+
+@pytest.mark.parametrize(
+    "first", [["GET page"] * 20, ["MGET" + " page" * 20], ["BLPOP none 2"], ["CLIENT PAUSE 2000"]]
+)
+def test_a_pipeline_beyond_the_memory_limit_finishes_whatever_it_begins_with(tmp_path, first):
+    with (
+        ServerProcess(tmp_path, "--memory-limit", "256mb") as server,
+        Client(server.port) as client,
+    ):
+        client.call("SET", "page", PAGE)
+        with growing_at_most(server, 120):
+            write_before_reading(client, first)
+
+
+def test_parallel_loaders_are_slowed_down_and_not_evicted(tmp_path):
+    def load(_):
+        with Client(server.port) as client:
+            return client.pipeline(*[["SET", "k", PAGE[:10_000]]] * 600) == [b"OK"] * 600
+
+    with (
+        ServerProcess(tmp_path, "--memory-limit", "160mb") as server,
+        ThreadPoolExecutor(40) as pool,
+        growing_at_most(server, 100),
+    ):
+        assert all(pool.map(load, range(40)))
+
+
+def test_the_default_budget_evicts_only_a_transaction_that_does_not_fit(tmp_path):
+    with (
+        ServerProcess(tmp_path, "--memory-limit", "256mb") as server,
+        Client(server.port) as client,
+        growing_at_most(server, 200),
+    ):
+        assert client.pipeline("MULTI", *["INCR n"] * 320_000, "EXEC")[-1][-1] == 320_000
+        with pytest.raises(ConnectionError):
+            write_before_reading(client, ["MULTI"])
+        assert info(server)["evicted_clients"] == 1
 
 
 def test_a_short_pipeline_runs_whole_and_a_long_one_ends_when_its_client_closes(server):

@@ -1,4 +1,4 @@
-"""Resending clients overload a node: none starves, and no write is refused or dropped.
+"""Resending clients overload a node: none is passed, and no write is refused or dropped.
 
 python -m tests overload [--seed N | --seeds A..B] [--seconds 20]
 
@@ -23,7 +23,7 @@ HASTY_CLIENTS = 14
 TIMEOUTS_MS = (2, 100, 100, 150, 150, 200, 200, 300)  # the first is a close right after sending
 STORM_SECONDS = 6
 RAMP_UP = 500 * MILLISECOND  # until the node is behind
-PATIENT_WAIT_MAX = 4 * SECOND
+HEAD_START = SECOND  # for the steps of a pipeline, after its admission
 
 
 class HastyClient(ResendingClient):
@@ -80,9 +80,11 @@ class Overload(Scenario):
     def check(self, attempts: list[history.Attempt], applied: list[int]) -> None:
         history.check_replies(attempts, applied)
         history.check_all_ran(attempts, applied)
+        answered = [one for each in self.clients for one in each.attempts if one.is_acknowledged]
         for attempt in attempts:
-            if (wait := attempt.ended - attempt.sent) > PATIENT_WAIT_MAX:
-                raise Violation(f"a client starved for {wait / SECOND:.1f} s: {attempt}")
+            for later in answered:
+                if later.sent > attempt.sent and later.ended + HEAD_START < attempt.ended:
+                    raise Violation(f"a client was passed: {attempt}, by {later}")
             if attempt.refusal:
                 raise Violation(f"load alone caused an error: {attempt}: {attempt.refusal}")
 
