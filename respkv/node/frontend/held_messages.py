@@ -20,6 +20,7 @@ from respkv.wire.reply import Reply
 from respkv.wire.run import Argv, encode_command
 
 Publish = Callable[[Session, Argv], Reply]
+Holds = Callable[[Callable[[], None]], bool]  # as `Client.holds_message`
 
 
 def precedes_write(session: Session) -> bool:
@@ -82,30 +83,48 @@ def publish_with_scripts(node: Node, transaction: Transaction) -> None:
 
 def hold_queued(
     node: Node, router: ClusterRouter, session: Session, transaction: Transaction
-) -> Callable[[], None]:
-    """Keep a transaction's messages behind the client's commands in other partitions.
+) -> Callable[[], None] | None:
+    """Keep a transaction's messages in log order, and behind the client's earlier commands.
 
-    Return the call that publishes them, which must follow the reply to EXEC.
+    If it has no place in a log, return the call that publishes them, to follow the reply to EXEC.
     """
-    messages: list[Argv] = []
-    if not router.is_idle(session):
-        router.call_in_order(session, lambda: None)  # the messages of its scripts wait for this
-        for position, _, argv in transaction.queued_messages():
-            transaction.commands[position] = partial(_collect, node.pubsub, messages), argv, True
-    return partial(_publish_all, node.pubsub, messages)
+    source, is_idle = router.source_of(session, transaction), router.is_idle(session)
+    messages: list[Callable[[], None]] = []
+    holds: Holds
+    if source is not None:
+        holds = source.holds_message if is_idle else source.expect_messages().holds_message
+    elif is_idle:
+        return None
+    else:
+        holds = partial(_collect, messages)
+    for position, _, argv in transaction.queued_messages():
+        transaction.commands[position] = partial(_publish_or_hold, node.pubsub, holds), argv, True
+    return partial(_publish_all, messages) if source is None else None
 
 
-def _collect(pubsub: PubSub, messages: list[Argv], _: object, argv: Argv) -> Reply:
-    messages.append(argv)
-    return pubsub.receivers(argv[1], argv[0].upper() == b"SPUBLISH")
+def _publish_or_hold(pubsub: PubSub, holds: Holds, _: object, argv: Argv) -> Reply:
+    to_shard = argv[0].upper() == b"SPUBLISH"
+    publish = partial(_publish, pubsub, argv[1], argv[2], to_shard)
+    if not holds(publish):
+        publish()
+    return pubsub.receivers(argv[1], to_shard)
 
 
-def _publish_all(pubsub: PubSub, messages: list[Argv]) -> None:
-    for name, channel, text in messages:
-        if name.upper() == b"SPUBLISH":
-            pubsub.publish_to_shard(channel, text)
-        else:
-            pubsub.publish(channel, text)
+def _publish(pubsub: PubSub, channel: bytes, text: bytes, to_shard: bool) -> None:
+    if to_shard:
+        pubsub.publish_to_shard(channel, text)
+    else:
+        pubsub.publish(channel, text)
+
+
+def _collect(messages: list[Callable[[], None]], publish: Callable[[], None]) -> bool:
+    messages.append(publish)
+    return True
+
+
+def _publish_all(messages: list[Callable[[], None]]) -> None:
+    for publish in messages:
+        publish()
 
 
 def _publication(node: Node, command: Command) -> Publication:

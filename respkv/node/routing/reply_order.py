@@ -1,5 +1,6 @@
 """Cluster mode: merges a client's replies from independent partitions into request order."""
 
+from collections import deque
 from collections.abc import Callable
 from typing import Final
 
@@ -47,8 +48,16 @@ class PartitionClient(Client):
         return has_blocked and self.connection.is_waiting
 
     def holds_message(self, publish: Callable[[], None]) -> bool:
-        """Return whether a call precedes the next reply; if so, `publish` runs before that reply."""
-        return self._reply_order.insert_behind_calls(self, OrderedCall(publish, False))
+        """Return whether the running command's message must wait; if so, `publish` runs later."""
+        return self._reply_order.hold_message(self, publish)
+
+    def expect_messages(self) -> "HeldMessages":
+        """Reserve the place of the next command's messages, which saves a search for it."""
+        held = HeldMessages(self, self._reply_order)
+        held.later_replies = {self: 1}
+        self.has_held_message = True
+        self._reply_order.add_call(held)
+        return held
 
     def mark_late(self) -> None:
         """Refuse the connection's later commands too."""
@@ -128,10 +137,14 @@ class OrderedCall:
     """Work that waits for the client's earlier replies, such as publishing a message."""
 
     def __init__(self, run: Callable[[], None], is_command: bool) -> None:
-        self.run = run
+        self._run = run
         self.is_command = is_command  # it replies; otherwise it completes an earlier command
         self.is_open = False  # the later commands that it waits for are still being dispatched
         self.later_replies: dict[PartitionClient, int] | None = None  # how many it waits for
+
+    def run(self) -> None:
+        """Do the work."""
+        self._run()
 
     def must_wait(self) -> bool:
         """Return whether the call, which is next, waits for a later reply; that drains again."""
@@ -145,6 +158,115 @@ class OrderedCall:
         return False
 
 
+class HeldMessages(OrderedCall):
+    """Messages of scripts or transactions, which wait in a `ReplyOrder` and in the `LogOrder`."""
+
+    def __init__(self, source: PartitionClient, reply_order: "ReplyOrder") -> None:
+        super().__init__(_do_nothing, False)
+        self.source = source
+        self.reply_order = reply_order
+        self.messages: list[Callable[[], None]] = []  # if it has any, it is in the `LogOrder`
+        self.is_done = False
+
+    def holds_message(self, publish: Callable[[], None]) -> bool:
+        """Add a message of the command that is running; see `PartitionClient.holds_message`."""
+        if self.is_done:
+            return self.source.holds_message(publish)
+        if not self.messages:
+            self.reply_order.log_order.append(self)
+        self.messages.append(publish)
+        return True
+
+    def must_wait(self) -> bool:
+        return super().must_wait() or self.reply_order.log_order.must_wait(self)
+
+    def run(self) -> None:
+        self.is_done = True
+        self.reply_order.log_order.publish_through(self)
+
+
+def _do_nothing() -> None:
+    pass
+
+
+class LogOrder:
+    """The held messages of all clients, in the order of each partition's log.
+
+    Once a message waits for its client's commands in another partition, the later messages of its
+    own partition wait too, and so do the replies to their commands.
+    """
+
+    def __init__(self, call_soon: Callable[[Callable[[], None]], object]) -> None:
+        self._call_soon = call_soon
+        self._queues: dict[int, deque[HeldMessages]] = {}  # by partition; none is empty
+        self._woken: dict[ReplyOrder, PartitionClient] = {}  # their messages may be due now
+
+    def last(self, partition: int) -> HeldMessages | None:
+        """Return the newest held messages of a partition."""
+        queue = self._queues.get(partition)
+        return None if queue is None else queue[-1]
+
+    def append(self, held: HeldMessages) -> None:
+        """Queue the messages of the command that is running."""
+        if held.source.partition not in self._queues:
+            self._queues[held.source.partition] = deque()
+        self._queues[held.source.partition].append(held)
+
+    def must_wait(self, held: HeldMessages) -> bool:
+        """Return whether messages that are next for their client wait for another client.
+
+        Two partitions may have run two clients' commands in opposite orders. Those clients would
+        wait for each other, so the order of the log wins.
+        """
+        first = self._first_before(held)
+        while first is not None and self._waits_for(first, held.reply_order):
+            self.publish_through(first)
+            first = self._first_before(held)
+        return first is not None
+
+    def _first_before(self, held: HeldMessages) -> HeldMessages | None:
+        first = self._queues[held.source.partition][0] if held.messages else held
+        return None if first is held else first
+
+    def _waits_for(self, first: HeldMessages, reply_order: "ReplyOrder") -> bool:
+        for _ in range(len(self._queues)):
+            if first.reply_order is reply_order:
+                return True
+            call = first.reply_order.awaited[0][2]
+            earlier = self._first_before(call) if isinstance(call, HeldMessages) else None
+            if earlier is None:
+                break
+            first = earlier
+        return False
+
+    def publish_through(self, held: HeldMessages) -> None:
+        """Publish these messages, and any earlier ones of their partition."""
+        if not held.messages:
+            return
+        partition = held.source.partition
+        queue = self._queues[partition]
+        while held.messages:
+            first = queue.popleft()
+            messages, first.messages = first.messages, []
+            for publish in messages:
+                publish()
+            if first is not held:
+                self._wake(first)
+        if queue:
+            self._wake(queue[0])
+        else:
+            del self._queues[partition]
+
+    def _wake(self, held: HeldMessages) -> None:
+        if not self._woken:
+            self._call_soon(self._drain_woken)
+        self._woken[held.reply_order] = held.source
+
+    def _drain_woken(self) -> None:
+        while self._woken:
+            self._woken.popitem()[1].send_replies()
+
+
 # The source of the next replies: a partition client and a count, or None and a reply or a call.
 Awaited = tuple[PartitionClient | None, int, Encoded | OrderedCall]
 
@@ -152,7 +274,8 @@ Awaited = tuple[PartitionClient | None, int, Encoded | OrderedCall]
 class ReplyOrder:
     """The router's state for one client: reply order, slot map, held commands and watched slots."""
 
-    def __init__(self, masters: frozenset[int]) -> None:
+    def __init__(self, masters: frozenset[int], log_order: LogOrder) -> None:
+        self.log_order = log_order  # shared by all clients
         self.masters = masters  # masters in the slot map that this client saw last
         self.has_map = False  # False: `masters` is only a guess from when the client connected
         self.has_inherited_map = False  # from a closed connection of the same client
@@ -200,19 +323,23 @@ class ReplyOrder:
         call.is_open, call.later_replies = False, later
         self.drain(connection)
 
-    def insert_behind_calls(self, source: PartitionClient, call: OrderedCall) -> bool:
-        """Put a call before the next reply of `source`, unless no call is ahead of that reply."""
-        is_behind, buffered = False, len(source.replies)
-        for position, (each, count, reply) in enumerate(self.awaited if self._calls else []):
+    def hold_message(self, source: PartitionClient, publish: Callable[[], None]) -> bool:
+        """Hold a message until the next reply of `source`, if a call or a held message is ahead."""
+        last = self.log_order.last(source.partition)
+        if last is None and not self._calls:
+            return False
+        order, is_behind, buffered = self.awaited, last is not None, len(source.replies)
+        for position, (each, count, reply) in enumerate(order):
             is_behind = is_behind or isinstance(reply, OrderedCall)
             if each is source:
                 buffered -= count
             if buffered < 0:
-                if is_behind:
-                    self.awaited.insert(position, (None, 1, call))
+                if is_behind and not (position and order[position - 1][2] is last):
+                    last = HeldMessages(source, self)
+                    order.insert(position, (None, 1, last))
                     self._calls += 1
-                return is_behind
-        return False
+                break
+        return last is not None and last.holds_message(publish)
 
     def insert_behind_replies(self, call: OrderedCall) -> bool:
         """Put a call behind the replies that partitions have given, unless none is buffered."""

@@ -36,7 +36,7 @@ from respkv.node.routing.keys_fan_out import keys_of_partition
 from respkv.node.routing.leader_rpc import LeaderRpc
 from respkv.node.routing.propagation import LibraryPropagator, Propagator
 from respkv.node.routing.remote_libraries import RemoteLibraries
-from respkv.node.routing.reply_order import OrderedCall, PartitionClient, ReplyOrder
+from respkv.node.routing.reply_order import LogOrder, OrderedCall, PartitionClient, ReplyOrder
 from respkv.node.routing.scan import KeyShares
 from respkv.node.routing.slot_maps import REFRESH_ON_ERROR, ClientKey, SlotMaps
 from respkv.node.runtime.loop import Loop
@@ -93,6 +93,7 @@ class ClusterRouter:
         self._losses_sent: dict[str, int] = {}  # by client host: the last loss it was notified of
         self.redirections = 0  # MOVED replies sent
         self._reply_orders: dict[int, ReplyOrder] = {}
+        self._log_order = LogOrder(loop.call_soon)
         self._held: list[Session] = []
 
     # --- what connections call ---------------------------------------------------------------
@@ -211,6 +212,14 @@ class ClusterRouter:
             source = self._expecting(connection, self._reply_order(connection), replica)
             replica.routed_calls += len(transaction.commands)
             replica.submit_transaction(source, transaction, raws, argv, changes_db)
+
+    def source_of(self, connection: Session, transaction: Transaction) -> PartitionClient | None:
+        """Return the partition client for a transaction, if it has one slot, which this node leads."""
+        slots = self._slots_of(connection, transaction)
+        replica = self._leading(next(iter(slots))) if len(slots) == 1 else None
+        if replica is None:
+            return None
+        return self._partition_client(connection, self._reply_order(connection), replica.partition)
 
     def _slots_of(self, connection: Session, transaction: Transaction) -> set[int]:
         if transaction.slots is not None:
@@ -548,7 +557,9 @@ class ClusterRouter:
     def _reply_order(self, connection: Session) -> ReplyOrder:
         reply_order = self._reply_orders.get(connection.id)
         if reply_order is None:
-            reply_order = self._reply_orders[connection.id] = ReplyOrder(self.view.key_reporters())
+            reply_order = self._reply_orders[connection.id] = ReplyOrder(
+                self.view.key_reporters(), self._log_order
+            )
             if self._losses_sent:
                 reply_order.losses_known = self._losses_sent.get(_client_key(connection)[0], 0)
         return reply_order
