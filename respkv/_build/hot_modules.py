@@ -76,7 +76,7 @@ MODULES = {
     "node/pubsub/": ("peer_streams",),
     "node/replicated/": (
         *("message_inbox", "message_sequencer", "peer_relay"),
-        *("remote_session", "term_changes"),
+        *("quiet", "remote_session", "term_changes"),
     ),
     "node/routing/": ("fan_out", "reply_order", "router"),
     "node/runtime/": ("asyncio_runtime", "fsync", "fsync_process", "no_peers", "node_runtime"),

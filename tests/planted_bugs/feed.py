@@ -5,6 +5,7 @@ from tests.planted_bugs.bug import PlantedBug
 _FEED = "tests feed"
 
 GAPS = "tests/node/pubsub/test_gaps.py::"
+QUIET = "tests/node/pubsub/test_quiet.py::"
 COUNTS = "tests/node/replicated/test_subscriber_counts.py::"
 ORDER = "tests/node/pubsub/test_invalidation_order.py::"
 
@@ -47,13 +48,13 @@ BUGS = [
     PlantedBug(
         "the subscribers of a failed leader stay connected",
         "node/replicated/term_changes.py",
-        [("        self._on_gap()\n", "")],
+        [("if not was_quiet:", "if False:")],
         test=GAPS + "test_a_failed_leader_disconnects_only_the_subscribers_of_messages",
     ),
     PlantedBug(
         "a restarted leader vouches for its earlier process",
         "node/replicated/term_changes.py",
-        [("self._restarted.add(node)", "pass")],
+        [("self._restarted.setdefault(node, self._streams.peers[node].number)", "pass")],
         test=GAPS + "test_a_leader_that_restarts_at_once_has_failed",
     ),
     PlantedBug(
@@ -67,6 +68,30 @@ BUGS = [
         "node/replicated/peer_relay.py",
         [("OWES_MESSAGES if self._publishers else 0", "0")],
         test=GAPS + "test_a_follower_that_fails_between_a_write_and_its_message_is_a_gap",
+    ),
+    PlantedBug(
+        "quiet: a follower ignores the witnesses",
+        "node/replicated/quiet.py",
+        [("if not all(check.answers.values()):", "if False:")],
+        test=QUIET + "test_a_message_that_only_the_other_follower_has_is_a_gap",
+    ),
+    PlantedBug(
+        "quiet: an entry with messages leaves unannounced",
+        "node/multiraft/partitions.py",
+        [("self.before_entries()", "pass")],
+        test=QUIET + "test_a_leader_that_fails_during_its_first_message_loses_none_silently",
+    ),
+    PlantedBug(
+        "log order: a message overtakes another client's held one",
+        "node/routing/reply_order.py",
+        [("last = self.log_order.last(source.partition)", "last = None")],
+        test="tests/node/pubsub/test_log_order.py",
+    ),
+    PlantedBug(
+        "log order: two clients wait for each other's messages",
+        "node/routing/reply_order.py",
+        [("if first.reply_order is reply_order:", "if False:")],
+        test="tests/node/pubsub/test_log_order.py",
     ),
     PlantedBug(
         "a snapshot hides keyspace events",

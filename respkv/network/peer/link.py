@@ -128,7 +128,9 @@ class PeerLink:
         tls: PeerTls,
         grace_seconds: Callable[[], float],
         on_removal: Callable[[str], None],
+        on_reopened: Callable[[], None],
     ) -> None:
+        self._on_reopened = on_reopened
         self.identity = identity
         self.on_removal = on_removal
         self.refusals = refusals
@@ -150,6 +152,7 @@ class PeerLink:
         self._dialed: DialingProtocol | None = None  # the newest, perhaps not authenticated yet
         self._down_timer: asyncio.TimerHandle | None = None
         self._flush_soon = False
+        self._publications_first = False  # in the next write
         self._closing = False
         self._opened_before = False
         self._dial_now = asyncio.Event()
@@ -197,8 +200,12 @@ class PeerLink:
             self.counters.publications_dropped += 1
 
     def publish_uncounted(self, encoded: bytes) -> None:
-        """Like `publish`, for what nodes tell each other in order with the Pub/Sub messages."""
+        """Like `publish`, for what nodes tell each other in order with the Pub/Sub messages.
+
+        Unless it waits behind such messages, no Raft message that is queued later overtakes it.
+        """
         if self._connection is not None:
+            self._publications_first |= not self.publications.bytes
             self.publications.add(encoded)
 
     @property
@@ -220,7 +227,9 @@ class PeerLink:
         parts = self.queue.pop_frames(WRITE_BYTES_MAX)
         self.counters.messages_sent += self.queue.messages_dequeued - sent_before
         if self.publications.bytes:
-            parts += self.publications.pop_frame()
+            frame = self.publications.pop_frame()
+            parts = frame + parts if self._publications_first else parts + frame
+            self._publications_first = False
         connection.send(parts)
         if self.waiting_bytes and not connection.paused and not self._flush_soon:
             self._flush_soon = True
@@ -273,6 +282,8 @@ class PeerLink:
         if not self.up:
             self.up = True
             self._on_state(True)
+        else:
+            self._on_reopened()
         self.flush()
 
     def lost(self, connection: DialingProtocol) -> None:

@@ -149,6 +149,7 @@ class PeerNetwork:
     `on_publication(channel, message)` are called from the event loop and must not raise. `secret`
     is never logged. `resolve` resolves host names. `grace_seconds` returns how long a lost link may
     take to reopen before `on_state` reports it down. `older_secrets` are accepted besides `secret`.
+    `on_reopened(number)` is called when a link reopens within that time; it may have lost messages.
     `on_removal(node_id)` is called when that peer proves that this node is no longer a member.
     `on_introduction` gets a node id, its introduction, that of a process with the same id that is
     connected already (empty: none), and the host that it connects from. It may raise `Refused`.
@@ -174,6 +175,7 @@ class PeerNetwork:
         on_announcement: Callable[[bytes], None],
         on_publication: Callable[[bytes, bytes], object],
         fault_hook: FaultHook,
+        on_reopened: Callable[[int], None] = lambda _: None,
     ) -> None:
         self.node_number = node_number
         self.identity = Identity(
@@ -193,6 +195,7 @@ class PeerNetwork:
         self.refusals = RefusalLog(self.counters)
         self.links: dict[int, PeerLink] = {}  # by the peer's number
         self._on_state = on_state
+        self._on_reopened = on_reopened
         self._queue_bytes_max = queue_bytes_max
         self._grace_seconds = grace_seconds
         self._unflushed: list[PeerLink] = []
@@ -241,6 +244,7 @@ class PeerNetwork:
                 self._tls,
                 self._grace_seconds,
                 self._removed,
+                lambda: self._on_reopened(number),
             )
             self.links[number] = link
         hosts = dict.fromkeys([known for known in (host, *others) if known])

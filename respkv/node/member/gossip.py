@@ -136,6 +136,7 @@ class Gossip:
             on_announcement=self._handle_announcement,
             on_publication=self._owner.relay.receive,
             fault_hook=self._node.fault_hook,
+            on_reopened=self._owner.relay.peer_reached,
         )
 
     def listen(self) -> None:

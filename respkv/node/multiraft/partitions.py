@@ -108,6 +108,7 @@ class Partitions:
         self._users = Propagator(lambda keyspace: keyspace.users, b"RESPKV.USERS", *parts)
         self.settings = Propagator(lambda keyspace: keyspace.settings, b"RESPKV.SETTINGS", *parts)
         self.router: ClusterRouter | None = None
+        self.before_entries: Callable[[], None] | None = None  # runs before any go to a peer
         self.initial_databases = 0  # if the cluster began in replicated mode
         self.split_off: dict[int, Keyspace] = {}  # children not yet given to their replicas
         self._early_votes: dict[int, Message] = {}  # requests for a child that is not open yet
@@ -462,8 +463,11 @@ class Partitions:
 
     def send(self, partition: int, message: PeerMessage) -> None:
         """Queue a message to a peer. It is sent when the turn ends."""
-        if isinstance(message, Message) and self._withholds_from(message.recipient):
-            return
+        if isinstance(message, Message):
+            if self._withholds_from(message.recipient):
+                return
+            if self.before_entries is not None and message.entries:
+                self.before_entries()
         self.network.send(partition, message)
         self._runtime.request_sending()
 

@@ -16,6 +16,8 @@ from respkv.semantics import GAP_SEMANTICS
 OWES_MESSAGES: Final = 1  # if the sender fails, messages that clients rely on may never arrive
 AWAITS_CHANGES: Final = 2  # clients of the sender wait for invalidations or keyspace events
 HAS_STOPPED: Final = 4  # the sender has stopped gracefully, and this is the last that it sends
+IS_QUIET: Final = 8  # the sender has nothing to publish; see `replicated/quiet.py`
+IS_WITNESS: Final = 16  # the sender answers questions about that flag, unlike release 0.6
 
 MESSAGE_MARK: Final = b"\x00\xffnm"
 STATUS_MARK: Final = b"\x00\xffns"
@@ -49,12 +51,13 @@ class PeerStreams:
     ) -> None:
         """`send` is `PeerNetwork.publish`. `on_restart` gets a peer that did not stop gracefully."""
         self.peers: dict[int, PeerStream] = {}
+        self.previous: dict[int, PeerStream] = {}  # of the process before each peer's last start
         self.statuses_received = 0
         self._view = view
         self._send = send
         self._on_gap = on_gap
         self._on_restart = on_restart
-        self._number = starts << START_SHIFT
+        self.number = starts << START_SHIFT
         self._flags = 0
         self._term = 0
         self._reported_number = 0  # in the last status to all peers
@@ -70,14 +73,14 @@ class PeerStreams:
     def send(self, channel: bytes, text: bytes, recipient: int) -> None:
         """Send a message to one peer or, with a number, to all (0)."""
         if not recipient and self.is_enabled:
-            self._number += 1
-            channel = _HEADER.pack(MESSAGE_MARK, self._view.own_number, self._number) + channel
+            self.number += 1
+            channel = _HEADER.pack(MESSAGE_MARK, self._view.own_number, self.number) + channel
         self._send(channel, text, recipient, True)
 
     def skip(self) -> None:
         """Make all peers see a gap, because this node has lost a message before it was sent."""
         if self.is_enabled:
-            self._number += 1
+            self.number += 1
             self.send_status(0)
 
     def set_status(self, flags: int, term: int) -> None:
@@ -90,8 +93,8 @@ class PeerStreams:
         """Send the status to one peer, or to all (0)."""
         if self.is_enabled:
             if not recipient:
-                self._reported_number = self._number
-            header = _HEADER.pack(STATUS_MARK, self._view.own_number, self._number)
+                self._reported_number = self.number
+            header = _HEADER.pack(STATUS_MARK, self._view.own_number, self.number)
             self._send(header, _STATUS.pack(self._flags, self._term), recipient, False)
 
     # --- receiving ---------------------------------------------------------------------------
@@ -115,6 +118,13 @@ class PeerStreams:
         self.statuses_received += 1
         return sender, None
 
+    def of_process(self, sender: int, number: int) -> PeerStream | None:
+        """Return the stream that a number belongs to, unless it is unknown or forgotten."""
+        for stream in (self.peers.get(sender), self.previous.get(sender)):
+            if stream is not None and stream.number >> START_SHIFT == number >> START_SHIFT:
+                return stream
+        return None
+
     def _continue_from(self, sender: int, number: int) -> PeerStream:
         """Return a peer's stream, and report a gap unless `number` was its last message."""
         stream = self.peers.get(sender)
@@ -124,6 +134,8 @@ class PeerStreams:
             if stream is not None and not stream.flags & HAS_STOPPED:
                 self._on_restart(sender)
                 self._give_up(stream)
+            if stream is not None:
+                self.previous[sender] = stream
             stream = self.peers[sender] = PeerStream(number >> START_SHIFT << START_SHIFT)
         if stream.number != number:
             stream.number = number
@@ -139,12 +151,13 @@ class PeerStreams:
     def tick(self) -> None:
         """Send the status if it is due, and give up on the peers that are unreachable."""
         self._ticks += 1
-        if self._number != self._reported_number or self._ticks % STATUS_TICKS == 0:
+        if self.number != self._reported_number or self._ticks % STATUS_TICKS == 0:
             self.send_status(0)
         for number, stream in list(self.peers.items()):
             node = self._view.nodes.get(number)
             if node is None:
                 del self.peers[number]
+                self.previous.pop(number, None)
             elif node.up:
                 stream.unreachable_ticks = 0
             else:

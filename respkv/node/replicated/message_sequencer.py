@@ -18,6 +18,7 @@ from respkv.node.pubsub.broker import Publisher, PubSub
 from respkv.node.pubsub.peer_streams import START_SHIFT
 from respkv.node.replicated.message_barrier import MessageBarriers
 from respkv.node.replicated.message_inbox import MessageInbox, PubSubMessage
+from respkv.node.replicated.quiet import Quiet
 from respkv.node.replicated.term_changes import TermChanges
 from respkv.replica.replica import Replica
 from respkv.semantics import MESSAGE_ORDER_SEMANTICS, SESSION_SEMANTICS
@@ -50,6 +51,7 @@ class MessageSequencer:
         replica: Replica,
         send: Callable[[bytes, bytes, int], None],
         terms: TermChanges,
+        quiet: Quiet,
         starts: int,
     ) -> None:
         """`send` takes a channel, a message, and a node or 0 for all peers."""
@@ -61,6 +63,7 @@ class MessageSequencer:
         self._replica = replica
         self._messages_lost = node.messages_lost
         self._terms = terms
+        self._quiet = quiet
         self.inbox = MessageInbox(node.pubsub, replica, terms, node.gaps.messages_missed)
         self.reported_term = 0  # this node has sent all messages of the terms before it
         self._completing = (0, 0)  # the next such term, and this node's last message before it
@@ -95,6 +98,8 @@ class MessageSequencer:
         self._follow_leader()
         if not self._pending and self._leads():
             self._order(message)
+            if publisher is not None:
+                self._quiet.withholds(publisher, message.number)
             return
         is_full = self._pending_bytes > self._pending_bytes_max
         self._pending.append((message, publisher))
@@ -233,6 +238,7 @@ class MessageSequencer:
         if self._leads():
             self._stalled_term = 0
             while self._pending:
+                self._quiet.withdraw()
                 self._order(self._pop_pending())
         for message, _ in self._pending:
             self._request(message)
@@ -240,7 +246,7 @@ class MessageSequencer:
     def _pop_pending(self) -> PubSubMessage:
         message, publisher = self._pending.popleft()
         self._pending_bytes -= _size_of(message)
-        if publisher is not None:
+        if publisher is not None and not self._quiet.withholds(publisher, message.number):
             publisher.release_output(message.number)
         return message
 
@@ -251,6 +257,7 @@ class MessageSequencer:
 
     def _order(self, message: PubSubMessage) -> None:
         index = self._raft.commit_bound
+        self._quiet.withdraw()
         self._terms.note_leader(self._raft.term, self._view.own_number)
         self._transmit(ORDERED, message, index, 0)
         self.inbox.add(self._raft.term, index, message)

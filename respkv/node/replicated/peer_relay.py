@@ -13,12 +13,16 @@ from respkv.node.pubsub.broker import Publisher
 from respkv.node.pubsub.peer_streams import (
     AWAITS_CHANGES,
     HAS_STOPPED,
+    IS_QUIET,
+    IS_WITNESS,
     OWES_MESSAGES,
     PeerStreams,
 )
 from respkv.node.pubsub.shard_streams import ShardStreams
 from respkv.node.replicated.message_sequencer import CHANNEL_MARK, MessageSequencer, deliver_at_once
+from respkv.node.replicated.quiet import WITNESS_CHANNEL, Quiet
 from respkv.node.replicated.term_changes import TermChanges
+from respkv.replica.replica import Replica
 from respkv.semantics import SHARD_RELAY_SEMANTICS
 from respkv.steps import Waits
 
@@ -44,7 +48,10 @@ class PeerRelay:
             node.pubsub.deliver_to_shard,
             node.gaps.shard_messages_missed,
         )
-        self._terms = TermChanges(partitions.view, self._streams, self._handle_gap)
+        self._quiet = Quiet(
+            partitions.view, self._streams, self._transmit, self._term, self.update_status
+        )
+        self._terms = TermChanges(partitions.view, self._streams, self._quiet, self._handle_gap)
         self._sequencer: MessageSequencer | None = None  # outlives replicated mode
         self._is_ordering = False
         self._has_stopped = False
@@ -60,13 +67,16 @@ class PeerRelay:
             partitions.replicas[0],
             self._streams.send,
             self._terms,
+            self._quiet,
             self._starts,
         )
         self._is_ordering = True
+        partitions.before_entries = self._before_entries
 
     def end_ordering(self) -> None:
         """Send messages directly to all nodes from now on, as cluster mode does."""
         self._is_ordering, self._terms.has_ended = False, True
+        self._partitions.before_entries = None
         self._partitions.replicas[0].raft.awaiting_followers.clear()
         self._partitions.replicas[0].raft.drains_before_transfer = False
         if self._sequencer is not None:
@@ -113,6 +123,11 @@ class PeerRelay:
         """Handle a peer's message or status."""
         if self._shards.receive(numbered, text):
             return
+        if self._sequencer is not None and numbered == WITNESS_CHANNEL:
+            self._streams.statuses_received += 1
+            self._quiet.receive(text)
+            self._open_terms()
+            return
         sender, channel = self._streams.receive(numbered, text)
         if channel is None:
             self._handle_status(sender)
@@ -132,6 +147,20 @@ class PeerRelay:
 
     def _handle_restart(self, node: int) -> None:
         self._terms.note_restart(node)
+
+    def _term(self) -> int:
+        replica = self._partitions.replicas.get(0)
+        return 0 if replica is None else replica.raft.term
+
+    def _open_terms(self) -> None:
+        if self._sequencer is not None:
+            self._terms.advance()
+            self._sequencer.inbox.release()
+
+    def _before_entries(self) -> None:
+        """An entry may commit without this node, so the peers first learn that it has messages."""
+        if self._quiet.is_quiet and (self._publishers or _will_publish(self._node.replica)):
+            self._quiet.withdraw()
 
     def messages_lost(self) -> None:
         """Make the peers disconnect their subscribers; see `Relay`."""
@@ -159,7 +188,8 @@ class PeerRelay:
             self._partitions.replicas[0].raft.drains_before_transfer = bool(self._publishers)
             flags = OWES_MESSAGES if self._publishers else 0
             flags |= AWAITS_CHANGES if self._node.tracking.has_listeners else 0
-            self._streams.set_status(flags, self._sequencer.reported_term)
+            flags |= IS_QUIET if self._quiet.is_quiet else 0
+            self._streams.set_status(flags | IS_WITNESS, self._sequencer.reported_term)
         else:
             self._streams.set_status(0, 0)  # as in Redis Cluster, a failure disconnects nobody else
 
@@ -172,8 +202,8 @@ class PeerRelay:
     def _handle_status(self, sender: int) -> None:
         if not self._is_ordering or self._sequencer is None:
             return
-        self._terms.advance()
-        self._sequencer.inbox.release()
+        self._terms.note_status(sender)
+        self._open_terms()
         replica = self._partitions.replicas[0]
         awaiting = replica.raft.awaiting_followers
         if not self._streams.peers[sender].flags & AWAITS_CHANGES:
@@ -188,6 +218,7 @@ class PeerRelay:
         """Advance the timers by one heartbeat interval."""
         if self._sequencer is not None:
             self._sequencer.tick()
+            self._quiet.tick(not self._is_ordering or self._owes_messages())
         self._forget_answered()
         self.update_status()
         self._streams.tick()
@@ -217,6 +248,10 @@ class PeerRelay:
         return (
             bool(self._publishers)
             or (self._sequencer is not None and self._sequencer.has_pending)
-            or any([each.owes_messages(each.raft.term + 1) for each in self._node.replicas()])
-            or any([replica.state.has_withheld_messages for replica in self._node.replicas()])
+            or any([_will_publish(replica) for replica in self._node.replicas()])
         )
+
+
+def _will_publish(replica: Replica) -> bool:
+    """Return whether a replica has messages of scripts or followers, which wait for a commit."""
+    return replica.owes_messages(replica.raft.term + 1) or replica.state.has_withheld_messages

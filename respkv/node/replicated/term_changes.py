@@ -1,7 +1,8 @@
 """Replicated mode: decides when the pub/sub messages of a term are complete.
 
 A leader that has been replaced, but still runs, says in its status that it has sent everything of
-its term. Without that status, it may have acknowledged or committed messages that never arrived.
+its term. Without that status, it may have acknowledged or committed messages that never arrived,
+unless the other nodes confirm that it was quiet (`quiet.py`).
 """
 
 from collections.abc import Callable
@@ -9,22 +10,28 @@ from typing import Final
 
 from respkv.cluster.view import ClusterView
 from respkv.node.pubsub.peer_streams import HAS_STOPPED, PeerStreams
+from respkv.node.replicated.quiet import Quiet
 
 WAIT_TICKS_MAX: Final = 10  # for the status of a previous leader that is reachable
+WITNESS_TICKS_MAX: Final = 20  # for that status and the answers of the witnesses together
 
 
 class TermChanges:
     """Opens each new term once the one before it is complete, or after reporting a gap."""
 
-    def __init__(self, view: ClusterView, streams: PeerStreams, on_gap: Callable[[], None]) -> None:
+    def __init__(
+        self, view: ClusterView, streams: PeerStreams, quiet: Quiet, on_gap: Callable[[], None]
+    ) -> None:
         self.open_term = 0  # messages up to this term may be delivered
         self.has_ended = False  # the node has left replicated mode
         self._view = view
         self._streams = streams
+        self._quiet = quiet
         self._on_gap = on_gap
         self._leader = 0  # of the open term
         self._later_leaders: dict[int, int] = {}  # by term
-        self._restarted: set[int] = set()  # the peers that have crashed in the open term
+        # The peers that have crashed in the open term, and the last message before the first crash.
+        self._restarted: dict[int, int] = {}
         self._waited_ticks = 0
 
     def note_leader(self, term: int, leader: int) -> None:
@@ -35,7 +42,12 @@ class TermChanges:
 
     def note_restart(self, node: int) -> None:
         """Note that a peer's status no longer covers what it has sent in the open term."""
-        self._restarted.add(node)
+        self._restarted.setdefault(node, self._streams.peers[node].number)
+
+    def note_status(self, node: int) -> None:
+        """Note a peer's status. A follower that is back in the open term has led no later one."""
+        if self._leader not in (0, node) and 0 < self._streams.peers[node].term <= self.open_term:
+            self._restarted.pop(node, None)
 
     def tick(self) -> None:
         """Count the time that a later term has waited."""
@@ -51,6 +63,7 @@ class TermChanges:
                 return
             self.open_term, self._leader = term, self._later_leaders.pop(term)
             self._restarted.clear()
+            self._quiet.end_check()
             self._waited_ticks = 0
 
     def _has_waited_for(self, term: int) -> bool:
@@ -63,11 +76,24 @@ class TermChanges:
         missing = [node for node in leaders if not self._has_completed(node, term)]
         if not missing:
             return True
-        may_come = set(self._view.reachable_peers()) - self._restarted
-        if self._waited_ticks < (WAIT_TICKS_MAX if may_come.issuperset(missing) else 1):
+        may_come = set(self._view.reachable_peers()).difference(self._restarted)
+        status_ticks = WAIT_TICKS_MAX if may_come.issuperset(missing) else 1
+        if self._waited_ticks < status_ticks:
             return False
-        self._on_gap()
+        was_quiet = self._was_quiet(missing[0], term) if len(missing) == 1 else False
+        if was_quiet is None and self._waited_ticks < WITNESS_TICKS_MAX:
+            return False
+        if not was_quiet:
+            self._on_gap()
         return True
+
+    def _was_quiet(self, node: int, term: int) -> bool | None:
+        stream = self._streams.peers.get(node)
+        if stream is None:
+            return False
+        if node in self._restarted and stream.term < term:
+            return None  # its new process may have led a term too
+        return self._quiet.was_quiet(node, self._restarted.get(node, stream.number), term)
 
     def _has_completed(self, node: int, term: int) -> bool:
         """Return whether all that a node has sent before a term has been received."""

@@ -104,6 +104,7 @@ def test_a_failed_leader_disconnects_only_the_subscribers_of_messages(
         for command in ("SUBSCRIBE news", "PSUBSCRIBE n*", "SSUBSCRIBE news")
     ]
     others = [Listener(followers[0], TO_EVENTS), Listener(followers[1], TRACKING)]
+    leader.call("PUBLISH", "news", "last")
     getattr(leader, fault)()
     group.advance(2)
     assert all(closed(subscribers))
@@ -117,6 +118,7 @@ def test_a_failed_leader_disconnects_only_the_subscribers_of_messages(
 
 def test_a_leader_that_restarts_at_once_has_failed(group: SimulatedReplicatedCluster) -> None:
     leader, subscribers = group.leader(), [Listener(node) for node in group.followers()]
+    leader.call("PUBLISH", "news", "last")
     leader.kill()
     leader.launch()
     group.advance(3)
