@@ -46,6 +46,7 @@ GROUPS = {
         "released-directories": "tests.processes.released_directories",
         "long-replies": "tests.processes.long_replies",
         "idioms": "tests.idioms.__main__",
+        "patient": "tests.patient.__main__",
         "backlog": "tests.storage.backlog",
         "soak": "tests.processes.soak",
         "backup-moments": "tests.backup.moments",

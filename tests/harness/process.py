@@ -100,6 +100,7 @@ class ServerProcess(Process):
 
     is_interpreted = False  # True: it runs the source even in a checkout that has been compiled
     source: Path | None = None  # the directory that holds `respkv`; None: this checkout
+    executable: str | None = None  # an installed `respkv`, which runs instead of any source
     variables: Mapping[str, str] = {}  # added to the environment
     fork_servers: Any = None  # if set, the `ForkServers` of tests/tiers/fork_server.py
 
@@ -125,6 +126,10 @@ class ServerProcess(Process):
         self._log_from = self.log.stat().st_size if self.log.exists() else 0
         place = "--port", str(self.port), "--dir", str(self.directory)
         arguments, forks = [*self.program, *place, *self.options], self.fork_servers
+        if self.executable is not None:
+            environment = {**os.environ, **variables, "PYTHONPATH": ""}
+            self.spawn([self.executable, *arguments[1:]], env=environment, start_new_session=True)
+            return
         is_ordinary = source == Path.cwd() and not variables
         if forks is not None and is_ordinary and forks.can_run(self.program[0]):
             self.process = forks.run(next(self._fork_numbers), arguments, self.log)
