@@ -642,6 +642,16 @@ _OPTIONS: Final = (
         is_shared=True,
     ),
     Option(
+        "disconnect-on-gap",
+        "yes",
+        parsers.yes_no,
+        True,
+        "disconnect subscribers and tracking clients that may have missed a message, as when a "
+        "leader fails while it publishes; with no, only a node that is cut off disconnects its "
+        "subscribers",
+        is_shared=True,
+    ),
+    Option(
         "report-role",
         "actual",
         parsers.one_of("actual", "master"),

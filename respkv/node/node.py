@@ -177,7 +177,7 @@ class Node:
             self.notifications,
         )
         self.gaps = Gaps(
-            self.clients, self.pubsub, self.tracking, self.notifications, self.call_soon
+            config, self.clients, self.pubsub, self.tracking, self.notifications, self.call_soon
         )
         self.users = AccessControl(
             config,

@@ -11,7 +11,7 @@ from tests.harness.client import Client
 
 Command = Sequence[bytes | str | int]
 
-PATIENCE_SECONDS = 300  # only a server that hangs exceeds it
+TIMEOUT_SECONDS = 300  # only a server that hangs exceeds it
 PAGE = 100  # keys that the comparison reads at a time
 WORK = (
     "local sum = 0 for at = 1, tonumber(ARGV[1]) do sum = sum + at % 7 end "
@@ -66,7 +66,7 @@ class Site:
 
     def connect(self) -> Client:
         """Return a new connection."""
-        return Client(self._port, PATIENCE_SECONDS)
+        return Client(self._port, TIMEOUT_SECONDS)
 
     def pipeline(self, *commands: Command) -> list[Any]:
         """Run `exchange` on a new connection."""

@@ -1,13 +1,15 @@
 """Disconnects the clients that may have missed a message, a keyspace event or an invalidation.
 
 With Redis, only a closed connection loses any of these. So that is the one signal after which
-client libraries subscribe again and clear their caches.
+client libraries subscribe again and clear their caches. `disconnect-on-gap no` is for programs
+that would rather miss a message.
 """
 
 import logging
 from collections.abc import Callable
 from typing import Final
 
+from respkv.config import Config
 from respkv.keyspace.event_classes import KEY_MISS
 from respkv.node.clients.session import Session
 from respkv.node.clients.tracking import INVALIDATION_CHANNEL, TrackingTable
@@ -25,12 +27,14 @@ class Gaps:
 
     def __init__(
         self,
+        config: Config,
         clients: dict[int, Session],
         pubsub: PubSub,
         tracking: TrackingTable,
         notifications: Notifications,
         call_soon: Callable[[Callable[[], None]], object],
     ) -> None:
+        self._config = config
         self._clients = clients
         self._pubsub = pubsub
         self._tracking = tracking
@@ -70,12 +74,13 @@ class Gaps:
         )
 
     def all_missed(self) -> None:
-        """Close all subscribers and tracking clients."""
-        self._close(
+        """Close all subscribers and tracking clients. Subscribers must find another node."""
+        closes_trackers: bool = self._config["disconnect-on-gap"]
+        self._disconnect(
             [
                 each
                 for each in self._clients.values()
-                if each.is_tracking or each.subscriptions is not None
+                if (each.is_tracking and closes_trackers) or each.subscriptions is not None
             ],
             "this node is cut off",
         )
@@ -93,6 +98,12 @@ class Gaps:
         )
 
     def _close(self, clients: list[Session], reason: str) -> None:
+        if self._config["disconnect-on-gap"]:
+            self._disconnect(clients, reason)
+        elif clients:
+            logger.debug("keeping %d subscribers or tracking clients: %s", len(clients), reason)
+
+    def _disconnect(self, clients: list[Session], reason: str) -> None:
         """Send the clients nothing further but the replies to their commands in flight."""
         if clients:
             logger.info("closing %d subscribers or tracking clients: %s", len(clients), reason)

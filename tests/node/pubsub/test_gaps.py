@@ -125,6 +125,25 @@ def test_a_leader_that_restarts_at_once_has_failed(group: SimulatedReplicatedClu
     assert all(closed(subscribers))
 
 
+def test_an_option_keeps_all_listeners_connected(group: SimulatedReplicatedCluster) -> None:
+    leader, follower = group.leader(), group.followers()[0]
+    assert leader.call("CONFIG", "SET", "disconnect-on-gap", "no") == b"OK"
+    listeners = [Listener(follower, each) for each in ("SUBSCRIBE news", TO_EVENTS, TRACKING)]
+    follower.machine.handle(follower.machine.node.replica.mark_diverged)
+    group.advance(5)
+    group.cut(follower)
+    leader.call("PUBLISH", "news", "lost")
+    group.heal(settle=False)
+    leader.call("PUBLISH", "news", "last")
+    leader.kill()
+    group.advance(1)
+    follower.pipeline("SET key value", "PUBLISH news later")
+    group.advance(0.2)
+    assert not any(closed(listeners))
+    assert [each.received[-1] for each in listeners] == [b"later", b"key", [b"key"]]
+    assert None in listeners[2].received  # its whole cache was invalidated
+
+
 def test_requested_failovers_and_stops_disconnect_nobody(group: SimulatedReplicatedCluster) -> None:
     staying, *others = group.nodes
     subscriber, tracker = Listener(staying), Listener(staying, TRACKING)
