@@ -238,7 +238,11 @@ class NeedsUpgrade(CommandError):
     )
 
 
-class HugeCommand(CommandError):
+class Refused(CommandError):
+    """A refusal that Redis lacks. It ends a script, which has had no effect, even inside `pcall`."""
+
+
+class HugeCommand(Refused):
     """A command would block other clients for too long, and `refuse-huge-commands` is on."""
 
     default_text = (
@@ -247,7 +251,7 @@ class HugeCommand(CommandError):
     )
 
 
-class DoesNotFit(CommandError):
+class DoesNotFit(Refused):
     """A command would take the node over its memory limit; `advice` says what to do instead."""
 
     def __init__(self, name: bytes, need_bytes: int, room_bytes: int, advice: bytes) -> None:

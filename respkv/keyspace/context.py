@@ -35,6 +35,8 @@ class CommandContext:
         self.read_picks: int = 0  # reads that have drawn random numbers
         self.may_block: bool = False  # False in transactions and scripts: no command may block
         self.in_script: bool = False  # the command was called by a script
+        # A transaction is running, or a script that has had an effect. No estimate may stop it.
+        self.must_finish: bool = False
         self.logs_replies: bool = False  # a forwarded batch runs, and its entry gets the replies
         self.in_legacy_script: bool = False  # it must reply as in release 0.1.0
         self.user: bytes = b""  # ACL user that a script runs as; empty: unrestricted

@@ -2,7 +2,8 @@
 
 from typing import Any, Final
 
-from respkv.errors import CommandError, quoted
+from respkv.commands.memory.needs import LOGGED_COPIES, check_room
+from respkv.errors import CommandError, Refused, quoted
 from respkv.keyspace.cluster_wide.functions import Code, Function
 from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts import preemption, shebang
@@ -10,7 +11,9 @@ from respkv.scripts.lua_state import LuaState
 from respkv.scripts.lua_values import integer, reply_of, status
 from respkv.scripts.redis_call import Caller
 from respkv.scripts.shebang import Program
-from respkv.wire.reply import OK, Reply
+from respkv.steps import Steps
+from respkv.wire.reply import LARGE_BYTES, OK, Reply, SteppedReply
+from respkv.wire.streamed_reply import bytes_in
 
 CACHED_MAX: Final = 1_000  # scripts whose SHA1 and flags are cached
 CACHED_BYTES_MAX: Final = 16 << 20  # total size of their sources
@@ -79,6 +82,7 @@ class Engine:
         )
         keyspace.context.applying = keyspace.context.may_block = False
         keyspace.context.in_script = True
+        must_finish = keyspace.context.must_finish
         state = self._idle.pop() if self._idle else self._acquire_state()
         preemption.begin(program, argv, keyspace.node.command_stats.clock())
         reply: Reply
@@ -93,11 +97,16 @@ class Engine:
                 reply = _reply_of(program, state, result)
             else:
                 reply = integer(result)
+            if state.read_bytes > LARGE_BYTES and keyspace.node.memory_room is not None:
+                reply = _within_memory(keyspace, reply)
+        except Refused as refusal:
+            reply = refusal.without_frames()
         except CommandError as error:
             reply = CommandError(b"%b script: %b" % (error.text, program.name))
         finally:
             keyspace.context.may_block = may_block
             keyspace.context.in_script = False
+            keyspace.context.must_finish = must_finish
             keyspace.context.applying = applying
             if keyspace.db_index != db:
                 keyspace.select(db)
@@ -157,6 +166,21 @@ class Engine:
                 self._idle.append(grown)
             if preemption.checkpoint() or not preemption.is_running():
                 break
+
+
+def _within_memory(keyspace: Keyspace, reply: Reply) -> Reply:
+    """Have a large array sent in parts. A result that is copied whole may raise DoesNotFit."""
+    size, is_logged = bytes_in(reply), keyspace.context.logs_replies
+    if size > LARGE_BYTES and isinstance(reply, list) and not is_logged:
+        return SteppedReply(_returning(reply), [])
+    copies = LOGGED_COPIES - 1 if is_logged else 1
+    check_room(keyspace, b"the reply", copies * size, b"Return less from the script")
+    return reply
+
+
+def _returning(reply: Reply) -> Steps[Reply]:
+    yield 0
+    return reply
 
 
 def _reply_of(program: Program, state: LuaState, result: tuple[Any, ...]) -> Reply:

@@ -36,7 +36,8 @@ def call(keyspace: Keyspace, program: Program, count: int, argv: Argv, read_only
     if read_only and not flags & (COMPATIBLE | NO_WRITES):
         raise CommandError(b"ERR Can not execute a script with write flag using *_ro command.")
     effects = keyspace.context.effects
-    refusal = b"" if effects is None or flags & (ALLOW_OOM | NO_WRITES) else effects.growth_refusal
+    is_exempt = flags & (ALLOW_OOM | NO_WRITES) != 0 or keyspace.context.must_finish
+    refusal = b"" if effects is None or is_exempt else effects.growth_refusal
     if refusal and not flags & COMPATIBLE:
         raise CommandError(refusal)
     slot, counted_as = None, ""
@@ -50,6 +51,6 @@ def call(keyspace: Keyspace, program: Program, count: int, argv: Argv, read_only
             keyspace.node.count_cross_slot(counted_as)
         else:
             slot = slot_of(argv[3]) if count else -1
-    caller = Caller(keyspace, read_only or flags & NO_WRITES != 0, refusal, slot)
+    caller = Caller(keyspace, argv, read_only or flags & NO_WRITES != 0, refusal, slot)
     caller.counted_as = counted_as
     return engine().run(program, keyspace, count, argv, caller)

@@ -11,13 +11,14 @@ reply is passed to Lua. For the same reason, the machine's memory is checked bef
 import logging
 from functools import cache
 from itertools import islice
+from operator import length_hint
 from pathlib import Path
 from typing import Any, Final
 
 import respkv
 from respkv import REDIS_VERSION
 from respkv.commands.common.lost_values import lost_error
-from respkv.errors import CommandError, ScriptTooSlow
+from respkv.errors import CommandError, Refused, ScriptTooSlow
 from respkv.keyspace.cluster_wide.functions import Code, Function
 from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts import preemption, shebang
@@ -75,6 +76,7 @@ class LuaState:
             max_memory=MEMORY_MAX,
         )
         self.resp = 2
+        self.read_bytes = 0  # of the strings and long replies that the script has received
         self.has_grown = False  # holds more than `IDLE_MAX`, and needs garbage collection
         # The exception that aborted the script, unless it is the script's own error.
         self.failure: BaseException | None = None
@@ -218,7 +220,7 @@ class LuaState:
         self._keyspace = keyspace
         self._caller = caller
         self._is_inline_read = keyspace.context.effects is None
-        self._checkpoints = 0
+        self._checkpoints = self.read_bytes = 0
         self.resp = 2
         arguments: list[Any] = argv[1:]
         if len(argv) > PORTION + 3 or sum(len(each) for each in argv) > SMALL_BYTES:
@@ -311,6 +313,9 @@ class LuaState:
             return self._long_answer(reply)
         except CommandError as error:
             self._caller.count_error(argv)
+            if isinstance(error, Refused):
+                self.failure = error
+                return False, b"ended"
             return False, b"error", error.text
         except RecordLost as loss:
             self._caller.count_error(argv)
@@ -365,6 +370,7 @@ class LuaState:
 
     def _make_sure_of(self, size: int) -> None:
         """Raise MemoryError if Lua could not copy a reply of this size, or the next small ones."""
+        self.read_bytes += size
         self._unchecked_bytes += size
         if self._unchecked_bytes >= CHECKED_BYTES:
             self._unchecked_bytes = 0
@@ -384,7 +390,10 @@ class LuaState:
 
     def _more(self) -> tuple[Any, ...]:
         self._checkpoint()
-        return tuple(islice(self._pending, PORTION))
+        portion = tuple(islice(self._pending, PORTION))
+        if not length_hint(self._pending):  # it would keep the whole reply in memory
+            self._pending = iter(())
+        return portion
 
     def _checkpoint(self) -> bool:
         """Yield if the time slice is used up; return whether the script must abort."""

@@ -10,7 +10,7 @@ from respkv.acl.sort_patterns import sort_denial
 from respkv.acl.user import User
 from respkv.commands.arguments import INT32_MAX, INT32_MIN, parse_int64
 from respkv.commands.common.import_guard import write_refusal
-from respkv.commands.common.lost_values import refusal_for_loss, spread_loss
+from respkv.commands.common.lost_values import first_loss, refusal_for_loss, spread_loss
 from respkv.commands.cost import estimate_elements
 from respkv.commands.generic.sort import is_logged
 from respkv.commands.memory.needs import check_fits
@@ -113,9 +113,15 @@ class Caller:
     """
 
     def __init__(
-        self, keyspace: Keyspace, read_only: bool, growth_refusal: bytes, slot: int | None
+        self,
+        keyspace: Keyspace,
+        argv: Argv,
+        read_only: bool,
+        growth_refusal: bytes,
+        slot: int | None,
     ) -> None:
         self._keyspace = keyspace
+        self._argv = argv  # of EVAL or FCALL
         self._effects = keyspace.context.effects
         self._slot = slot
         self.counted_as = ""  # replicated mode: a key outside `slot` is allowed, and counted once
@@ -196,7 +202,7 @@ class Caller:
             raise CommandError(self._growth_refusal)
         if keyspace.node.memory_room is not None:
             check_fits(keyspace, command, argv)
-        refuses_huge = keyspace.node.refuses_huge
+        refuses_huge = keyspace.node.refuses_huge and not keyspace.context.must_finish
         if (
             refuses_huge
             and estimate_elements(keyspace, keyspace.db_index, command, argv) > LONG_ITEMS
@@ -210,7 +216,9 @@ class Caller:
         if is_logged(command, argv):
             if not flags & HOST_DEPENDENT:
                 return self._write(command, argv)
-            self._wrote = True  # the command itself logs what it stores
+            self._check_losses(command, argv)
+            self._wrote = True
+            return command.handler(keyspace, argv)  # it logs what it stores
         reply = command.handler(keyspace, argv)
         if refuses_huge and is_long(reply):  # the entire reply would become a Lua table
             raise HugeCommand
@@ -248,10 +256,7 @@ class Caller:
             raise CommandError(READ_ONLY)
         if keyspace.watches_writes and (refused := write_refusal(keyspace, argv)):
             raise refused
-        if keyspace.database.has_lost_keys() and (
-            refused := refusal_for_loss(keyspace.database, command, argv, set())
-        ):
-            raise refused
+        self._check_losses(command, argv)
         self._effects.add(keyspace.db_index, argv)
         self._wrote = True
         keyspace.trim_cache()
@@ -264,6 +269,22 @@ class Caller:
         finally:
             keyspace.context.applying = False
             keyspace.context.position += 1
+
+    def _check_losses(self, command: Command, argv: Argv) -> None:
+        """Refuse a write that needs a lost value, and a first write if a later call may need one.
+
+        A script that begins by replacing a lost value is a repair, and runs.
+        """
+        database = self._keyspace.database
+        if not database.has_lost_keys():
+            return
+        replaced: set[bytes] = set()
+        refusal = refusal_for_loss(database, command, argv, replaced)
+        if not (replaced or self._keyspace.context.must_finish):
+            declared = self._argv[3 : 3 + int(self._argv[2])]
+            refusal = first_loss(database, declared, replaced) or refusal
+        if refusal is not None:
+            raise refusal
 
     def _check_slot(self, command: Command, argv: Argv) -> None:
         try:
@@ -299,6 +320,7 @@ def _select(keyspace: Keyspace, argv: Argv) -> Reply:
 
 def _publish(keyspace: Keyspace, argv: Argv) -> Reply:
     command = find(argv)
+    keyspace.context.must_finish = True
     if keyspace.context.publish is not None:
         keyspace.context.publish(argv[1], argv[2], command.name == b"SPUBLISH")
     receivers: Reply = keyspace.node.services.run_for_script(command, keyspace, argv)

@@ -273,10 +273,11 @@ def _bytes_of(items: list[Any]) -> int:
             return sum(map(len, items))
         except TypeError:  # an item is None
             pass
-    return sum([_bytes_in(item) for item in items])
+    return sum([bytes_in(item) for item in items])
 
 
-def _bytes_in(item: Reply) -> int:
+def bytes_in(item: Reply) -> int:
+    """Return about the size of a string, or of the strings in an array."""
     if isinstance(item, list):
         return _bytes_of(item) if item else 0
     return len(item) if isinstance(item, (bytes, bytearray)) else 0

@@ -81,9 +81,21 @@ def test_a_write_that_needs_a_lost_value_is_not_logged(server: ServerProcess) ->
         assert client.call("MGET", "key", "other") == [b"<value>", b"intact"]
 
 
+def test_a_lost_value_stops_a_script_or_a_transaction_before_its_first_write(server) -> None:
+    restart_damaged(server)
+    take = "EVAL redis.pcall('DEL','other');return(redis.call('GET',KEYS[1])) 1 key"
+    read = "EVAL return(redis.call('GET',KEYS[1])) 1 key"
+    with Client(server.port) as client:
+        for lines in (take, "MULTI|GET key|DEL other|EXEC", f"MULTI|DEL other|{read}|EXEC"):
+            assert "'key' is lost" in str(client.pipeline(*lines.split("|"))[-1])
+            assert client.call("GET", "other") == b"intact"
+        assert client.pipeline("EVAL return(redis.call('DEL',KEYS[1])) 1 key") == [1]
+
+
 @pytest.mark.parametrize(
     "lines",
     [
+        "MULTI|DEL key|EVAL return(redis.call('RPUSH',KEYS[1],'a')) 1 key|EXEC",
         "DEL key|RPUSH key a",
         "MULTI|DEL key|RPUSH key a|EXEC",
         "MULTI|DEL key|EXEC|RPUSH key a",

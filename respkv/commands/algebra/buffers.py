@@ -22,10 +22,11 @@ Row = tuple[Any, ...]
 
 
 class Room:
-    """Ends a read whose growing result approaches the memory limit. A logged call must not fail so."""
+    """Ends a read whose growing result approaches the memory limit, if it may still be refused."""
 
     def __init__(self, keyspace: Keyspace) -> None:
-        self._free_bytes = None if keyspace.context.applying else keyspace.node.memory_room
+        must_finish = keyspace.context.applying or keyspace.context.must_finish
+        self._free_bytes = None if must_finish else keyspace.node.memory_room
 
     def check(self, before_bytes: int, held_bytes: int) -> None:
         """Raise `DoesNotFit` unless a result that has grown could grow by another half."""

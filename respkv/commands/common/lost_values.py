@@ -15,7 +15,7 @@ from respkv.commands.table import (
     keys_of,
     resolve_logged,
 )
-from respkv.errors import CommandError
+from respkv.errors import CommandError, Refused
 from respkv.keyspace.database import Database
 from respkv.keyspace.keyspace import Keyspace
 from respkv.storage.damage import DERIVED, RecordLost, shown_key
@@ -31,14 +31,16 @@ def lost_error(loss: RecordLost) -> CommandError:
 def refusal_for_loss(
     database: Database, command: Command, argv: Argv, replaced: set[bytes]
 ) -> CommandError | None:
-    """Return the error for a write that must not be logged, because it depends on a lost value.
+    """Return the error for a call that must not be logged, because it depends on a lost value.
 
     `replaced` has the keys that earlier commands of a transaction overwrite, and gets this one's.
     """
     if command.inner is not None:
         return refusal_for_loss(database, command.inner, argv[command.inner_at :], replaced)
-    if not command.flags & WRITE or command.flags & SCRIPT:  # each call of a script is checked
+    if command.flags & SCRIPT:  # its keys are checked directly before the first effect
         return None
+    if not command.flags & WRITE:  # the writes of its transaction may delete what it has not read
+        return first_loss(database, value_keys(command, argv), replaced)
     needed = value_keys(command, argv)
     is_unconditional = command.flags & FREES != 0 or command.name == b"MSET"
     for key in keys_of(command, argv):
@@ -50,6 +52,15 @@ def refusal_for_loss(
             return lost_error(loss)
         if is_unconditional or command.name == b"SET":
             replaced.add(key)
+    return None
+
+
+def first_loss(database: Database, keys: list[bytes], replaced: set[bytes]) -> Refused | None:
+    """Return the error for the first of these keys that is lost, unless it is in `replaced`."""
+    for key in keys:
+        loss = None if key in replaced else database.loss_of(key)
+        if loss is not None:
+            return Refused(lost_error(loss).text)
     return None
 
 

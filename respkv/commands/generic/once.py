@@ -22,7 +22,7 @@ from respkv.commands.table import (
     lookup,
     resolve_logged,
 )
-from respkv.errors import CommandError, InvariantViolation, NoScript
+from respkv.errors import CommandError, InvariantViolation, NoScript, Refused
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.requests import ONCE_WORDS, Kept, deserialize, serialize, size_of
 from respkv.semantics import PARTS_SEMANTICS
@@ -77,9 +77,7 @@ def once(keyspace: Keyspace, argv: Argv) -> Reply:
             # Once it is stored, a delayed attempt cannot run after the client has loaded the script.
             is_refusal = not is_marked
         else:
-            is_refusal = keyspace.context.position == position and _is_out_of_memory(
-                keyspace, reply
-            )
+            is_refusal = keyspace.context.position == position and _is_refusal(keyspace, reply)
             if is_marked and not is_refusal:
                 reply = CommandError(reply.text + SCRIPT_MARK)
         if is_logged or not is_refusal:
@@ -116,7 +114,9 @@ def _recall(refusal: bytes, keyspace: Keyspace, argv: Argv) -> Reply:
     return revived(result.reply)
 
 
-def _is_out_of_memory(keyspace: Keyspace, error: CommandError) -> bool:
+def _is_refusal(keyspace: Keyspace, error: CommandError) -> bool:
+    if isinstance(error, Refused):
+        return True
     effects = keyspace.context.effects
     return effects is not None and effects.growth_refusal != b"" and error.text.startswith(b"OOM ")
 

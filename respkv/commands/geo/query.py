@@ -15,7 +15,6 @@ from respkv.commands.geo.basic import distance_reply, parse_point, parse_unit, p
 from respkv.commands.geo.geohash import Point, decode
 from respkv.commands.geo.polygon import Polygon
 from respkv.commands.long_reads import by_rank, is_long_read, replays_older, view_by_rank
-from respkv.commands.memory.needs import SCRIPT_COPIES, check_room
 from respkv.commands.table import Argv
 from respkv.errors import BadSyntax, CommandError, HugeCommand, NotAFloat, quoted
 from respkv.keyspace.keyspace import Keyspace
@@ -162,8 +161,6 @@ class Search:
         if self.count and not self.order and not self.any:
             self.order = ASCENDING
         area = self._area()
-        if keyspace.node.memory_room is not None and keyspace.context.effects is not None:
-            self._check_memory(keyspace)
         held: list[list[Any]] = []
         count, candidates = self._candidates(keyspace, area, held)
         if self.target is None:
@@ -171,7 +168,8 @@ class Search:
             is_long = count * self._candidate_cost() >= LONG_CANDIDATES
             return SteppedReply(steps, held) if is_long else finish(steps)
         is_huge = count * self._candidate_cost() > LONG_ITEMS
-        if is_huge and keyspace.node.refuses_huge and keyspace.context.effects is not None:
+        may_refuse = keyspace.context.effects is not None and not keyspace.context.must_finish
+        if is_huge and keyspace.node.refuses_huge and may_refuse:
             raise HugeCommand
         found = finish(self._find(area, candidates, []))
         if self.store_distances:
@@ -235,20 +233,15 @@ class Search:
         """Return the work to test one candidate, relative to that for a circle."""
         return 1 + len(self.vertices) // EDGES_PER_DISTANCE
 
-    def _check_memory(self, keyspace: Keyspace) -> None:
-        """Refuse a search that the leader runs before it logs the result, if that may not fit."""
-        if not keyspace.context.applying:
-            check_room(keyspace, self.argv[0].upper(), self.need_bytes(SCRIPT_COPIES), SMALLER_AREA)
-
-    def need_bytes(self, reply_copies: int) -> int:
-        """Estimate the memory for the matches and the reply."""
+    def need_bytes(self) -> int:
+        """Estimate the memory for the matches, and for the reply or the logged result."""
         zset = self.zset
         if zset is None:
             return 0
         rank, ranges = zset.order.rank_of_score, self._area().score_ranges()
         count = sum([rank(high, False) - rank(low, False) for low, high in ranges])
         kept = min(self.count or count, count)
-        copies = (kept if self.any else count) + reply_copies * kept
+        copies = (kept if self.any else count) + 2 * kept
         return copies * zset.memory_bytes() // len(zset)
 
     @staticmethod

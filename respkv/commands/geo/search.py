@@ -85,21 +85,24 @@ def _around_member(keyspace: Keyspace, argv: Argv, may_store: bool) -> Reply:
 
 
 def _searched(sizes: Sizes, keys: list[bytes], argv: Argv) -> Size:
-    """Return the memory of a logged search. One with STORE raises here, and is checked as it runs."""
-    size, name = sizes.of(keys[0]), argv[0].upper()
+    """Return the memory of a search."""
+    name = argv[0].upper()
+    source_at = 2 if name == b"GEOSEARCHSTORE" else 1
+    size = sizes.of(argv[source_at])
     if not isinstance(size.value, ZSet):
         return size
     search = Search(size.value, argv)
-    if name == b"GEOSEARCH":
-        search.read_clauses(sizes.keyspace, 2, False)
+    if name.startswith(b"GEOSEARCH"):
+        search.read_clauses(sizes.keyspace, source_at + 1, source_at == 2)
     else:
         radius_at = 3 if b"MEMBER" in name else 4
         (search.read_point if radius_at == 4 else search.read_member)(2)
         search.read_radius(radius_at)
-        search.read_options(radius_at + 2, False)
-    return Size(size.count, search.need_bytes(2))
+        search.read_options(radius_at + 2, not name.endswith(b"_RO"))
+    return Size(size.count, search.need_bytes())
 
 
-# `needs` cannot declare these, because the search imports it.
-for _name in b"GEOSEARCH GEORADIUS GEORADIUS_RO GEORADIUSBYMEMBER GEORADIUSBYMEMBER_RO".split():
+for _name in (
+    b"GEOSEARCH GEOSEARCHSTORE GEORADIUS GEORADIUS_RO GEORADIUSBYMEMBER GEORADIUSBYMEMBER_RO"
+).split():
     RULES[_name] = Rule(_searched, BUILDS, SMALLER_AREA, 0, 1)

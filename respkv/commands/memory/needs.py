@@ -12,7 +12,7 @@ from respkv.commands.long_reads import index_bytes
 from respkv.commands.memory import selections
 from respkv.commands.memory.sizes import SMALL_BYTES, Size, Sizes
 from respkv.commands.streams.reads import ReadOptions
-from respkv.commands.table import Argv, Command, keys_of
+from respkv.commands.table import WRITE, Argv, Command, keys_of
 from respkv.errors import CommandError, DoesNotFit
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.strings.long_string import BLOCK_BYTES, LONG_BYTES, LongString
@@ -43,7 +43,8 @@ NO_COUNT: Final = 1 << 30  # as `words_min`: the command always takes one elemen
 
 ALWAYS_FITS_BYTES: Final = 2 << 20
 ENCODED_COPIES: Final = 2  # of a reply that is encoded at once: its bytes, and the socket's buffer
-SCRIPT_COPIES: Final = 5  # to Lua and back, or through the log to a follower
+SCRIPT_COPIES: Final = 2  # of a reply to a script: its objects, and Lua's
+LOGGED_COPIES: Final = 5  # of a reply that goes through the log to a follower
 ID_BYTES: Final = 64  # that a reply in parts keeps for a pending entry
 AGE_INDEX_BYTES: Final = 150  # for a pending entry, while XREADGROUP CLAIM builds its index
 STORED_BYTES: Final = 34  # for a member of a result that is written in parts
@@ -103,7 +104,7 @@ _declare_counted(
     flags=ADDS_UP,
 )
 _declare_counted(b"LINDEX", selections.at_index, REPLIES, NO_COUNT, flags=ADDS_UP)
-_declare_counted(b"SPOP", selections.counted, REPLIES, 3, 1, ADDS_UP)
+_declare_counted(b"SPOP", selections.counted, REPLIES, 3, flags=ADDS_UP)
 _declare_counted(b"XREADGROUP", selections.stream_read, STREAMS)
 _declare_counted(b"XAUTOCLAIM", selections.claimed, STREAMS)
 _declare_counted(b"LPOS", selections.positions, REPLIES, 5)
@@ -122,9 +123,9 @@ _declare(
     b"HGET HMGET HGETDEL HGETEX", selections.named_fields, REPLIES, SMALLER_RANGE, flags=COUNTED
 )
 _declare(b"HGETALL HKEYS HVALS SMEMBERS", selections.first, REPLIES, SCAN_INSTEAD, flags=STEPPED)
-_declare(b"SUNION ZUNION", selections.whole, REPLIES, SCAN_INSTEAD, 0, 1)
-_declare(b"SINTER ZINTER", selections.smallest, REPLIES, SCAN_INSTEAD)
-_declare(b"SDIFF ZDIFF", selections.first, REPLIES, SCAN_INSTEAD)
+_declare(b"SUNION ZUNION", selections.whole, REPLIES, SCAN_INSTEAD, flags=STEPPED)
+_declare(b"SINTER ZINTER", selections.smallest, REPLIES, SCAN_INSTEAD, flags=STEPPED)
+_declare(b"SDIFF ZDIFF", selections.first, REPLIES, SCAN_INSTEAD, flags=STEPPED)
 _declare(
     b"ZRANGE ZRANGEBYSCORE ZRANGEBYLEX ZREVRANGE ZREVRANGEBYSCORE ZREVRANGEBYLEX",
     selections.sorted_range,
@@ -135,7 +136,7 @@ _declare(
 _declare(b"GET GETDEL GETEX GETSET MGET", selections.whole, REPLIES, STRING_PARTS, 0, 1)
 _declare(b"SET", selections.first, REPLIES, STRING_PARTS, 4, 1)
 _declare(b"GETRANGE SUBSTR", selections.by_index, REPLIES, SMALLER_RANGE, 0, 1)
-_declare(b"DUMP", selections.first, REPLIES, b"Read the value in parts", 0, 2)
+_declare(b"DUMP", selections.first, REPLIES, b"Read the value in parts", 0, 1, STEPPED)
 _declare(b"SORT SORT_RO", selections.sorted_elements, BUILDS, copies=2, flags=MULTIPLIES)
 _declare(b"RESTORE RESTORE-ASKING", selections.restored, BUILDS, WRITE_PARTS, 0, 1, MULTIPLIES)
 _declare(b"SUNIONSTORE ZUNIONSTORE", selections.whole, STORES)
@@ -147,7 +148,7 @@ _declare(b"COPY", selections.first, COPIES, b"Delete other keys")
 _declare(b"RENAME RENAMENX MOVE", selections.first, RENAMES)
 _declare(b"SWAPDB", selections.first, SWAPS)
 _declare(b"SETRANGE SETBIT", selections.first, PADS)
-_DOCUMENT: Final = Rule(selections.largest, BUILDS, b"Divide the document among keys", 0, 8)
+_DOCUMENT: Final = Rule(selections.parsed, BUILDS, b"Divide the document among keys", 0, 1)
 _ROOTS: Final = (b"$", b".")
 _WITHOUT_PARSING: Final = (b"JSON.DEL", b"JSON.FORGET", b"JSON.SET", b"JSON.GET")
 
@@ -171,19 +172,24 @@ def rule_for(command: Command, argv: Argv, is_one_of_many: bool = False) -> Rule
 class Need:
     """The memory for some calls that run back to back.
 
-    With `copies_replies`, the replies go to a script, or through the log to a follower.
+    `reply_copies` is 0 if the replies go directly to a client.
     """
 
-    def __init__(self, sizes: Sizes, copies_replies: bool) -> None:
+    def __init__(self, sizes: Sizes, reply_copies: int) -> None:
         self.sizes = sizes
         self.kept_bytes = 0  # replies and results, which add up
         self.working_bytes = 0  # the most that one call frees when it ends
         self.largest_bytes = 0  # of one call, whose `name` and `advice` follow
         self.name = b""
         self.advice = b""
-        self.has_reply_in_parts = False
-        self._copies_replies = copies_replies
+        self._reply_copies = reply_copies
         self._has_exempt_call = False  # see `COUNTED`
+        self._has_view = False
+
+    @property
+    def has_reply_in_parts(self) -> bool:
+        """Whether the estimate fails if another client's script takes the replies through the log."""
+        return self._has_view or (not self._reply_copies and self.kept_bytes > 2 * LARGE_BYTES)
 
     def total_bytes(self) -> int:
         """Return the peak."""
@@ -222,6 +228,10 @@ class Need:
                 self._has_exempt_call = True
                 return
             kept = self._reply_bytes(rule, name, size, argv)
+            if isinstance(size.value, bytes) and name != b"DUMP":  # it is in memory already
+                working = 0
+            if self._reply_copies:  # they are made once the command has freed its own
+                working = max(working + size.total_bytes - kept, 0)
         elif use == STORES:
             kept = self._bitop_bytes(size, argv) if name == b"BITOP" else STORED_BYTES * size.count
             sizes.expect(keys[0], Size(size.count, size.total_bytes))
@@ -244,8 +254,8 @@ class Need:
             self.largest_bytes, self.name, self.advice = kept_bytes + working_bytes, name, advice
 
     def _reply_bytes(self, rule: Rule, name: bytes, size: Size, argv: Argv) -> int:
-        if self._copies_replies:
-            return SCRIPT_COPIES * size.total_bytes
+        if self._reply_copies:
+            return self._reply_copies * size.total_bytes
         is_long = size.count >= LONG_ITEMS
         may_stream = rule.use == STREAMS and self.sizes.keyspace.node.semantics >= PARTS_SEMANTICS
         # Handlers choose their parts by the mean size.
@@ -254,7 +264,7 @@ class Need:
             and not size.is_uneven
             and size.total_bytes > (LARGE_BYTES if is_long else 2 * LARGE_BYTES)
         ):
-            self.has_reply_in_parts = True
+            self._has_view = True
             has_ids = name.startswith(b"X") and argv[-1] != b">"
             return LARGE_BYTES + (ID_BYTES * size.count if has_ids else 0)
         encoded = 0 if is_long else size.total_bytes
@@ -296,10 +306,13 @@ def _copy_bytes(size: Size) -> int:
 
 
 def check_fits(keyspace: Keyspace, command: Command, argv: Argv) -> None:
-    """Raise DoesNotFit for a call that a script, or a transaction with one, is about to run."""
+    """Raise DoesNotFit for a call that a script is about to make, unless the script must finish."""
     rule = rule_for(command, argv)
-    if rule is not None:
-        need = Need(Sizes(keyspace, keyspace.db_index, {}), True)
+    if rule is not None and not keyspace.context.must_finish:
+        # After a write it is too late to refuse the script's result, which may be this reply.
+        is_logged = keyspace.context.logs_replies and command.flags & WRITE != 0
+        copies = LOGGED_COPIES if is_logged else SCRIPT_COPIES
+        need = Need(Sizes(keyspace, keyspace.db_index, {}), copies)
         need.add(rule, command, argv)
         check_room(keyspace, need.name, need.total_bytes(), need.advice)
 
@@ -307,7 +320,7 @@ def check_fits(keyspace: Keyspace, command: Command, argv: Argv) -> None:
 def check_room(keyspace: Keyspace, name: bytes, need_bytes: int, advice: bytes) -> None:
     """Raise DoesNotFit if the node lacks this much memory. A logged command must not call it."""
     room_for = keyspace.node.memory_room
-    if room_for is not None and need_bytes > ALWAYS_FITS_BYTES:
+    if room_for is not None and need_bytes > ALWAYS_FITS_BYTES and not keyspace.context.must_finish:
         room_bytes = room_for(need_bytes)
         if need_bytes > room_bytes:
             raise DoesNotFit(name, need_bytes, room_bytes, advice)

@@ -34,6 +34,7 @@ from respkv.keyspace.paged.zset import PagedZSet
 from respkv.keyspace.rdb.streams import STREAM_TYPES
 from respkv.keyspace.type_table.table import estimate_payload_memory
 from respkv.keyspace.types.collection import IndexedContainer
+from respkv.keyspace.types.document import Document
 from respkv.keyspace.types.hash import Hash
 from respkv.keyspace.types.list import List, bounds
 from respkv.keyspace.types.streams.groups import Group
@@ -46,6 +47,9 @@ Keys = list[bytes]
 
 EXACT_BYTES: Final = 256 << 10  # a smaller selection is not worth a search for its bounds
 ELEMENT_BYTES: Final = 100
+SORTED_BYTES: Final = 40  # for an element of SORT, besides the element
+TEXT_COPIES: Final = 2  # of a JSON document: the strings of its tree, and its new text
+TREE_COPIES: Final = 8  # the same, if all its values are small
 PENDING_ROW_BYTES: Final = 250
 POSITION_BYTES: Final = 40
 SAMPLES: Final = 16
@@ -64,7 +68,7 @@ def option(argv: Argv, name: bytes, default: int, distance: int = 1) -> int:
 
 def whole(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
     """Select all of every key."""
-    return total_of([sizes.of(key) for key in keys])
+    return sizes.of(keys[0]) if len(keys) == 1 else total_of([sizes.of(key) for key in keys])
 
 
 def first(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
@@ -80,6 +84,16 @@ def smallest(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
 def largest(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
     """Select the key with the most bytes."""
     return max([sizes.of(key) for key in keys], key=lambda size: size.total_bytes)
+
+
+def parsed(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
+    """Select the tree of the largest JSON document."""
+    size = largest(sizes, keys, argv)
+    total, document = TREE_COPIES * size.total_bytes, size.value
+    if size.total_bytes >= EXACT_BYTES and isinstance(document, Document):
+        objects = ELEMENT_BYTES * document.unparsed_values()
+        total = min(total, TEXT_COPIES * size.total_bytes + objects)
+    return Size(size.count, total)
 
 
 def counted(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
@@ -228,7 +242,7 @@ def _extrapolated(hits: int, count: int) -> int:
 def sorted_elements(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
     """Select what SORT holds: all elements, and what its patterns find for a sample of them."""
     size = sizes.of(keys[0])
-    total = size.total_bytes + ELEMENT_BYTES * size.count
+    total = size.total_bytes + SORTED_BYTES * size.count
     returned = min(option(argv, b"LIMIT", INT64_MAX, 2), size.count)
     for at in range(2, len(argv) - 1):
         word = argv[at].upper()

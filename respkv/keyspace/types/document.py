@@ -147,6 +147,12 @@ class Document(Container):
         _parsed.use(self)
         return tree
 
+    def unparsed_values(self) -> int:
+        """Return about how many values `holder` would have to create."""
+        if self._tree is not None:
+            return 0
+        return sum([self._text.count(mark) for mark in (b",", b"[", b"{")])
+
     def changed(self, growth: int) -> None:
         """Record a change to the tree that makes its text this much longer."""
         self.size += growth

@@ -5,7 +5,7 @@ from typing import Final
 
 from respkv.commands.common.value_keys import value_keys
 from respkv.commands.cost import estimate_cost, padded_length, renamed_key
-from respkv.commands.table import EXPANDS, FREES
+from respkv.commands.table import EXPANDS, FREES, READONLY
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.admission.cost import Call, held_bytes
 
@@ -18,12 +18,15 @@ NO_ROOM: Final = (
 def disk_bytes(keyspace: Keyspace, calls: list[Call]) -> int:
     """Estimate what these writes add to the disk.
 
-    Each value that they look up gets a new record, however little of it changes.
+    Each value that they look up gets a new record, however little of it changes. The exception is
+    a string that is only read.
     """
     padded: dict[tuple[int, bytes], int] = {}  # by each key whose value is used
     total = 0
     for db, command, argv in calls:
         if command.flags & FREES:
+            continue
+        if command.flags & READONLY and command.group in ("string", "bitmap"):
             continue
         total += sum([len(word) for word in argv])
         for key in value_keys(command, argv):

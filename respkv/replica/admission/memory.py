@@ -3,7 +3,7 @@
 from typing import Final
 
 from respkv.commands.long_reads import FEW
-from respkv.commands.memory.needs import Need, rule_for
+from respkv.commands.memory.needs import LOGGED_COPIES, Need, rule_for
 from respkv.commands.memory.sizes import Size, Sizes
 from respkv.commands.table import Argv, Command
 from respkv.keyspace.keyspace import Keyspace
@@ -46,7 +46,7 @@ class MemoryEstimator:
             del self._serials[key], self._expected[key]
         sizes = Sizes(keyspace, 0, self._expected)
         sizes.may_be_swapped = self._swap_serial > done_serial
-        need = Need(sizes, copies_replies)
+        need = Need(sizes, LOGGED_COPIES if copies_replies else 0)
         for db, command, argv in calls:
             inner = command.inner or command
             call = argv[command.inner_at :] if command.inner_at else argv

@@ -9,14 +9,15 @@ from typing import Final
 
 from respkv.commands.generic.once import REPLY_COMMAND
 from respkv.commands.table import BLOCKING, Argv, lookup
-from respkv.errors import CommandError
+from respkv.errors import CommandError, Refused
 from respkv.keyspace.context import Effects
 from respkv.keyspace.keyspace import Keyspace, Watched
 from respkv.wire.run import EXEC, MULTI, encode_command
 
-COMMANDS_MAX: Final = 1_000_000  # script calls per entry; applying this many takes several seconds
+COMMANDS_MAX: Final = 1_000_000  # calls of one script; applying this many takes several seconds
 TOO_LONG: Final = b"ERR a script may not write more than %d bytes at once"
 TOO_MANY: Final = b"ERR a script may not call more than %d commands that write"
+ENTRY_FULL: Final = b"ERR the scripts before this one in its pipeline have written too much at once"
 
 
 class EntryEffects(Effects):
@@ -29,7 +30,7 @@ class EntryEffects(Effects):
         self.bytes = 0
         self._keyspace = keyspace
         self._bytes_max = bytes_max
-        self._commands = 0
+        self._earlier_bytes = 0  # of the entry, before the running script or transaction
         self._db = 0  # the database that the payload's next command runs in
         self._called: list[bytes] = []  # by the running script or transaction
         self._called_db = 0
@@ -57,6 +58,7 @@ class EntryEffects(Effects):
     def begin(self, db: int, watches: list[Watched] | None = None) -> None:
         """Begin a script of a client in database `db`, or its transaction if `watches` is given."""
         self._called.clear()
+        self._earlier_bytes = self.bytes
         self._called_db = db
         self._is_transaction = watches is not None
         if watches:
@@ -66,10 +68,21 @@ class EntryEffects(Effects):
         """Log a command called by the running script or transaction; see `Effects`."""
         raw = encode_command(argv)
         # The reply of a script that has reached a limit must be stored, or it would run again.
-        if self.bytes + len(raw) > self._bytes_max and argv[0] != REPLY_COMMAND:
-            raise CommandError(TOO_LONG % self._bytes_max)
-        if self._commands >= COMMANDS_MAX and argv[0] != REPLY_COMMAND:
-            raise CommandError(TOO_MANY % COMMANDS_MAX)
+        if argv[0] != REPLY_COMMAND:
+            if self._earlier_bytes > self._bytes_max and not self._keyspace.context.must_finish:
+                raise Refused(ENTRY_FULL)  # only a forwarded run cannot be divided among entries
+            if self.bytes - self._earlier_bytes + len(raw) > self._bytes_max:
+                raise CommandError(TOO_LONG % self._bytes_max)
+            if len(self._called) >= COMMANDS_MAX:
+                raise CommandError(TOO_MANY % COMMANDS_MAX)
+        self._keyspace.context.must_finish = True
+        self._add(db, argv, raw)
+
+    def add_queued(self, db: int, argv: Argv) -> None:
+        """Log a command that a client has queued. EXEC has checked the size of all of them."""
+        self._add(db, argv, encode_command(argv))
+
+    def _add(self, db: int, argv: Argv, raw: bytes) -> None:
         if db != self._called_db:
             self._called_db = db
             self._is_transaction = True
@@ -79,7 +92,6 @@ class EntryEffects(Effects):
             command = lookup(argv[0])
             # Outside a transaction, a blocking command would block when replayed.
             self._is_transaction = command is None or command.flags & BLOCKING != 0
-        self._commands += 1
         self._called.append(raw)
         self.bytes += len(raw)
 

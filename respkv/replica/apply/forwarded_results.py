@@ -41,9 +41,9 @@ _TRANSACTION: Final = b"RESPKV.TRANSACTION"
 # The optional last words of an item's header, in this order. Older leaders ignore the second.
 _TRACKING: Final = b"TRACKING"
 _SAME_CLIENT: Final = b"SAME"  # as that of the previous item
-RESULTS_BYTES_MAX: Final = 64 << 20  # of one batch
+RESULTS_BYTES_MAX: Final = 256 << 20  # of one entry, which takes no other client after 1 MiB
 TOO_LONG: Final = (
-    b"ERR the script has run, but its reply is longer than 64 MiB and cannot be forwarded: "
+    b"ERR the script has run, but its reply is longer than 256 MiB and cannot be forwarded: "
     b"connect to the leader for replies of this size"
 )
 

@@ -11,17 +11,18 @@ from collections.abc import Callable
 from typing import Final
 
 from respkv.commands.common.blocking import BlockedReply, caller
+from respkv.errors import CommandError
 from respkv.keyspace.blocked import BlockedCallId
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import Change
 from respkv.replica.apply.effects_log import EntryEffects
-from respkv.replica.apply.transaction import checked, error_reply
+from respkv.replica.apply.transaction import Transaction, checked, error_reply
 from respkv.replica.apply.unblock import serve_ready
-from respkv.replica.batch import COMPOSED, LOCAL, LOGGED, Batch, Item
+from respkv.replica.batch import COMPOSED, LOCAL, LOGGED, Argv, Batch, Item
 from respkv.replica.pipeline import COMMANDS_MAX
 from respkv.scripts.preemption import Task
 from respkv.semantics import LOG_TIME_SEMANTICS
-from respkv.wire.reply import Reply, frozen, is_error
+from respkv.wire.reply import EncodedReply, Reply, encode, frozen, is_error
 
 Message = tuple[bytes, bytes, bool]  # channel, message, whether it is a shard channel
 OVERFLOW_BYTES_MAX: Final = 1 << 20  # that a full entry takes to complete a pipeline
@@ -61,6 +62,7 @@ class Speculation:
         self.effects = EntryEffects(keyspace, bytes_max[1], growth_refusal)
         self._keyspace = keyspace
         self._entry_bytes_max = bytes_max[0]
+        self._reply_bytes = 0  # that the entry carries to a follower
         self._outcome: Outcome
         self._may_be_late = False  # the last command may have been a long script
         self._unblocked: list[tuple[BlockedCallId, object]] = []
@@ -114,7 +116,7 @@ class Speculation:
             extra_items = 0
             for position, item in enumerate(self.batch.items):
                 # RESPKV.CALLER must be in the same entry as the blocking command before it.
-                if self.effects.bytes >= self._entry_bytes_max and item[1] is not caller:
+                if self._entry_bytes() >= self._entry_bytes_max and item[1] is not caller:
                     extra_items += 1
                     if extra_items >= COMMANDS_MAX or not self._completes_pipeline(position):
                         break
@@ -122,15 +124,45 @@ class Speculation:
                 self.outcomes.append(self._outcome)
                 if item[4] != LOCAL:  # LOCAL items run when their reply is due
                     self._run_item(item)
+                    if keyspace.context.logs_replies:
+                        self._encode_replies(self.batch.versions[position])
             keyspace.end_entry()
         finally:
             keyspace.context.effects = keyspace.context.publish = None
             keyspace.context.applying = keyspace.context.logs_replies = False
+            keyspace.context.must_finish = False
+
+    def _entry_bytes(self) -> int:
+        return self.effects.bytes + self._reply_bytes
+
+    def _encode_replies(self, resp: int) -> None:
+        """Count a forwarded item's replies, so that they cannot crowd out those of later items."""
+        self._keyspace.context.applying = False
+        handler, replies = self._outcome.item[1], self._outcome.replies
+        if isinstance(handler, Transaction):
+            replies = handler.replies
+        for position, reply in enumerate(replies):
+            if isinstance(reply, bytes):
+                self._reply_bytes += len(reply)
+            elif reply is not None and not isinstance(reply, (int, str, CommandError)):
+                encoded = encode(reply, resp)
+                self._reply_bytes += len(encoded)
+                replies[position] = EncodedReply(encoded)
+
+    def _divide_run(self, count: int) -> None:
+        """Leave all but the first `count` calls of the running item to the next entry."""
+        at = len(self.outcomes) - 1
+        item, outcome = self.batch.items[at], self._outcome
+        self.batch.items[at] = _with_calls(item, item[2][:count])
+        self.batch.items.insert(at + 1, _with_calls(item, item[2][count:]))
+        outcome.item = _with_calls(outcome.item, item[2][:count])
+
+    def _has_room(self) -> bool:
+        return self.effects.bytes < self._entry_bytes_max + OVERFLOW_BYTES_MAX
 
     def _completes_pipeline(self, position: int) -> bool:
         """Return whether a full entry takes an item: a failover could come before the next entry."""
-        has_room = self.effects.bytes < self._entry_bytes_max + OVERFLOW_BYTES_MAX
-        return has_room and self.batch.continues_client(position)
+        return self._has_room() and self.batch.continues_client(position)
 
     def _run_item(self, item: Item) -> None:
         client, handler, argvs, db, kind, principal = item
@@ -145,7 +177,12 @@ class Speculation:
         ends = keyspace.node.command_stats.ends_of(handler, argvs)
         began = keyspace.node.command_stats.clock()
         call = handler if is_plain else checked(handler, principal, keyspace)
-        for argv in argvs:
+        may_divide = kind == COMPOSED and not self.is_logged and self.batch.origin is None
+        for count, argv in enumerate(item[2]):
+            if count and may_divide and not self._has_room():
+                self._divide_run(count)
+                argvs = argvs[:count]
+                break
             if self._may_be_late:
                 self._advance_time()
             self._may_be_late = not (is_plain or self.is_logged)
@@ -164,6 +201,7 @@ class Speculation:
                 reply = call(keyspace, argv)
             except Exception as error:
                 reply = error_reply(error, argv, keyspace)
+            keyspace.context.must_finish = False
             if is_error(reply):  # a script may return one as well
                 keyspace.node.command_stats.fail(handler, argv)
             if type(reply) is BlockedReply:
@@ -194,3 +232,7 @@ class Speculation:
 
     def _publish(self, channel: bytes, message: bytes, to_shard: bool) -> None:
         self._outcome.messages.append((channel, message, to_shard))
+
+
+def _with_calls(item: Item, argvs: list[Argv]) -> Item:
+    return item[0], item[1], argvs, item[3], item[4], item[5]

@@ -6,15 +6,16 @@ from functools import partial
 from typing import Any, Final
 
 from respkv.clock import TimeSlice
-from respkv.commands.common.lost_values import lost_error, spread_loss
+from respkv.commands.common.lost_values import first_loss, lost_error, refusal_for_loss, spread_loss
 from respkv.commands.generic.once import bounded, kept, remember, revived
 from respkv.commands.generic.once_replies import settled
-from respkv.commands.memory.needs import check_fits
 from respkv.commands.table import (
     PUBSUB,
+    SCRIPT,
     SPECULATIVE,
     Command,
     Handler,
+    keys_of,
     lookup,
     resolve,
     resolve_logged,
@@ -265,8 +266,10 @@ class Transaction:
         entry is committed.
         """
         if effects.is_logged:
+            if keyspace.database.has_lost_keys():
+                self._check_script_keys(keyspace)
             effects.begin(keyspace.db_index, self.watches)
-        keyspace.context.applying = effects.is_logged
+        keyspace.context.applying = keyspace.context.must_finish = effects.is_logged
         self.replies = []
         if self._watch_broken(keyspace):
             return NULL_ARRAY
@@ -296,6 +299,19 @@ class Transaction:
         self.last_db = keyspace.db_index
         return DeferredReply(self._finish)
 
+    def _check_script_keys(self, keyspace: Keyspace) -> None:
+        """Discard the transaction if a script declares a lost key. EXEC has checked the rest."""
+        database = keyspace.database
+        replaced: set[bytes] = set()
+        for handler, argv, _ in self.commands:
+            command = resolve_logged(argv)
+            if handler is select_in_transaction or command.name in (b"FLUSHALL", b"FLUSHDB"):
+                return
+            if not command.flags & SCRIPT:
+                refusal_for_loss(database, command, argv, replaced)  # fills `replaced`
+            elif loss := first_loss(database, keys_of(command, argv), replaced):
+                raise Discarded(loss.text)
+
     def _run(self, keyspace: Keyspace, handler: Handler, argv: list[bytes]) -> Reply:
         return frozen(execute(checked(handler, self.principal, keyspace), keyspace, argv))
 
@@ -314,12 +330,7 @@ class Transaction:
         refusal = self.principal.refusal(keyspace, argv)
         if refusal is not None:
             return refusal
-        try:
-            if keyspace.node.memory_room is not None:  # a script may have replaced its keys
-                check_fits(keyspace, resolve_logged(argv), argv)
-            effects.add(keyspace.db_index, argv)
-        except CommandError as error:  # a limit of the entry or of the node is reached
-            return error.without_frames()
+        effects.add_queued(keyspace.db_index, argv)
         keyspace.context.applying = True
         reply = frozen(execute(handler, keyspace, argv))
         keyspace.context.position += 1

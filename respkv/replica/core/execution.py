@@ -10,7 +10,7 @@ from respkv.entry import COMMANDS, FORWARDED, Entry
 from respkv.errors import InvariantViolation
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.settings import Settings
-from respkv.replica.admission.refusals import PENDING_BYTES_MAX, busy_error_line, refusal_of
+from respkv.replica.admission.refusals import busy_error_line, refusal_of
 from respkv.replica.apply.forwarded_results import Results, encode_results, tracked_reads
 from respkv.replica.apply.replay import EntryReplay
 from respkv.replica.apply.speculation import Outcome, Speculation
@@ -47,7 +47,8 @@ from respkv.steps import Steps
 from respkv.storage.damage import RecordDamaged
 from respkv.wire.reply import Reply, SteppedReply, frozen
 
-SCRIPT_BYTES_MAX: Final = 512 << 20  # the most that one script may write on a sole voter
+# The most that one script may write. With peers it is half, as their messages are limited to 1 GiB.
+SCRIPT_BYTES_MAX: Final = 512 << 20
 
 
 class Executor:
@@ -180,7 +181,7 @@ class Executor:
             replica.keyspace,
             replica.raft.term,
             index,
-            (ENTRY_BYTES_MAX, SCRIPT_BYTES_MAX if replica.is_sole_voter else PENDING_BYTES_MAX),
+            (ENTRY_BYTES_MAX, SCRIPT_BYTES_MAX if replica.is_sole_voter else SCRIPT_BYTES_MAX // 2),
             replica.refusals.growth,
             self._is_time_up,
         )

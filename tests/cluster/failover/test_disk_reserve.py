@@ -1,6 +1,7 @@
 """Deleting data is a way out of a full disk, without a restart."""
 
 from collections.abc import Iterator
+from random import Random
 
 import pytest
 
@@ -134,6 +135,16 @@ def test_the_padding_of_setrange_is_counted(cluster):
     cluster.advance(0.3)
     padding = [("SETRANGE", f"key:{number}", "100000", "x") for number in range(10)]
     assert "No disk space" in str(cluster.leader().pipeline("MULTI", *padding, "EXEC")[-1])
+
+
+def test_strings_that_a_transaction_only_reads_are_not_counted(cluster):
+    keys, leader = [f"key:{number}" for number in range(10)], cluster.leader()
+    values = [Random(key).randbytes(100_000) for key in keys]
+    leader.pipeline(*[("SET", *pair) for pair in zip(keys, values, strict=True)])
+    leader.call("SAVE")
+    leave_room(cluster.nodes, 700_000)
+    cluster.advance(0.3)
+    assert leader.pipeline("MULTI", ("MGET", *keys), "INCR n", "EXEC")[-1] == [values, 1]
 
 
 def test_deleting_is_a_way_out_after_a_script_has_written_more_than_fits(cluster):

@@ -113,6 +113,13 @@ def test_a_long_read_is_served_incrementally_but_refused_in_a_script(server: Ser
     assert REFUSED in server.call([*CALL, *read])
 
 
+def test_a_script_or_a_transaction_that_has_begun_to_write_runs_on(server: Served) -> None:
+    read = b"return #redis.call('LRANGE', 'list', 0, 20499)"
+    assert server.call([b"EVAL", b"redis.call('INCR', 'n') " + read, b"0"]) == b":20500\r\n"
+    *_, reply = server.call_all([[b"MULTI"], [b"EVAL", read, b"0"], [b"DEL", b"n"], [b"EXEC"]])
+    assert reply == b"*2\r\n:20500\r\n:1\r\n"
+
+
 def test_a_restore_payload_is_judged_by_its_element_count(server: Served) -> None:
     def restored(key: bytes) -> bytes:
         payload = server.call([b"DUMP", key]).partition(b"\r\n")[2][:-2]

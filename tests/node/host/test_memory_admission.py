@@ -178,8 +178,10 @@ def test_replies_in_parts_have_the_elements_of_their_moment(protocol):
 def test_documents_and_payloads_that_expand_are_refused_and_keys_stay_deletable():
     with SimulatedServer() as server:
         client = raw(server.nodes[0])
-        client.execute_command("JSON.SET", "j", "$", b'{"a":"%b"}' % b"".join(ITEMS[:40]))
+        client.execute_command("JSON.SET", "t", "$", b'{"a":"%b"}' % b"".join(ITEMS[:40]))
+        client.execute_command("JSON.SET", "j", "$", b'{"a":[%b1]}' % (b'{"n":"ab"},' * 180_000))
         client.config_set("memory-limit", "81mb")
+        assert run(client, "JSON.SET t $.b 1") == b"OK"  # a long string does not expand
         assert "Divide the document" in str(run(client, "JSON.SET j $.b 1"))
         assert run(client, "JSON.DEL j") == 1
         with pytest.raises(redis.OutOfMemoryError):  # one compressed byte that declares 1 GiB
