@@ -116,12 +116,15 @@ def test_exec_is_refused_whole_if_memory_fills_after_a_script_was_queued():
 @pytest.mark.slow
 @pytest.mark.parametrize("mode", ["leader", "follower"])
 def test_pipelined_scripts_do_not_share_a_size_limit(mode):
-    script = "redis.call('SET','k',string.rep('x',1e6));return(redis.call('INCR','n'))"
+    script = """
+        for _ = 1, 7 do redis.call('SET', 'k', string.rep('x', 1e6)) end
+        return redis.call('INCR', 'n')
+        """
     with SimulatedReplicatedCluster() as cluster:
         pipeline = raw(node_of(cluster, mode)).pipeline(transaction=False)
-        for _ in range(70):
+        for _ in range(11):
             pipeline.eval(script, 0)
-        assert pipeline.get("n").execute() == [*range(1, 71), b"70"]
+        assert pipeline.get("n").execute() == [*range(1, 12), b"11"]
 
 
 @pytest.mark.slow
@@ -129,6 +132,6 @@ def test_forwarded_transactions_do_not_share_a_limit_for_their_replies():
     with SimulatedReplicatedCluster() as cluster:
         node, value = node_of(cluster, "follower"), bytes(1_000_000)
         raw(node).set("k", value)
-        line = f"MULTI, {'GET k, ' * 20}EVAL return(1) 0, EXEC"
-        for task in [cluster.spawn(partial(run, raw(node), line)) for _ in range(6)]:
-            assert task.result() == [*[value] * 20, 1]
+        line = ", ".join([f"MULTI, MGET {'k ' * 35}, EVAL return(1) 0, EXEC"] * 2)
+        for task in [cluster.spawn(partial(run, raw(node), line)) for _ in range(2)]:
+            assert task.result() == [[value] * 35, 1]
