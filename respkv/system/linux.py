@@ -33,6 +33,7 @@ _ANONYMOUS_MAPPING: Final = re.compile(
     rb"^(\w+)-\w+ rw-p 0+ 00:00 0 .*\nSize: +(\d+) kB\n(?:.*\n)*?Rss: +(\d+)", re.MULTILINE
 )
 _COPY_ON_WRITE: Final = (0x9123683E, 0x2FC12FC1, 0xCA451A4E)  # btrfs, ZFS, bcachefs
+_SIOCOUTQ: Final = 0x5411
 _SIOCOUTQNSD: Final = 0x894B
 
 
@@ -82,9 +83,10 @@ class Linux(Posix):
     def drop_page_cache(self, fd: int) -> None:
         os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
 
-    def unsent_bytes(self, fd: int) -> int:
+    def unsent_bytes(self, fd: int, or_unacknowledged: bool = False) -> int:
+        request = _SIOCOUTQ if or_unacknowledged else _SIOCOUTQNSD
         try:
-            return int.from_bytes(fcntl.ioctl(fd, _SIOCOUTQNSD, bytes(4)), sys.byteorder)
+            return int.from_bytes(fcntl.ioctl(fd, request, bytes(4)), sys.byteorder)
         except (OSError, ValueError):  # it is closed, or a Unix socket
             return 0
 

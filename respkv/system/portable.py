@@ -134,7 +134,7 @@ class System(ABC):
         """Return the `pass_fds` that let a child process inherit a descriptor, if supported."""
         return []
 
-    def unsent_bytes(self, fd: int) -> int:
+    def unsent_bytes(self, fd: int, or_unacknowledged: bool = False) -> int:
         """Return how much output the kernel has yet to send on a TCP socket; 0 if unknown."""
         return 0
 

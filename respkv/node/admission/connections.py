@@ -10,11 +10,11 @@ from respkv.network.acceptor import AcceptLimit
 from respkv.node.admission.queue import AdmissionQueue
 from respkv.node.clients.stalls import Stalls
 from respkv.node.runtime.node_runtime import NodeRuntime
+from respkv.system import system
 
-GROWTH_PER_TURN: Final = 4
-# While the node is behind, the acceptor pauses after so many.
+# For each turn. While the node is behind, the acceptor also pauses after so many.
+GROWTH: Final = 4
 GROWTH_WHILE_WRITERS_WAIT: Final = 2
-GROWTH_WHILE_BEHIND: Final = 8
 VACANCIES_MAX: Final = 128
 
 
@@ -27,21 +27,17 @@ class ConnectionGrowth(AcceptLimit):
         self._stalls = stalls
         self._vacancies = 0
 
-    def note_vacancy(self) -> None:
-        """Count a client that has waited for all its replies, and has then left."""
-        self._vacancies = min(self._vacancies + 1, VACANCIES_MAX)
+    def note_left(self, fd: int) -> None:
+        """Count a client that has closed with all its requests answered, if the replies had arrived."""
+        if not system.unsent_bytes(fd, or_unacknowledged=True):
+            self._vacancies = min(self._vacancies + 1, VACANCIES_MAX)
 
     def allowed(self) -> int:
         self._runtime.notice_stall()
         if self._stalls.queued_since_ms:  # only an empty queue separates old connections from new
             return super().allowed()
-        return self._growth() + self._vacancies
+        return (GROWTH_WHILE_WRITERS_WAIT if len(self._queue) else GROWTH) + self._vacancies
 
     def count(self, accepted: int) -> bool:
         self._vacancies = max(self._vacancies - accepted, 0)
         return self._queue.is_active and not self._stalls.queued_since_ms
-
-    def _growth(self) -> int:
-        if not self._queue.is_active:
-            return GROWTH_PER_TURN
-        return GROWTH_WHILE_WRITERS_WAIT if len(self._queue) else GROWTH_WHILE_BEHIND

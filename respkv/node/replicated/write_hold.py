@@ -37,6 +37,7 @@ class WriteHold:
         self._replica = replica
         self._term = 0  # the term that the transfer is to end; 0: nothing is held
         self._is_drained = False
+        self._closed_before: set[int] = set()
         replica.raft.prepare_transfer = self._prepare
 
     def stop(self) -> None:
@@ -78,6 +79,8 @@ class WriteHold:
                     "a client that resends its commands may apply them twice"
                 )
             yield READING_MS / 1000
+        # A client that has closed by now does not react to the successor, and resends nothing.
+        self._closed_before = {each.id for each in node.clients.values() if each.poll_closed()}
         self._is_drained = True
         replica.log_writer.touch(replica)
         yield from self._waiting(
@@ -92,7 +95,11 @@ class WriteHold:
     def _dropping_closed(self) -> Waits:
         yield POLL_MS / 1000  # after a stall, timers run before the sockets are read
         for client in list(self._node.clients.values()):
-            if self._node.transfer_pause.holds(client) and client.poll_closed():
+            if (
+                self._node.transfer_pause.holds(client)
+                and client.id not in self._closed_before
+                and client.poll_closed()
+            ):
                 client.close_now()
 
     def _holding_pollers(self, ends_ms: int) -> Waits:

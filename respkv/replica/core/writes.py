@@ -381,10 +381,16 @@ class WritePath(ReadPath):
 
     def _estimate_memory(self, client: Client, calls: list[Call], is_speculative: bool) -> Need:
         pipeline = _short_pipeline(client)
-        if pipeline is not None and pipeline.has_scripts and not self.leading_term:
-            is_speculative = True
+        has_scripts = is_speculative or (pipeline is not None and pipeline.has_scripts)
+        logs_replies = has_scripts and not self.leading_term
         done_serial = self.proposals.done_serial
-        return self._memory_estimator.estimate(self.keyspace, done_serial, calls, is_speculative)
+        need = self._memory_estimator.estimate(self.keyspace, done_serial, calls, logs_replies)
+        size, room_for = need.total_bytes(), self.keyspace.node.memory_room
+        is_for_others = logs_replies and not is_speculative and size > ALWAYS_FITS_BYTES
+        if is_for_others and room_for is not None and size > room_for(size):
+            # It gets a batch without the pipeline's scripts, so that its replies are not logged.
+            return self._memory_estimator.estimate(self.keyspace, done_serial, calls, False)
+        return need
 
     def _need_of_run(
         self, client: Client, command: Command, argvs: list[Argv], raw: bytes

@@ -180,6 +180,19 @@ def test_a_long_pipeline_that_advances_runs_after_its_client_has_closed():
         assert leader.call("GET", "n") == b"10"
 
 
+def test_a_planned_failover_keeps_the_writes_of_a_client_that_had_closed_before():
+    with SimulatedReplicatedCluster() as group:
+        leader = group.leader()
+        client = connect(leader)
+        leader.raw_client().send("SENTINEL", "FAILOVER", "mymaster")
+        group.advance(0.02)
+        client.send("INCR", "n")
+        client.close()
+        group.advance(2)
+        assert group.leader() is not leader
+        assert leader.call("GET", "n") == b"1"
+
+
 def test_a_pause_drops_the_write_of_a_closed_client_and_refuses_no_other():
     with SimulatedReplicatedCluster() as group:
         node = group.leader()

@@ -57,6 +57,16 @@ def test_other_clients_scripts_do_not_halve_a_transaction(filled):
     assert drain.result() == [ROWS, 1]
 
 
+@pytest.mark.parametrize("filled", ["standalone", "leader", "cluster"], indirect=True)
+def test_a_script_in_a_leaders_transaction_does_not_raise_its_estimate(filled):
+    _, _, client = filled
+    assert run(client, "MULTI, LRANGE {a}rows 0 -1, EVAL return(1) 1 {a}, EXEC") == [ROWS, 1]
+    assert run(client, "MULTI, LRANGE {a}rows 0 -1, DEL {a}rows, RESPKV.ONCE me 1 EXEC") == [
+        ROWS,
+        1,
+    ]
+
+
 def test_a_script_runs_on_after_an_effect_and_in_a_transaction(filled):
     _, _, client = filled
     client.function_load(
