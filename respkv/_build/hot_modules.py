@@ -22,6 +22,7 @@ MODULES = {
     "consensus/": (
         *("election_timer", "entry_log", "followers", "messages", "pair_heartbeat"),
         *("pair_rounds", "progress", "raft", "rate_limiter", "read_rounds", "ready"),
+        *("skips", "witnessing"),
     ),
     "json/": ("budget", "declarations", "paths", "reads", "writes"),
     "keyspace/": (

@@ -7,7 +7,6 @@ from respkv.consensus.rate_limiter import RateLimiter
 
 IN_FLIGHT_BYTES_MAX: Final = 4 << 20  # of the follower's memory, for entries that it has not synced
 STALLED_AFTER_TICKS: Final = 3
-WILLING: Final = 1  # as consent to a skip, before a request for it; no request has this index
 
 
 class Progress:
@@ -34,8 +33,7 @@ class Progress:
         self.unacknowledged_ticks = 0  # since the follower last acknowledged outstanding entries
         self.round_acknowledged = 0
         self.halted_before = 0  # an entry that the follower refuses to apply; 0: none
-        # To skipping that entry: 0, WILLING, or the index of a request that the follower has stored.
-        self.consent = 0
+        self.consent = 0  # to skipping that entry; see `Skips.consent`
         self.is_approved = False  # an operator has approved that skip at the follower
         self.wanted_snapshot = 0  # see `Raft.ask_for_snapshot`; 0: none
         self.witnessed = 0  # an entry that the follower votes by, although it cannot store it

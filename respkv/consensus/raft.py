@@ -28,11 +28,13 @@ from respkv.consensus.messages import (
     VOTE_REPLY,
     Message,
 )
-from respkv.consensus.progress import WILLING, Progress
+from respkv.consensus.progress import Progress
 from respkv.consensus.rate_limiter import RateLimiter
 from respkv.consensus.read_rounds import ReadRounds
 from respkv.consensus.ready import Ready
-from respkv.entry import COMMANDS, CONFIGURATION, FORWARDED, NOOP, VOID, Entry
+from respkv.consensus.skips import Skips
+from respkv.consensus.witnessing import Witnessing
+from respkv.entry import COMMANDS, CONFIGURATION, FORWARDED, NOOP, Entry
 from respkv.errors import CommittedEntryConflict, InvariantViolation, NotLeader, NotReady
 from respkv.semantics import COMMIT_NOTICE_SEMANTICS, SEMANTICS
 
@@ -117,19 +119,7 @@ class Raft:
         self.is_held = False
         self.may_lead = True  # False: this node is shutting down and must not become leader
         self.may_campaign = True  # False while the state machine is being replaced
-        self.halted_before = 0  # an entry that this member refuses to apply; reported to the leader
-        self._wanted_snapshot = 0  # the lowest index of one that helps; see `ask_for_snapshot`
-        self.witness_request = 0  # the entry of this term that the leader wants witnessed; 0: none
-        # Index of a skipped entry → index of the VOID entry that skips it, committed or not.
-        self.voids = {int(entry.payload): entry.index for entry in entries if entry.kind == VOID}
-        # Likewise, the last request for consent to such a skip.
-        self.void_requests = {int(at.payload): at.index for at in entries if at.is_void_request}
-        self.is_willing = False  # no process of this member has ever finished `halted_before`
-        self.is_approved = False  # an operator wants it skipped
-        self.is_leader_halted = False  # as its last heartbeat has said
-        self.accepts_transfer = (
-            True  # False: declines leadership transfers because its disk is full
-        )
+        self.accepts_transfer = True  # False: its disk is full, so it declines transfers
         self.declined: list[int] = []  # followers that declined a leadership transfer
         self._votes: dict[int, bool] = {}
         self._followers = Followers(node_id)
@@ -145,6 +135,10 @@ class Raft:
         self._configurations = ConfigurationHistory(
             snapshot_index, configuration or Configuration(voters, []), entries
         )
+        self.witnessing = Witnessing(self._followers)
+        self.skips = Skips(self.log, self._followers, self._configurations)
+        for entry in entries:
+            self.skips.record(entry)
         # Both sets during joint consensus; a quorum is a majority of each electorate
         self.voters = voters
         self.electorates = [voters]
@@ -399,124 +393,10 @@ class Raft:
                 progress.add_awaited(self.commit_index)
                 self._notify_awaited(progress)
 
-    def void(self, index: int) -> None:
-        """Append a VOID entry: no member may apply the entry at `index`."""
-        if self.role == LEADER and not self.is_transferring:
-            self._append_own(self.log_time_ms, b"%d" % index, VOID)
-
-    def request_void(self, index: int) -> None:
-        """As the leader, append a request for every member's consent to skipping an entry."""
-        self._append_own(self.log_time_ms, b"%d" % index, NOOP)
-
-    def open_void_request(self, index: int) -> int:
-        """Return the index of a request to skip this entry that may still succeed, or 0.
-
-        Only its own leader acts on a request, so a committed entry of a later term cancels it.
-        """
-        request = self.void_requests.get(index, 0)
-        return (
-            request if request and self.term_at(self.commit_index) <= self.term_at(request) else 0
-        )
-
-    def _consent(self) -> int:
-        """A member that has stored a request applies that entry no more, even after a reboot."""
-        if not self.is_willing:
-            return 0
-        request = self.open_void_request(self.halted_before)
-        return request if 0 < request <= self._persisted_index else WILLING
-
-    def consents(self) -> list[int]:
-        """As a halted leader, return the consent of each node that may have got that entry."""
-        index, halted = self.halted_before, self.halted_peers()
-        consents = [self._consent()]
-        for member in self._configurations.members_since(index):
-            if member != self.node_id:
-                is_there = halted.get(member) == index
-                consents.append(self._followers.progress[member].consent if is_there else 0)
-        return consents
-
-    def has_approval(self) -> bool:
-        """As a halted leader, return whether an operator has approved the skip at any member."""
-        return self.is_approved or any(
-            [
-                at.is_approved and at.halted_before == self.halted_before
-                for at in self._followers.all
-            ]
-        )
-
-    def report_halt(self) -> None:
-        """Report to the leader which entry this follower refuses to apply (`halted_before`)."""
-        if self.leader_id:
-            self._reply_heartbeat(self.leader_id, 0, 0)
-
-    def ask_for_snapshot(self) -> bool:
-        """Give up committed entries that the leader lacks; return whether this is news.
-
-        A snapshot beyond all of them replaces the log and the state, so no index ever decreases.
-        The request is that of a halted member, and holds for this leader only.
-        """
-        is_new = not self._wanted_snapshot
-        self._wanted_snapshot = max(self.commit_index, self._protected_index) + 1
-        self.report_halt()
-        return is_new
-
-    def pad(self, index: int) -> None:
-        """As the leader, append empty entries towards `index`, which a snapshot must reach."""
-        if not (self.is_held or self.is_transferring):
-            for _ in range(min(index - self.log.last_index, PADDING_ENTRIES_MAX)):
-                self._append_own(self.log_time_ms, b"", NOOP)
-
-    def wanted_snapshot(self) -> int:
-        """As the leader, return the highest index that a follower's `ask_for_snapshot` names."""
-        return max([0, *[each.wanted_snapshot for each in self._followers.all]])
-
-    def request_witnesses(self) -> int:
-        """As the leader, append an entry that those followers can help to commit; return its index."""
-        self.witness_request = self._append_own(self.log_time_ms, b"", NOOP).index
-        return self.witness_request
-
-    def promise(self, term: int, index: int) -> None:
-        """Help to elect no member whose log ends before this entry. The caller has stored that."""
-        self.promised_end = max(self.promised_end, (term, index))
-
-    def _commit_witnessed(self) -> None:
-        index = self.witness_request
-        stored = {each.peer: each.match >= index for each in self._followers.all}
-        stored |= {each.peer: True for each in self._followers.all if each.witnessed == index}
-        if index <= self._persisted_index and self._has_quorum(stored | {self.node_id: True}):
-            self._commit_as_leader(index)
-
-    def _reply_heartbeat(self, leader_id: int, unsynced_index: int, context: int) -> None:
-        self._ready.messages.append(self._heartbeat_reply(leader_id, unsynced_index, context))
-
-    def _heartbeat_reply(self, leader_id: int, unsynced_index: int, context: int) -> Message:
-        is_witness = self.promised_end == (self.term, self.witness_request)
-        return Message(
-            HEARTBEAT_REPLY,
-            self.node_id,
-            leader_id,
-            self.term,
-            index=unsynced_index,
-            log_term=self.witness_request if is_witness else 0,
-            commit=self._wanted_snapshot,
-            reject=self.is_approved,
-            hint_index=max(self.halted_before, self._wanted_snapshot),
-            hint_term=self._consent(),
-            context=context,
-        )
-
     def resign(self) -> None:
         """Step down immediately, without a leadership transfer."""
         if self.role == LEADER:
             self._become_follower(self.term, 0)
-
-    def halted_peers(self) -> dict[int, int]:
-        """Return, for each halted follower, the index of the entry that it refuses to apply."""
-        return {
-            peer: progress.halted_before
-            for peer, progress in self._followers.progress.items()
-            if progress.halted_before
-        }
 
     def ask_read_index(self) -> int:
         """Request a read index from the leader (follower read); return the request's number.
@@ -592,7 +472,7 @@ class Raft:
             raise InvariantViolation(f"compacting {index}, committed is {self.commit_index}")
         self.log.compact(index)
         self._configurations.compact(index)
-        self._prune_voids(index + 1, self.log.last_index)
+        self.skips.prune(index + 1, self.log.last_index)
 
     def evict(self, bytes_max: int) -> None:
         """Shrink the entry cache to `bytes_max`, evicting only durable, committed entries."""
@@ -620,9 +500,9 @@ class Raft:
         snapshot_configuration = configuration or self.configuration_at(index)
         self.log.restart(index, term)
         self._configurations.restart(index, snapshot_configuration, self.log.last_index)
-        self._prune_voids(index + 1, self.log.last_index)
+        self.skips.prune(index + 1, self.log.last_index)
         self._configure()
-        self.commit_index, self._wanted_snapshot = index, 0
+        self.commit_index, self.witnessing.wanted_snapshot = index, 0
         self._persisted_index = max(self._persisted_index, index)
         if self.log.last_index == index:
             self._persisted_index = index
@@ -739,6 +619,10 @@ class Raft:
                 progress.is_quorum = self._has_quorum({self.node_id: True, peer: True})
                 progress.limit = self.learner_limit if peer in self.learners else None
 
+    def promise(self, term: int, index: int) -> None:
+        """Help to elect no member whose log ends before this entry. The caller has stored that."""
+        self.promised_end = max(self.promised_end, (term, index))
+
     def restore_after_removal(self, term: int, vote: int, last_term: int, last_index: int) -> None:
         """Restore the term, vote and last entry that this member had when it was removed."""
         self.promise(last_term, last_index)
@@ -769,8 +653,8 @@ class Raft:
             if message.index:
                 self._timer.promise()
             self._commit_to(min(message.commit, self.log.last_index))
-            self.is_leader_halted = message.hint_index != 0
-            self.witness_request = message.log_term if self._wanted_snapshot else 0
+            self.skips.is_leader_halted = message.hint_index != 0
+            self.witnessing.receive(message.log_term)
             self._reply_heartbeat(message.sender, self._unsynced_index(), message.context)
         elif kind == HEARTBEAT_REPLY:
             self._handle_heartbeat_reply(message)
@@ -855,11 +739,12 @@ class Raft:
     def _become_follower(self, term: int, leader_id: int) -> None:
         if term > self.term:
             self.term = term
-            self.vote = self._wanted_snapshot = 0
+            self.vote = 0
+            self.witnessing.end_term()
             self._ready.hard_state = (self.term, self.vote)
         self.role = FOLLOWER
         self.leader_id = leader_id
-        self._vouched = self.witness_request = 0
+        self._vouched = self.witnessing.request = 0
         self.release_notices(UNLIMITED)
         self._followers.clear()
         self.read_rounds.end_term()
@@ -890,7 +775,8 @@ class Raft:
         self.role = CANDIDATE
         self.leader_id = 0
         self.term += 1
-        self._vouched = self._wanted_snapshot = self.witness_request = 0
+        self._vouched = 0
+        self.witnessing.end_term()
         self.vote = self.node_id
         self.elections_started += 1
         self._ready.hard_state = (self.term, self.vote)
@@ -1008,17 +894,8 @@ class Raft:
         if entry.kind == CONFIGURATION:
             self._configurations.append(entry)
             self._configure()
-        elif entry.kind == VOID:
-            self.voids[int(entry.payload)] = entry.index
-        elif entry.is_void_request:
-            self.void_requests[int(entry.payload)] = entry.index
-
-    def _prune_voids(self, first: int, last: int) -> None:
-        """Drop the voids and requests whose entry is outside first..last: truncated or compacted."""
-        if self.voids or self.void_requests:
-            self.voids = {at: by for at, by in self.voids.items() if first <= by <= last}
-            requests = self.void_requests
-            self.void_requests = {at: by for at, by in requests.items() if first <= by <= last}
+        else:
+            self.skips.record(entry)
 
     def _send_appends(self, peer: int, progress: Progress) -> None:
         while progress.may_send():
@@ -1098,7 +975,7 @@ class Raft:
                 self.log.truncate(entry.index)
                 if self._configurations.truncate(entry.index):
                     self._configure()
-                self._prune_voids(0, entry.index - 1)
+                self.skips.prune(0, entry.index - 1)
                 self._persisted_index = min(self._persisted_index, entry.index - 1)
                 self.truncations += 1
                 self._ready.needs_sync = True
@@ -1299,10 +1176,28 @@ class Raft:
             peer,
             self.term,
             index=int(self.offers_lease),
-            log_term=self.witness_request if self.witness_request <= self._persisted_index else 0,
+            log_term=self.witnessing.announced(self._persisted_index),
             commit=progress.commit_sent,
-            hint_index=self.halted_before,
+            hint_index=self.skips.halted_before,
             context=self.read_rounds.last,
+        )
+
+    def _reply_heartbeat(self, leader_id: int, unsynced_index: int, context: int) -> None:
+        self._ready.messages.append(self._heartbeat_reply(leader_id, unsynced_index, context))
+
+    def _heartbeat_reply(self, leader_id: int, unsynced_index: int, context: int) -> Message:
+        return Message(
+            HEARTBEAT_REPLY,
+            self.node_id,
+            leader_id,
+            self.term,
+            index=unsynced_index,
+            log_term=self.witnessing.witnessed(self.term, self.promised_end),
+            commit=self.witnessing.wanted_snapshot,
+            reject=self.skips.is_approved,
+            hint_index=max(self.skips.halted_before, self.witnessing.wanted_snapshot),
+            hint_term=self.skips.consent(self.commit_index, self._persisted_index),
+            context=context,
         )
 
     def _is_quiescent(self, progress: Progress) -> bool:
@@ -1365,7 +1260,7 @@ class Raft:
         progress.wanted_snapshot, progress.witnessed = message.commit, message.log_term
         progress.round_acknowledged = max(progress.round_acknowledged, message.context)
         self._confirm_rounds()
-        if self.witness_request > self.commit_index:
+        if self.witnessing.request > self.commit_index:
             self._commit_witnessed()
 
     def acknowledge_round(self, peer: int, number: int) -> None:
@@ -1400,3 +1295,32 @@ class Raft:
                 self._ready.reads.append((number, read_index))
             elif peer in self._followers.progress:
                 self._send_committed(self._followers.progress[peer], read_index, context)
+
+    # --- hooks for `Skips` and `Witnessing`, which are not in the thesis --------------------
+
+    def report_halt(self) -> None:
+        """Report to the leader which entry this follower refuses to apply."""
+        if self.leader_id:
+            self._reply_heartbeat(self.leader_id, 0, 0)
+
+    def ask_for_snapshot(self) -> bool:
+        """Give up committed entries that the leader lacks; return whether this is news.
+
+        A snapshot beyond all of them replaces the log and the state, so no index ever decreases.
+        The request is that of a halted member, and holds for this leader only.
+        """
+        is_new = not self.witnessing.wanted_snapshot
+        self.witnessing.wanted_snapshot = max(self.commit_index, self._protected_index) + 1
+        self.report_halt()
+        return is_new
+
+    def pad(self, index: int) -> None:
+        """As the leader, append empty entries towards `index`, which a snapshot must reach."""
+        if not (self.is_held or self.is_transferring):
+            for _ in range(min(index - self.log.last_index, PADDING_ENTRIES_MAX)):
+                self._append_own(self.log_time_ms, b"", NOOP)
+
+    def _commit_witnessed(self) -> None:
+        index = self.witnessing.announced(self._persisted_index)
+        if index and self._has_quorum(self.witnessing.holders() | {self.node_id: True}):
+            self._commit_as_leader(index)

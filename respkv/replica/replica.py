@@ -647,7 +647,7 @@ class Replica(ProposalPath):
             or self.state.speculation is not None
             or self._entry_wait.is_waiting
             or entry.index == self.poison.halted_before
-            or entry.index in self.raft.voids
+            or entry.index in self.raft.skips.voids
         )
 
     def _probe(self, entry: Entry) -> list[Run] | None:

@@ -75,7 +75,7 @@ def test_without_a_mapping_a_replay_counts_its_crashes_and_proves_nothing():
         poison.restore_marks(ApplyMarks(disk, "data").of(0), applied_index=0)
         poison.find_bound(follows=False)
         poison.begin(1)
-    assert (poison.halted_before, node.replica.raft.is_willing) == (1, False)
+    assert (poison.halted_before, node.replica.raft.skips.is_willing) == (1, False)
     assert ApplyMarks(disk, "data").of(0).cells[PASSED] == UNBOUNDED
 
 
@@ -91,6 +91,6 @@ def test_skipping_one_poison_entry_does_not_allow_the_next():
     replica = OneVoter(FaultyDisk(SeededRng(1))).replica
     first, deadly = replica.applied_index + 1, b"*1\r\n$6\r\ndeadly\r\n"
     replica.restore_marks(crashed_twice_in(first + 1))
-    replica.raft.voids[first] = replica.raft.commit_index
+    replica.raft.skips.voids[first] = replica.raft.commit_index
     assert replica.poison.allowed(Entry(1, first, 0, deadly)).payload == b""
     assert replica.poison.allowed(Entry(1, first + 1, 0, deadly)) is None

@@ -18,7 +18,7 @@ BUGS = [
     PlantedBug(
         "vouched index kept into the next term",
         "consensus/raft.py",
-        [("self._vouched = self.witness_request = 0", "self.witness_request = 0")],
+        [("self._vouched = self.witnessing.request = 0", "self.witnessing.request = 0")],
         test="tests/consensus/test_commit_notices.py::"
         "test_a_new_leader_does_not_inherit_the_vouching_of_the_last",
     ),

@@ -208,8 +208,8 @@ BUGS = [
         POISON,
         [
             (
-                "if index == self.halted_before or raft.open_void_request(index):",
-                "if index == self.halted_before:",
+                "self.halted_before or self._skips.open_request(index, raft.commit_index):",
+                "self.halted_before:",
             )
         ],
         test="tests/node/recovery/test_poison_entries.py::"

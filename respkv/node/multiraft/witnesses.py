@@ -1,16 +1,11 @@
-"""Lets a follower that waits for a snapshot complete the quorum that the snapshot needs.
-
-After a power loss under `appendfsync everysec` or `no`, a follower may have applied entries that
-its leader lacks. It can store none of the leader's entries until it has a later snapshot, and the
-leader can take none until it commits. So the follower becomes a *witness* of one entry: it does not
-store it, but durably promises to vote as if it had. Every later leader then has that entry.
-"""
+"""The timing and the storage for witnesses, whose rules are in `consensus/witnessing.py`."""
 
 from contextlib import suppress
 from functools import partial
 from typing import Final
 
 from respkv.consensus.raft import LEADER
+from respkv.entry import NOOP
 from respkv.node.multiraft.cluster_file import Membership
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.manager import SnapshotManager
@@ -36,8 +31,9 @@ class Witnesses:
         for partition, manager in self._managers.items():
             raft = manager.replica.raft
             if raft.role != LEADER:
-                if raft.witness_request and (raft.term, raft.witness_request) > raft.promised_end:
-                    self._become_witness(manager.replica)
+                index = raft.witnessing.request
+                if index and (raft.term, index) > raft.promised_end:
+                    self._become_witness(manager.replica, index)
             elif raft.commit_index < raft.last_index and _lacks_snapshot(manager):
                 index, ticks = earlier.get(partition, (0, 0))
                 ticks = ticks + 1 if index == raft.commit_index else 0
@@ -45,10 +41,9 @@ class Witnesses:
                 if ticks >= STALLED_TICKS:
                     _ask_for_witnesses(manager)
 
-    def _become_witness(self, replica: Replica) -> None:
-        raft = replica.raft
+    def _become_witness(self, replica: Replica, index: int) -> None:
         with suppress(OSError):  # the disk is full: the next tick tries again
-            self._membership.persist_witnessed(replica.partition, raft.term, raft.witness_request)
+            self._membership.persist_witnessed(replica.partition, replica.raft.term, index)
             self.restore(replica)
 
 
@@ -56,7 +51,7 @@ def _lacks_snapshot(manager: SnapshotManager) -> bool:
     """Return whether a follower waits for a checkpoint that the leader has not begun."""
     raft = manager.replica.raft
     return (
-        manager.saved.base.index < raft.wanted_snapshot() <= raft.last_index
+        manager.saved.base.index < raft.witnessing.wanted_by_peers() <= raft.last_index
         and not manager.checkpointer.job.is_running
     )
 
@@ -65,8 +60,9 @@ def _ask_for_witnesses(manager: SnapshotManager) -> None:
     replica, raft = manager.replica, manager.replica.raft
     if replica.log_writer.wait_for_sync or raft.is_held or raft.is_transferring:
         return
-    if raft.witness_request <= raft.commit_index:
+    if raft.witnessing.request <= raft.commit_index:
+        raft.witnessing.request = raft.propose(raft.log_time_ms, b"", NOOP).index
         # Begin right after that entry: a later script would run ahead, and never commit.
         save = partial(manager.checkpointer.save, lambda _: None, is_urgent=True)
-        replica.call_when_applied(raft.request_witnesses(), save)
+        replica.call_when_applied(raft.witnessing.request, save)
         replica.log_writer.touch(replica)

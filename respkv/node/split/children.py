@@ -102,13 +102,13 @@ class Children:
         ):
             return None
         raft, (term, index) = parent.raft, origin
-        awaits_void = any([by > max(index, raft.commit_index) for by in raft.voids.values()])
-        is_stuck = awaits_void or raft.halted_before or parent.refusals.all_writes
+        awaits_void = any([by > max(index, raft.commit_index) for by in raft.skips.voids.values()])
+        is_stuck = awaits_void or raft.skips.halted_before or parent.refusals.all_writes
         return parent if raft.term_at(index) == term and not is_stuck else None
 
     def _will_inherit(self, number: int) -> bool:
         parent = self._partitions.replicas.get(self._view.layout.parent_of(number))
-        if parent is None or parent.raft.halted_before:
+        if parent is None or parent.raft.skips.halted_before:
             return number in self._starting
         return parent.keyspace.split.partitions <= number or number in self._starting
 

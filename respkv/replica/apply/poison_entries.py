@@ -10,9 +10,9 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
-from respkv.consensus.progress import WILLING
 from respkv.consensus.raft import LEADER, Raft
-from respkv.entry import VOID, Entry
+from respkv.consensus.skips import WILLING
+from respkv.entry import NOOP, VOID, Entry
 from respkv.errors import NotLeader
 from respkv.groups import group_name
 from respkv.log.apply_marks import (
@@ -58,7 +58,7 @@ class PoisonEntries:
         self.retry_ticks = 0  # until the next attempt
         self.skipped: dict[int, str] = {}  # the commands of each skipped entry
         self._partition = partition
-        self._raft = raft
+        self._raft, self._skips = raft, raft.skips
         self._write_marks: Callable[[], None] | None = None
         self._recovered_index = 0
         self._stuck_on = 0  # also while a wrong state halts the replica earlier
@@ -162,11 +162,10 @@ class PoisonEntries:
 
         0 ends that halt, but not one before a poison entry.
         """
-        raft = self._raft
-        self.halted_before = raft.halted_before = index or self._stuck_on
+        self.halted_before = self._skips.halted_before = index or self._stuck_on
         self.is_stuck = not index and self._stuck_on != 0
-        raft.is_willing = self.is_stuck and self._stuck_on > self.marks[PASSED]
-        self.commands, self._approval_ticks, raft.is_approved = "", 0, False
+        self._skips.is_willing = self.is_stuck and self._stuck_on > self.marks[PASSED]
+        self.commands, self._approval_ticks, self._skips.is_approved = "", 0, False
 
     def _resume(self) -> None:
         self._stuck_on = 0
@@ -174,7 +173,7 @@ class PoisonEntries:
 
     def must_check(self, index: int) -> bool:
         """Return whether `allowed` may do anything but return this entry."""
-        return index == self.halted_before or bool(self._raft.voids or self._raft.void_requests)
+        return index == self.halted_before or bool(self._skips.voids or self._skips.requests)
 
     def allowed(self, entry: Entry) -> Entry | None:
         """Return the entry to apply, without its payload if voided; None: the replica must wait."""
@@ -183,7 +182,7 @@ class PoisonEntries:
             return None
         if self.is_stuck and index == self.halted_before and not self.commands:
             self.commands = summary_of(entry)
-        voided_by = raft.voids.get(index, 0)
+        voided_by = self._skips.voids.get(index, 0)
         if voided_by:
             if voided_by > raft.commit_index:
                 return None
@@ -198,7 +197,7 @@ class PoisonEntries:
                 self.skipped[index],
             )
             return entry.without_payload()
-        if index == self.halted_before or raft.open_void_request(index):
+        if index == self.halted_before or self._skips.open_request(index, raft.commit_index):
             return None
         if entry.kind == VOID and int(entry.payload) not in self.skipped:
             # This replica has already applied the voided entry, so it needs the leader's snapshot.
@@ -216,7 +215,7 @@ class PoisonEntries:
 
     def approve_skip(self) -> None:
         """Let the leader skip the entry that this replica is stuck on, whoever has answered for it."""
-        self._raft.is_approved, self._approval_ticks = True, APPROVAL_TICKS
+        self._skips.is_approved, self._approval_ticks = True, APPROVAL_TICKS
 
     def postpone_retry(self) -> None:
         """Make no attempt soon: its crash would end the transfer of a snapshot."""
@@ -237,17 +236,18 @@ class PoisonEntries:
             raft.report_halt()
         if self._approval_ticks:
             self._approval_ticks -= 1
-            raft.is_approved = self._approval_ticks > 0
+            self._skips.is_approved = self._approval_ticks > 0
         elif self.commands:
             self._count_down()
         return True
 
     def _count_down(self) -> None:
         raft, index = self._raft, self.halted_before
-        awaits_snapshot = raft.role != LEADER and raft.leader_id and not raft.is_leader_halted
+        awaits_snapshot = raft.role != LEADER and raft.leader_id and not raft.skips.is_leader_halted
         if not awaits_snapshot or self._ticks % SNAPSHOT_WAIT_FACTOR == 0:
             self.retry_ticks = max(self.retry_ticks - 1, 0)
-        if not (self.retry_ticks or index in raft.voids or raft.open_void_request(index)):
+        request = self._skips.open_request(index, raft.commit_index)
+        if not (self.retry_ticks or index in self._skips.voids or request):
             logger.warning("%s: trying entry %d again", group_name(self._partition), index)
             self._resume()
 
@@ -257,7 +257,7 @@ class PoisonEntries:
         raft, index = self._raft, self.halted_before
         if self.advance_skip():
             return
-        if raft.open_void_request(index) and index not in raft.voids:
+        if self._skips.open_request(index, raft.commit_index) and index not in self._skips.voids:
             self._request_ticks += 1
             if self._request_ticks >= REQUEST_TICKS:
                 self._request_ticks = 0
@@ -271,20 +271,22 @@ class PoisonEntries:
     def advance_skip(self) -> bool:
         """As the leader, ask for consent to a skip, or log the skip; return whether this did so."""
         raft, index = self._raft, self.halted_before
-        if not self.is_stuck or raft.role != LEADER or index in raft.voids:
+        if not self.is_stuck or raft.role != LEADER or index in self._skips.voids:
             return False
         if raft.semantics < VOID_SEMANTICS or raft.is_transferring or index > raft.last_index:
             return False
-        consents, request = raft.consents(), raft.open_void_request(index)
+        own = self._skips.consent(raft.commit_index, raft.persisted_index)
+        consents = [own, *self._skips.peer_consents(raft.node_id)]
+        request = self._skips.open_request(index, raft.commit_index)
         is_own_request = request != 0 and raft.term_at(request) == raft.term
         if (
             consents == [WILLING]
             or (is_own_request and all([each == request for each in consents]))
-            or (raft.has_approval() and all(self._voters_halts().values()))
+            or (self._skips.has_approval() and all(self._voters_halts().values()))
         ):
-            raft.void(index)
+            raft.propose(raft.log_time_ms, b"%d" % index, VOID)
         elif all(consents) and not is_own_request:
-            raft.request_void(index)
+            raft.propose(raft.log_time_ms, b"%d" % index, NOOP)
             self._request_ticks = 0
         else:
             return False
@@ -293,5 +295,5 @@ class PoisonEntries:
     def _voters_halts(self) -> dict[int, int]:
         """Return where each of the other voters that respond has halted; 0 if it has not."""
         raft = self._raft
-        halted, absent = raft.halted_peers(), [raft.node_id, *raft.silent_peers()]
+        halted, absent = self._skips.halted_peers(), [raft.node_id, *raft.silent_peers()]
         return {voter: halted.get(voter, 0) for voter in raft.voters if voter not in absent}

@@ -200,7 +200,7 @@ class ProposalPath(WritePath):
         if (
             self.applied_term != raft.term
             or not log.evicted_index <= self.applied_index == log.last_index - len(proposed)
-            or raft.voids
+            or raft.skips.voids
             or self.poison.halted_before
             or self._entry_wait.is_waiting
             or self.awaits_record

@@ -120,7 +120,7 @@ class Checkpointer:
         """Return whether the state is right, apart from a speculatively executed batch."""
         replica = self._replica
         # After a restart, a replica must know whether it has skipped the entry that a VOID names.
-        has_voids = any([by > replica.applied_index for by in replica.raft.voids.values()])
+        has_voids = any([by > replica.applied_index for by in replica.raft.skips.voids.values()])
         lacks_file = any([file.is_condemned for file in replica.store.records.files.values()])
         is_in_doubt = has_voids or _has_unsaved_doubts(replica)
         return not (lacks_file or replica.state.is_lost or replica.awaits_record or is_in_doubt)

@@ -217,7 +217,7 @@ class SnapshotManager:
         self._rebuild_if_lost()
         if self._receiver is not None or self._loading.is_running:
             replica.poison.postpone_retry()
-        for peer, index in raft.halted_peers().items() if raft.role == LEADER else ():
+        for peer, index in raft.skips.halted_peers().items() if raft.role == LEADER else ():
             if self.saved.base.index >= index:
                 self._waiting_peers[peer] = None
             elif replica.applied_index >= index:
@@ -414,7 +414,7 @@ class SnapshotManager:
         configuration = decode_configuration(chunk.configuration) if chunk.configuration else None
         # A halted replica needs only the state: its log already reaches the snapshot's index.
         if replica.raft.role == LEADER or not (
-            (replica.raft.halted_before and chunk.index <= replica.raft.commit_index)
+            (replica.raft.skips.halted_before and chunk.index <= replica.raft.commit_index)
             or replica.raft.install_snapshot(
                 chunk.index, chunk.log_term, keyspace.now_ms, configuration
             )

@@ -241,7 +241,7 @@ class Scrubber:
             self._storage.damage_found -= 1  # the recovery counts it
             self._recovery.begin(damage)
         elif replica.leads and now_ms >= self._transfer_after_ms:
-            unfit = raft.node_id, *raft.halted_peers(), *raft.silent_peers()
+            unfit = raft.node_id, *raft.skips.halted_peers(), *raft.silent_peers()
             targets = [voter for voter in raft.voters if voter not in unfit]
             if targets and not replica.is_script_running():
                 self._transfer_after_ms = now_ms + RETRY_MS

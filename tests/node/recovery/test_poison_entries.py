@@ -188,7 +188,8 @@ def test_a_node_that_has_consented_does_not_apply_the_entry_after_a_reboot():
 
         def has_promised(node):
             raft = node.machine.node.replica.raft
-            return node.machine.booted and raft.role == 0 and raft._consent() > 1
+            consent = raft.skips.consent(raft.commit_index, raft.persisted_index)
+            return node.machine.booted and raft.role == 0 and consent > 1
 
         while not (promised := list(filter(has_promised, cluster.nodes))):
             for node in cluster.nodes:

@@ -52,7 +52,7 @@ class PoisonEntryFaults:
                 world.count("poison entries")
                 self._poisons[entry] = self._draw(host)
         poison = self._poisons.get(entry)
-        if poison is None or host.id not in poison.victims or index in replica.raft.voids:
+        if poison is None or host.id not in poison.victims or index in replica.raft.skips.voids:
             return
         if world.now < poison.until and not (poison.until < FOR_GOOD and self._cluster.faults.over):
             if poison.raises:
@@ -92,8 +92,8 @@ class PoisonEntryFaults:
             for replica in () if is_answered else self._cluster.replicas(partition):
                 raft = replica.raft
                 has_lost_member = raft.configuration_index > index
-                is_stuck = replica.poison.is_stuck and raft.halted_before == index
-                if is_stuck and (has_lost_member or not raft.is_willing):
+                is_stuck = replica.poison.is_stuck and raft.skips.halted_before == index
+                if is_stuck and (has_lost_member or not raft.skips.is_willing):
                     self._world.count("skips approved")
                     replica.poison.approve_skip()
 
