@@ -1,6 +1,7 @@
 """Rules of the source tree: layers, import cycles, folder sizes, no I/O in the core, and names."""
 
 import ast
+import inspect
 import re
 import runpy
 import subprocess
@@ -9,10 +10,13 @@ from collections import Counter
 from functools import cache
 from graphlib import TopologicalSorter
 from pathlib import Path
+from pkgutil import resolve_name
 
 import pytest
 
+from respkv.node.frontend.connection import Connection
 from tests.__main__ import RUNS, describe
+from tests.harness.simulated import SimulatedServer
 from tests.planted_bugs import BUGS
 from tests.planted_bugs.bug import InvalidBug, PlantedBug
 
@@ -29,6 +33,13 @@ ROWS = {
     "http": 11, "backup": 11, "migration": 12, "cli": 13, "embedded": 14, "simulation": 14,
     "testing": 15,
 }  # fmt: skip
+# With their base classes. These numbers may only fall.
+FIELDS = {
+    "respkv.node.frontend.connection.Connection": 9,
+    "respkv.replica.replica.Replica": 0,
+    "respkv.node.node.Node": 0,
+    "respkv.consensus.raft.Raft": 0,
+}
 SANS_IO = {
     "storage",
     "wire",
@@ -247,6 +258,32 @@ def test_semantics_versions_are_defined_in_one_module() -> None:
     definition = re.compile(r"^\w*SEMANTICS\b.* = \d", re.MULTILINE)
     found = [name_of(path) for path in modules() if definition.search(path.read_text())]
     assert found == ["respkv.semantics"]
+
+
+def fields_of(cls: type) -> set[str]:
+    """Return the attributes that a class and its bases declare or assign."""
+    names: set[str] = set()
+    for base in cls.__mro__[:-1]:
+        names.update(inspect.get_annotations(base))
+        for node in ast.walk(ast.parse(inspect.getsource(base))):
+            is_stored = isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store)
+            if is_stored and ast.unparse(node.value) == "self":
+                names.add(node.attr)
+    return names
+
+
+@pytest.mark.parametrize("name", FIELDS)
+def test_the_central_classes_get_no_more_fields(name: str) -> None:
+    count = len(fields_of(resolve_name(name)))
+    assert count <= FIELDS[name], "give the new state to a part that owns it"
+    assert count == FIELDS[name], "lower the recorded number"
+
+
+def test_no_part_of_a_connection_has_more_than_40_fields() -> None:
+    with SimulatedServer() as server:
+        connection = Connection(node := server.leader().machine.node)
+    for part in *vars(connection).values(), *vars(connection.session).values():
+        assert part is node or len(getattr(part, "__dict__", ())) <= 40, part
 
 
 def test_every_module_says_what_it_is_for() -> None:

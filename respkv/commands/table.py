@@ -52,6 +52,10 @@ SCRIPT: Final = 1 << 27  # runs a script; EVAL is logged as a write, but not rep
 HOST_DEPENDENT: Final = 1 << 28  # machine-dependent result: see common/effects.py
 FREES: Final = 1 << 29  # deletes keys: accepted even when disk space for the log is low
 EXPANDS: Final = 1 << 30  # may create far more data than its arguments hold: see cost.py
+# The order of a CONNECTION command. Without these, it acts when it is read, and replies at once.
+IN_ORDER: Final = 1 << 31  # it runs when its reply is due; later commands do not wait for that
+AFTER_REPLIES: Final = 1 << 32  # it waits for all earlier replies, and so divides a pipeline
+DIVIDES: Final = 1 << 33  # later commands may wait for it, as they may for BLOCKING and INDEXED
 SPECULATIVE: Final = SCRIPT | HOST_DEPENDENT  # the leader executes it before it is logged
 AS_USER: Final = SCRIPT | INDEXED  # its handler checks the permissions of `context.user`
 # A data command with none of these flags is *ordinary*: a run of it is submitted as a whole.

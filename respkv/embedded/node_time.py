@@ -56,15 +56,10 @@ class NodeTime:
 
     async def finish_in_flight(self) -> None:
         """Wait for the commands that have arrived, so that their TTLs and timeouts have begun."""
-        loop = asyncio.get_running_loop()
-        deadline = loop.time() + IN_FLIGHT_SECONDS
         await asyncio.sleep(POLL_SECONDS)
-        for replica in self._node.replicas():
-            serial = replica.proposals.current.serial
-            while not replica.is_settled and replica.proposals.done_serial < serial:
-                if loop.time() > deadline:
-                    return
-                await asyncio.sleep(POLL_SECONDS)
+        # After a timeout, as without a quorum, those commands see the new time.
+        for seconds in self._node.drain(int(1000 * IN_FLIGHT_SECONDS)).waits():
+            await asyncio.sleep(seconds)
 
     def apply(self) -> None:
         """Move all clocks to the `wanted` shift in one step, so that none seems to have jumped."""

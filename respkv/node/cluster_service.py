@@ -17,6 +17,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.network.peer.protocol import PeerCounters
 from respkv.node.clients.session import Session
 from respkv.node.pubsub.broker import Relay
+from respkv.node.waiting.inbox import Wait
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.wire.reply import Reply
@@ -39,16 +40,17 @@ class Mode(Relay):
         """Return the snapshot manager of each local replica."""
         return self._managers.copy()
 
-    def intercept_command(self, client: Session, command: Command, argv: Argv, sent: Argv) -> bool:
-        """Take over a command that involves the other nodes. Return False for any other command.
-
-        `sent` is the request that `argv` was decoded from, for dispatching it again.
-        """
+    def intercept_command(self, client: Session, command: Command, argv: Argv) -> bool:
+        """Take over a command that involves the other nodes. Return False for any other."""
         return False
 
-    def asks_peers(self, command: Command, argv: Argv) -> bool:
-        """Return whether a command will wait for the other nodes, but for no earlier command."""
+    def is_broadcast(self, command: Command) -> bool:
+        """Return whether `ask_peers` can get the other nodes' part of a command's reply."""
         return False
+
+    def ask_peers(self, client: Session, calls: list[tuple[Command, Argv, Argv]]) -> Wait | None:
+        """Fetch the scripts of these calls, and broadcast the others, while the client waits."""
+        return None
 
     def command_progressed(self) -> None:
         """Called from within a command that does not yield, after each part of its work."""

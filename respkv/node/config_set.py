@@ -12,12 +12,12 @@ from respkv.config.options import PROTECTED
 from respkv.config.tokenizer import to_bytes, to_text
 from respkv.errors import BadSyntax, CommandError, quoted
 from respkv.node.cluster_service import Coordinator, SettingsChange
-from respkv.node.frontend.connection import Connection
-from respkv.node.frontend.dispatch import LATER
+from respkv.node.frontend.client_session import ClientSession
 from respkv.node.host.open_files import clients_possible
 from respkv.node.host.option_warnings import warn_of_appendfsync, warn_of_empty_secret
 from respkv.node.node import Node
 from respkv.node.shared_settings import PASSWORD
+from respkv.node.waiting import reasons
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv
 
@@ -49,7 +49,7 @@ class _Change(NamedTuple):
     text: str
 
 
-def set_options(session: Connection, words: Argv) -> Reply:
+def set_options(session: ClientSession, words: Argv) -> Reply:
     """Change all of these options or none; reply once the reachable nodes have the shared ones."""
     node, changes = session.node, _parse(session, words)
     cluster = _cluster_for(node, changes)
@@ -73,7 +73,7 @@ def set_options(session: Connection, words: Argv) -> Reply:
     return _commit(session, cluster, prepare, refused, _password_in(changes))
 
 
-def set_options_in_transaction(session: Connection, words: Argv) -> Reply:
+def set_options_in_transaction(session: ClientSession, words: Argv) -> Reply:
     """Change options inside EXEC: on this node at once, and on the others before EXEC's reply.
 
     The reply is already computed when the commit fails, so the client is closed instead. A shared
@@ -92,26 +92,26 @@ def set_options_in_transaction(session: Connection, words: Argv) -> Reply:
 
     def done(reply: Reply) -> None:
         if reply is OK:
-            session.end_hold()
+            session.output.end_hold(session)
             return
         reason = to_text(reply.text) if isinstance(reply, CommandError) else "unknown outcome"
         logger.warning("closed %s, whose CONFIG SET inside MULTI failed: %s", session.peer, reason)
         node.settings.apply([name for name in texts if name != PASSWORD])
         session.close_unknown()
 
-    session.hold_output()
+    session.output.hold()
     cluster.change_settings(SettingsChange(prepare, done, _password_in(changes)))
     return OK
 
 
-def set_local_options(session: Connection, words: Argv) -> Reply:
+def set_local_options(session: ClientSession, words: Argv) -> Reply:
     """Change options on this node only, whatever their scope."""
     changes = _parse(session, words)
     _check(session.node, changes)
     return _set_here(session, changes)
 
 
-def reset_options(session: Connection, words: Argv) -> Reply:
+def reset_options(session: ClientSession, words: Argv) -> Reply:
     """Return every node to its configured values of these shared options."""
     node, cluster = session.node, session.node.coordinator
     names = []
@@ -147,7 +147,7 @@ def shared_options(node: Node) -> Reply:
 # --- checking ------------------------------------------------------------------------------------
 
 
-def _parse(session: Connection, words: Argv) -> list[_Change]:
+def _parse(session: ClientSession, words: Argv) -> list[_Change]:
     """Return the changes that pairs of names and values ask for.
 
     Raises:
@@ -193,9 +193,9 @@ def _check(node: Node, changes: list[_Change]) -> dict[str, str]:
     return {option.name: text_of(value) for option, value in values.items() if option.is_shared}
 
 
-def _may_change_protected(session: Connection) -> bool:
+def _may_change_protected(session: ClientSession) -> bool:
     allowed = session.node.config["enable-protected-configs"]
-    return allowed == "yes" or (allowed == "local" and session.is_local)
+    return allowed == "yes" or (allowed == "local" and session.socket.is_local)
 
 
 def _not_set(name: str, reason: str) -> CommandError:
@@ -206,7 +206,7 @@ def _not_set(name: str, reason: str) -> CommandError:
 # --- on this node --------------------------------------------------------------------------------
 
 
-def _set_here(session: Connection, changes: list[_Change]) -> Reply:
+def _set_here(session: ClientSession, changes: list[_Change]) -> Reply:
     """Apply checked changes to this node: all of them, or none.
 
     Raises:
@@ -238,8 +238,8 @@ def _set_here(session: Connection, changes: list[_Change]) -> Reply:
         and config["appendfsync"] == "always"
         and not node.fsync_checks.is_synced()
     ):
-        session.hold_output()  # the reply says that all acknowledged writes are on this disk
-        node.fsync_checks.sync(session.end_hold)
+        session.output.hold()  # the reply says that all acknowledged writes are on this disk
+        node.fsync_checks.sync(lambda: session.output.end_hold(session))
     if PASSWORD in names:
         node.users.password_changed()
     return OK
@@ -291,14 +291,14 @@ def _password_in(changes: list[_Change]) -> str:
     return next((change.text for change in changes if change.name == PASSWORD), "")
 
 
-def _check_connected(session: Connection) -> None:
+def _check_connected(session: ClientSession) -> None:
     """Raise if the node has closed the client, perhaps because its login was outdated."""
     if session.id not in session.node.clients:
         raise CommandError(b"ERR the connection is closed")
 
 
 def _commit(
-    session: Connection,
+    session: ClientSession,
     cluster: Coordinator,
     prepare: Callable[[], Argv],
     refused: Callable[[], None],
@@ -312,11 +312,11 @@ def _commit(
 
     def prepare_if_connected() -> Argv:
         _check_connected(session)
-        session.changes_users = True  # the new password must not close it before the reply
+        session.login.changes_users = True  # the new password must not close it before the reply
         return prepare()
 
     def done(reply: Reply) -> None:
-        session.changes_users = False
+        session.login.changes_users = False
         if reply is None:
             session.close_unknown()
             return
@@ -328,8 +328,8 @@ def _commit(
         if session.id in node.clients:
             node.router.answer(session, reply)
             node.users.close_outdated_http(session)
-            node.call_soon(session.resume if node.users.may_stay(session) else session.quit)
+            node.call_soon(wait.end if node.users.may_stay(session) else session.quit)
 
-    session.wait()
+    wait = session.inbox.begin_wait(reasons.COMMAND)
     cluster.change_settings(SettingsChange(prepare_if_connected, done, password))
-    return LATER
+    return wait

@@ -9,6 +9,7 @@ from typing import Final
 from respkv.cluster.health import DISK_STALLED
 from respkv.consensus.election_timer import TICK_MS
 from respkv.node.node import Node
+from respkv.node.waiting import reasons
 
 IDLE_SYNC_MS: Final = 5_000
 STALLED_ERROR: Final = b"MASTERDOWN The disk of this node does not respond: use another node."
@@ -66,4 +67,6 @@ class DiskWatch:
                 replica.refusals.refuse_all(b"")
         if is_stalled and not any(replica.leads for replica in node.replicas()):
             for client in list(node.clients.values()):
-                client.end_prefetch()  # its requests are refused or redirected, without a read
+                client.inbox.end_wait(
+                    reasons.RECORDS
+                )  # it is refused or redirected, without a read

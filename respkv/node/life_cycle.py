@@ -23,7 +23,7 @@ from respkv.node.cluster_service import Mode
 from respkv.node.damage_watch import DamageWatch
 from respkv.node.disk_space import DiskSpace
 from respkv.node.disk_watch import DiskWatch
-from respkv.node.frontend.draining import ClientDrain, take_no_commands
+from respkv.node.frontend.draining import ClosingClients, take_no_commands
 from respkv.node.frontend.timeouts import close_due
 from respkv.node.host.memory_limit import HostMemory, MemoryLimit
 from respkv.node.info.stats import take_sample
@@ -377,6 +377,9 @@ class LifeCycle:
         node.users.tick()
         if not node.loading:
             node.admission.tick()
+        node.room.advance(True)
+        if runtime.storage.is_crowded:
+            runtime.storage.is_crowded = any([each.is_crowded for each in node.replicas()])
         take_sample(node)
         if not self._is_freeing:
             runtime.run_waits(self._freeing())
@@ -464,7 +467,7 @@ class LifeCycle:
             yield STOPPING_POLL_SECONDS
         deadline_ms = runtime.monotonic_ms() + LAST_WRITES_MS
         if not node.loading:
-            yield from ClientDrain(node).waits()
+            yield from ClosingClients(node).waits()
         while (
             not (node.loading or runtime.log_writer.idle) and runtime.monotonic_ms() < deadline_ms
         ):

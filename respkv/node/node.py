@@ -8,7 +8,6 @@ from typing import Final
 
 from respkv.acl.commands import upgrade_error
 from respkv.commands.table import (
-    LOADING,
     Command,
     fast_handlers,
     names_by_handler,
@@ -27,6 +26,7 @@ from respkv.node.acl.access_control import AccessControl
 from respkv.node.acl.conditional import ConditionalCommands
 from respkv.node.admission.connections import ConnectionGrowth
 from respkv.node.admission.queue import AdmissionQueue
+from respkv.node.admission.room_queue import RoomQueues
 from respkv.node.backup.service import BackupService
 from respkv.node.clients.gaps import Gaps
 from respkv.node.clients.internal_client import InternalClient
@@ -61,6 +61,9 @@ from respkv.node.stats.counters import NodeStats
 from respkv.node.stats.monitor import Monitors
 from respkv.node.stats.readiness import Readiness
 from respkv.node.stats.slowlog import SlowCommandRecorder
+from respkv.node.waiting import reasons
+from respkv.node.waiting.drain import Drain
+from respkv.node.waiting.inbox import ReadyList
 from respkv.replica.client import Client
 from respkv.replica.cluster_time import ClusterTime
 from respkv.replica.core.base import internal_command
@@ -122,6 +125,7 @@ class Node:
         self.started = self.turn_time = runtime.now_ms() / 1000
         self.loading = True
         self.guarded = True  # commands must take the checked path; see `update_guard`
+        self.holds_commands = False  # a pause is active, or `throttles_indexed`
         self.throttles_indexed = False  # writers wait for indexing to catch up
         self.run_id = run_id
         self.clients: dict[int, Session] = {}
@@ -154,13 +158,17 @@ class Node:
         self.environment = NodeEnvironment(self.command_stats, self)
         self.slow_calls = SlowCommandRecorder(config, runtime.now_ms, self.command_stats)
         self.monitors = Monitors(self._monitors_changed)
-        self.pause = Pause(loop, runtime.now_ms, self._pause_changed, lambda: runtime.delayed_ms)
-        self.sharding_pause = Pause(loop, runtime.now_ms, self.update_guard)  # for one commit
-        self.stalls = Stalls(runtime, self.clients)
-        self.transfer_pause = Pause(loop, runtime.monotonic_ms, self.update_guard)
-        self.polling_hosts: Callable[[], set[str]] = lambda: set()  # see SentinelPort
-        self.stop_pause = Pause(loop, runtime.monotonic_ms, self.update_guard)
+        self.pause = Pause(reasons.PAUSE, loop, runtime.now_ms, self._pause_changed)
+        maintenance = partial(
+            Pause, reasons.MAINTENANCE, loop, runtime.monotonic_ms, self.update_guard
+        )
+        self.stop_pause, self.sharding_pause = maintenance(), maintenance()
+        self.transfer_pause = maintenance()
         self.pauses = [self.stop_pause, self.sharding_pause, self.transfer_pause, self.pause]
+        self.ready = ReadyList(loop, runtime)
+        self.room = RoomQueues()
+        self.stalls = Stalls(runtime, self.clients)
+        self.polling_hosts: Callable[[], set[str]] = lambda: set()  # see SentinelPort
         self.replication_waits = ReplicationWaits(
             loop, self.clients, self._written_indexes, self._count_acks, self._answer
         )
@@ -192,7 +200,7 @@ class Node:
             self.close_soon,
             self._acl_in_effect_changed,
         )
-        self.conditional = ConditionalCommands(self.clients, loop, runtime)
+        self.conditional = ConditionalCommands(self.clients, loop, runtime, self.drain)
         self.settings = SharedSettings(
             config, self.replicas, process.persist_settings, self._settings_changed
         )
@@ -212,7 +220,7 @@ class Node:
         self.memory_limit = memory_limit
         self.memory = MemoryGuard(self.replicas, runtime.rng, runtime)
         self.admission = AdmissionQueue(
-            runtime, self.replicas, self.memory, self.command_stats, self._is_paused
+            runtime, self.replicas, self.memory, self.command_stats, self.ready, self._is_paused
         )
         self.connection_growth = ConnectionGrowth(runtime, self.admission, self.stalls)
         runtime.on_behind, runtime.check_stall = self.admission.note_behind, self.check_stall
@@ -265,6 +273,8 @@ class Node:
             self.memory.end_turn()
             if self.memory.is_behind:
                 self.admission.activate()
+        if self.room.queues:
+            self.room.advance(False)
         self.admission.burst_bytes = 0
         if self.admission.is_active:
             self.admission.advance()
@@ -348,31 +358,26 @@ class Node:
 
     def forget(self, client: Session) -> None:
         """Remove a closed connection from every service of the node."""
+        client.inbox.close()
         self.end_blocking(client)
         self.router.forget(client)
         self.tracking.disable(client)
         self.pubsub.forget(client)
-        for pause in self.pauses:
-            pause.forget(client)
-        self.admission.forget(client)
         self.monitors.forget(client)
         self.replication_waits.forget(client)
         self._closing_when_answered.pop(client.id, None)
         self.clients.pop(client.id, None)
 
     def update_guard(self) -> None:
-        """Recompute `guarded`, which turns the dispatcher's fast path off.
+        """Recompute `holds_commands`, and `guarded`, which turns the dispatcher's fast path off."""
+        self.holds_commands = self._is_paused() or self.throttles_indexed
+        self.guarded = self.loading or self.users.acl_unverified or len(self.monitors) > 0
 
-        Each command needs individual checks while the node is loading, while its ACL is unverified,
-        during a pause or backpressure from indexing, and while a client runs MONITOR.
-        """
-        self.guarded = (
-            self.loading
-            or self.users.acl_unverified
-            or self._is_paused()
-            or self.throttles_indexed
-            or len(self.monitors) > 0
-        )
+    def drain(self, timeout_ms: int) -> Drain:
+        """Begin to await all commands of this node that have left their inboxes."""
+        waits = [client.inbox.wait for client in self.clients.values()]
+        writes = [wait for wait in waits if wait is not None and wait.reason.writes]
+        return Drain(self.runtime, self.replicas(), writes, timeout_ms)
 
     def _pause_changed(self) -> None:
         self.environment.is_paused = self.pause.active
@@ -402,28 +407,12 @@ class Node:
             CommandError: enable-debug-command does not allow DEBUG for this client.
         """
         allowed = self.config["enable-debug-command"]
-        if allowed != "yes" and not (allowed == "local" and client.is_local):
+        if allowed != "yes" and not (allowed == "local" and client.socket.is_local):
             raise CommandError(DEBUG_REFUSED_ERROR)
 
     def semantics_in_use(self) -> int:
         """Return the semantics that every member of the cluster is known to support."""
         return SEMANTICS if self.cluster is None else self.cluster.view.semantics
-
-    def must_wait(self, client: Session, command: Command, argv: Argv, writes: bool) -> bool:
-        """Return whether a pause or backpressure holds this command. `writes`: the command may write.
-
-        Raises:
-            CommandError: the node is still loading, and the command needs the data.
-        """
-        if self.loading and not command.flags & LOADING:
-            raise CommandError(self.readiness.loading_error)
-        pipeline = client.pipeline  # a transfer must not separate its reads from its writes
-        will_write = pipeline is not None and pipeline.is_short and pipeline.reads_before_write
-        for pause in self.pauses:
-            is_held = writes or (will_write and pause is self.transfer_pause)
-            if pause.hold_if_paused(client, command, is_held):
-                return True
-        return writes and self.throttles_indexed and self.search.holds_write(client, command, argv)
 
     def _keys_changed(self, client: Client | None, changes: list[Change]) -> None:
         if isinstance(client, PartitionClient):

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import IO, Final
 
 from respkv.errors import CommandError
-from respkv.node.frontend.connection import Connection
+from respkv.node.frontend.client_session import ClientSession
 from respkv.node.node import Node
 from respkv.node.runtime.export_process import result_of, start_export_child
 
@@ -20,12 +20,12 @@ STALLED_SECONDS_MAX: Final = 60
 USE_EXPORT: Final = b"ERR in cluster mode, write an RDB file with respkv export"
 
 
-async def send_rdb(session: Connection) -> None:
+async def send_rdb(session: ClientSession) -> None:
     """Send a file with every write acknowledged so far to a suspended client, and close it."""
     node = session.node
     try:
         with tempfile.TemporaryFile(dir=node.config["dir"], buffering=0) as file:
-            await write_current_rdb(node, file, session.rdb_content)
+            await write_current_rdb(node, file, session.details.rdb_content)
             await _send(session, file)
             await asyncio.to_thread(file.close)  # this frees its space
     except OSError as error:
@@ -83,14 +83,14 @@ async def _convert(node: Node, file: IO[bytes], content: str, index_min: int) ->
     return state.index
 
 
-async def _send(session: Connection, file: IO[bytes]) -> None:
+async def _send(session: ClientSession, file: IO[bytes]) -> None:
     loop = asyncio.get_running_loop()
     data = b"$%d\r\n" % file.seek(0, os.SEEK_END)
     file.seek(0)
     while data and not session.closing:
         session.push(data)
         session.send_replies()
-        session.last_input = session.node.turn_time  # it is not idle
+        session.details.last_input = session.node.turn_time  # it is not idle
         deadline = loop.time() + STALLED_SECONDS_MAX
         while not session.closing and session.output_bytes() > CHUNK_BYTES:
             if loop.time() > deadline:

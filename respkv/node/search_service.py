@@ -7,6 +7,7 @@ from respkv.acl.user import User
 from respkv.commands.table import Argv, Command
 from respkv.keyspace.keyspace import Keyspace
 from respkv.node.clients.session import Session
+from respkv.node.waiting.inbox import Wait
 
 
 class SearchService(Protocol):
@@ -27,8 +28,8 @@ class SearchService(Protocol):
     def pending_keys(self) -> int:
         """Return how many keys must still be examined before all indexes are current."""
 
-    def holds_write(self, client: Session, command: Command, argv: Argv) -> bool:
-        """Return whether a write must wait for `resume`; call it while `Node.throttles_indexed`."""
+    def hold_write(self, client: Session, command: Command, argv: Argv) -> Wait | None:
+        """Make the writer of an indexed key wait; call it while `Node.throttles_indexed`."""
 
     def intercept(self, client: Session, command: Command, argv: Argv, sent: Argv) -> bool:
         """Return whether an INDEXED command has been answered, deferred or taken over."""

@@ -2,13 +2,13 @@
 
 from collections.abc import Callable
 from itertools import groupby
-from typing import Any, Final, cast
+from typing import Any, Final
 
 from respkv.commands.arguments import INT32_MAX, INT32_MIN, parse_int64
 from respkv.commands.table import INDEXED, MAY_STORE, READONLY, SCRIPT, lookup
 from respkv.errors import CommandError, InvalidDatabase
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.client import Client, SubmittedCall
+from respkv.replica.client import Client, Item, SubmittedCall
 from respkv.replica.principal import NODE, Principal
 from respkv.replica.protocol.forward import Forward, Origin
 from respkv.replica.protocol.forwarded_messages import ForwardedMessage, SentMessages
@@ -18,7 +18,7 @@ from respkv.wire.reply import OK, Reply
 READ: Final = 0
 LOGGED: Final = 1
 LOCAL: Final = 2  # runs on the connection, not on the keyspace (PING, CLIENT, error replies)
-AWAITED_READ: Final = 3  # a read that its client's later commands wait for
+WATCH: Final = 3  # a read that its client's next EXEC waits for
 COMPOSED: Final = 4  # a script or transaction: the commands that it calls are logged instead
 
 # Batch states; DESIGN.md has the diagram. A batch ends when it is popped from the proposal queue.
@@ -31,10 +31,6 @@ REFUSED: Final = 5  # will never be applied; its commands get `refusal`
 
 Argv = list[bytes]
 Handler = Callable[[Any, Argv], Reply]
-# (client or None if no reply is due, handler, commands of that handler, database, kind, principal)
-Item = tuple[Client | None, Handler, list[Argv], int, int, Principal]
-# For a loop that needs few fields: compiled, each `Item` has all its fields checked and unpacked.
-UncheckedItem = tuple[Any, ...]
 
 # Shared by all batches but those with a follower's scripts, and never changed.
 _NO_VERSIONS: Final[list[int]] = []
@@ -44,10 +40,9 @@ _NO_CONTINUES: Final[list[bool]] = []
 def count_commands(items: list[Item]) -> int:
     """Return the number of client commands in the items."""
     count = 0
-    for item in cast("list[UncheckedItem]", items):
-        if item[0] is not None:
-            argvs: list[Argv] = item[2]
-            count += len(argvs)
+    for item in items:
+        if item.client is not None:
+            count += len(item.argvs)
     return count
 
 
@@ -135,9 +130,8 @@ class Batch:
         """Return whether the batch needs a log entry: it is not refused, and not all LOCAL."""
         if self.state == REFUSED:
             return False
-        for item in cast("list[UncheckedItem]", self.items):
-            kind: int = item[4]
-            if kind != LOCAL:
+        for item in self.items:
+            if item.kind != LOCAL:
                 return True
         return self.origin is not None
 
@@ -145,8 +139,8 @@ class Batch:
         """Return whether an item is of the same client as the one before it."""
         if self.origin is not None:
             return self.continues[position]
-        client = self.items[position][0]
-        return position > 0 and client is not None and client is self.items[position - 1][0]
+        client = self.items[position].client
+        return position > 0 and client is not None and client is self.items[position - 1].client
 
     def has_reads(self) -> bool:
         """Return whether the batch has reads other than scripts."""
@@ -158,12 +152,12 @@ class Batch:
         The leader also runs the reads that are pipelined with a write or a script.
         """
         parts: list[Batch] = []
-        for _, adjacent in groupby(self.items, key=lambda item: id(item[0])):
+        for _, adjacent in groupby(self.items, key=lambda item: id(item.client)):
             items = list(adjacent)
-            is_mixed = any([item[4] != LOCAL and not _is_read(item) for item in items])
+            is_mixed = any([item.kind != LOCAL and not _is_read(item) for item in items])
             for item in items:
-                is_read = _is_read(item) and not (is_mixed and is_plain_read(item[2]))
-                if not parts or (item[4] != LOCAL and parts[-1].is_speculative == is_read):
+                is_read = _is_read(item) and not (is_mixed and is_plain_read(item.argvs))
+                if not parts or (item.kind != LOCAL and parts[-1].is_speculative == is_read):
                     parts.append(self.new_part())
                     parts[-1].is_speculative = not is_read
                     parts[-1].is_part = True
@@ -187,10 +181,13 @@ class Batch:
     def abandon(self) -> None:
         """Close the batch's clients; its logged commands still apply if the entry is committed."""
         self.is_abandoned = True
-        for client, *_ in self.items:
+        for item in self.items:
+            client = item.client
             if client is not None:
                 client.close_unknown()
-        self.items = [(None, *item[1:]) for item in self.items if item[4] in (LOGGED, COMPOSED)]
+        self.items = [
+            item.without_client() for item in self.items if item.kind in (LOGGED, COMPOSED)
+        ]
 
     def withdraw(self, client: Client, call: SubmittedCall, reply: Reply) -> bool:
         """Remove a blocking call from a batch that has no entry; return whether it was there.
@@ -198,8 +195,10 @@ class Batch:
         The call is replaced by `reply`, which keeps its place in the client's reply order.
         """
         for position, item in enumerate(self.items):
-            if item[2] is call.argvs:
-                self.items[position] = (client, replying(reply), [[]], item[3], LOCAL, item[5])
+            if item.argvs is call.argvs:
+                self.items[position] = Item(
+                    client, replying(reply), [[]], item.db, LOCAL, item.principal
+                )
                 self.payload = [raw for raw in self.payload if raw is not call.raw]
                 return True
         return False
@@ -246,7 +245,7 @@ def is_plain_read(argvs: list[Argv]) -> bool:
 
 
 def _is_read(item: Item) -> bool:
-    return item[4] in (READ, AWAITED_READ) and not is_script(item[2])
+    return item.kind in (READ, WATCH) and not is_script(item.argvs)
 
 
 def database_number(argv: Argv, databases: int) -> int:

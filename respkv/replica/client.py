@@ -1,7 +1,7 @@
-"""A client as a replica sees it: its reply buffer and its outstanding commands."""
+"""A client as a replica sees it: its reply buffer and its commands in flight."""
 
 from collections.abc import Callable
-from typing import Final, Protocol
+from typing import Any, Final, Protocol
 
 from respkv.errors import CommandError
 from respkv.replica.pipeline import Pipeline
@@ -44,9 +44,38 @@ class SubmittedCall:
         self.cancelled_for = b""  # a reason of `BlockedCallHandle.end`; empty if not cancelled
 
 
+class Item:
+    """A run of one client's commands in a batch or a read round; `batch.py` has the kinds."""
+
+    def __init__(
+        self,
+        client: "Client | None",
+        handler: Callable[[Any, Argv], Reply],
+        argvs: list[Argv],
+        db: int,
+        kind: int,
+        principal: Principal,
+    ) -> None:
+        self.client = client  # None: no reply is due
+        self.handler = handler
+        self.argvs = argvs
+        self.db = db
+        self.kind = kind
+        self.principal = principal
+        self.awaits_round = False  # and only then it has the next two fields
+        self.pipeline: Pipeline | None = None
+        self.next_read: Item | None = None
+
+    def without_client(self) -> "Item":
+        """Return a copy for which no reply is due."""
+        return Item(None, self.handler, self.argvs, self.db, self.kind, self.principal)
+
+
 class Client:
     """The replica's view of one connection; `node/` and the simulator subclass it.
 
+    A command that the replica has accepted is in a batch or in a read round. The client's items in
+    batches all precede those in rounds, so a write first moves the waiting reads into its batch.
     Replies are appended in command order, and the owner sends `replies` once a turn.
     """
 
@@ -55,14 +84,11 @@ class Client:
         self.coalesced_replies: int = 0  # the length of `replies` when they began to wait for more
         self.resp: int = 2
         self.db: int = 0
-        # The replica maintains the next three fields, so that no command overtakes an earlier one.
-        # `batch_serial` is the last batch with an item of this client. `barriers` counts the
-        # commands that later ones must wait for: reads in flight, and a write under backpressure.
-        # `held` has those later submissions, each with its `db` and `pipeline`, as later commands
-        # may have changed them.
-        self.batch_serial: int = 0
-        self.barriers: int = 0
-        self.held: list[tuple[int, Pipeline | None, int, Callable[[], None]]] = []
+        self.batch_serial: int = 0  # of the last batch with an item of this client
+        # A linked list of its reads in rounds, and of the LOCAL items behind them.
+        self.first_read: Item | None = None
+        self.last_read: Item | None = None
+        self.watches_in_flight: int = 0
         self.reads_followers: bool = False  # READONLY: accepts stale reads from a follower
         self.pipeline: Pipeline | None = None  # of the current command; None if that came alone
         self.input_serial: int = 0  # `Runtime.inputs` when its last requests arrived; 0 if unknown
@@ -83,9 +109,23 @@ class Client:
         """Whether the client has turned CLIENT TRACKING on."""
         return False
 
-    def hold(self, submit: Callable[[], None]) -> None:
-        """Defer a submission until the client has no `barriers`."""
-        self.held.append((self.db, self.pipeline, self.arrived_ms, submit))
+    def add_read(self, item: Item) -> None:
+        """Append an item of the current pipeline to those that wait for a round."""
+        item.awaits_round, item.pipeline = True, self.pipeline
+        if self.last_read is None:
+            self.first_read = item
+        else:
+            self.last_read.next_read = item
+        self.last_read = item
+
+    def pop_read(self) -> Item | None:
+        """Remove and return the first of those items, if there is any."""
+        item = self.first_read
+        if item is not None:
+            self.first_read, item.next_read, item.awaits_round = item.next_read, None, False
+            if item is self.last_read:
+                self.last_read = None
+        return item
 
     def poll_closed(self) -> bool:
         """Like `has_closed`, and also true if the close has arrived but is not read yet."""

@@ -25,6 +25,7 @@ class NodeStorage:
         self.prefetcher = Prefetcher(self.volume)
         self.budget = CacheBudget(0)
         self.pending_bytes_max: int = PENDING_BYTES_MAX  # less under a memory limit
+        self.is_crowded = False  # a replica may have half of that in flight; the node clears this
         # Whether the log is still short enough to be kept for followers that need it.
         self.waits_for_silent = False
         self.waits_for_lagging = False
@@ -56,13 +57,6 @@ class NodeStorage:
 
     def _note_read_error(self) -> None:
         self.read_error_ticks, self.checks_keys = READ_ERROR_TICKS, True
-
-    def claim(self, size: int) -> bool:
-        """Take some of the room, if there is enough."""
-        if size and self.claimed_bytes + size > self.room_bytes:
-            return False
-        self.claimed_bytes += size
-        return True
 
     def new_backing(self, partition: int) -> Backing:
         """Return the backing for the first keyspace of a replica."""

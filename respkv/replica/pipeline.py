@@ -41,11 +41,8 @@ class Pipeline:
         self.has_reads = False
         self.has_scripts = False  # or other commands that the leader runs speculatively
         self.scripts_may_publish = False
-        self.has_node_commands = False  # other than MULTI and EXEC
         self.reads_before_write = False
         self.publishes_before_write = False
-        # The error for its writes, if its reads have gone ahead because writes were refused.
-        self.refusal = b""
         self.batch_serial = 0  # if it is short: the batch that has admitted it
         # If it is short: its reads so far, while their replies can be taken back.
         self.answered: list[AnsweredRead] | None = None

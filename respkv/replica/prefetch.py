@@ -15,7 +15,7 @@ from respkv.keyspace.database import Database, Databases
 from respkv.keyspace.keyspace import COUNTED_SINGLY, Keyspace
 from respkv.replica.apply.replay import parse_entry
 from respkv.replica.apply.transaction import Transaction
-from respkv.replica.batch import Item
+from respkv.replica.client import Item
 from respkv.replica.runtime import Runtime
 from respkv.storage.damage import RecordDamaged
 from respkv.storage.prefetch import Probe
@@ -55,7 +55,8 @@ class CommandProbe(Probe):
 
     def add_items(self, items: list[Item]) -> None:
         """Probe the keys of a batch."""
-        for _, handler, argvs, db, _, _ in items:
+        for item in items:
+            handler, argvs, db = item.handler, item.argvs, item.db
             self.db = db
             if isinstance(handler, Transaction):
                 for watched in handler.watches:

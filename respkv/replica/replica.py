@@ -33,12 +33,13 @@ from respkv.replica.admission.refusals import refusal_of
 from respkv.replica.apply.replay import EntryReplay, parse_entry
 from respkv.replica.apply.transaction import Transaction, execute
 from respkv.replica.batch import (
-    AWAITED_READ,
     LOCAL,
     REFUSED,
     SENT,
+    WATCH,
     Batch,
     count_commands,
+    replying,
 )
 from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaParts
@@ -145,9 +146,6 @@ class Replica(ProposalPath):
 
     def tick(self) -> None:
         """Advance all timers by one heartbeat interval (100 ms)."""
-        proposals = self.proposals
-        peak_bytes = max(proposals.peak_bytes, proposals.pending_bytes)
-        proposals.peak_bytes = peak_bytes if self._backpressured else proposals.pending_bytes
         self._queue_in_order()
         if self.is_script_running():
             for message in self.raft.heartbeats():
@@ -199,7 +197,7 @@ class Replica(ProposalPath):
         - Reads are served after `_drain_raft` has confirmed their round, and after `_advance_state`
           has applied their index.
         - Lost leadership is handled after that, as it moves all waiting reads into a batch.
-        - Waiting writes resume after applying has made room, and once the role is current.
+        - Batches without an entry are answered once the role is current.
         - `_continue_proposing` follows all phases that can add commands, as expiry does.
         """
         if self.is_script_running():
@@ -249,8 +247,6 @@ class Replica(ProposalPath):
             self._advance_log_clock()
 
     def _resume_writes(self) -> None:
-        if self._backpressured:
-            self._resume_backpressured()
         self.resolve_unproposed()
         self._blocked.continue_reblocking(self)
         if self.routing.is_rerouting:
@@ -292,12 +288,15 @@ class Replica(ProposalPath):
     @property
     def is_settled(self) -> bool:
         """Whether every command that this replica has accepted is applied."""
-        return not (
-            self.proposals.sealed
-            or self._has_arrived()
-            or self.proposals.current.items
-            or self._backpressured
-        )
+        return not (self.proposals.sealed or self._has_arrived() or self.proposals.current.items)
+
+    def close_batches(self) -> int:
+        """Return the serial of a batch behind all accepted writes, the followers' too."""
+        if self.is_settled:
+            return 0
+        self._queue_in_order()
+        self.join_batch(None, replying(None), [[]], LOCAL)
+        return self.proposals.current.serial
 
     def owes_messages(self, before_term: int) -> bool:
         """Return whether this replica has yet to publish for a follower's batch of earlier terms."""
@@ -374,6 +373,10 @@ class Replica(ProposalPath):
     def holds_exec(self, client: Client, transaction: Transaction, argv: Argv) -> bool:
         """Return False: a transaction waits for a leader in its batch."""
         return False
+
+    def has_watch_in_flight(self, client: Client) -> bool:
+        """Return whether a WATCH of the client is unanswered."""
+        return client.watches_in_flight > 0
 
     def is_busy_for(self, command: Command, argv: Argv) -> bool:
         """Return whether a long script holds this partition."""
@@ -843,7 +846,9 @@ class Replica(ProposalPath):
     def _refuse_batch(self, batch: Batch) -> None:
         """Answer the clients of a batch that will never be applied."""
         self._blocked.save_unblock_commands(batch)
-        for client, handler, argvs, _, kind, _ in batch.items:
+        for item in batch.items:
+            client, handler, argvs = item.client, item.handler, item.argvs
+            kind = item.kind
             if client is None:
                 continue
             for argv in argvs:
@@ -855,8 +860,8 @@ class Replica(ProposalPath):
                     reply = self._redirection(client, argv)
                 self._blocked.finish_reblocking(client, reply)
                 self.reply_all(client, [reply])
-            if kind == AWAITED_READ:
-                self.release_barrier(client)
+            if kind == WATCH:
+                client.watches_in_flight -= 1
 
     def _answer_refused(self) -> None:
         """Answer refused commands at once, although earlier batches of others are not done."""
@@ -921,21 +926,27 @@ class Replica(ProposalPath):
     def leave(self) -> None:
         """Close all clients that wait for this replica, which is being stopped or removed."""
         self.abandon_proposals()
-        readers = [read[0] for read in self.read_queue.pop_all()]
-        writers = [item[0] for item in self.proposals.current.items]
-        for client in {*readers, *writers, *[each[0] for each in self._backpressured]}:
+        readers = [read.client for read in self.read_queue.pop_all()]
+        for client in readers:
+            while client is not None and client.pop_read() is not None:
+                pass  # which breaks a reference cycle
+        writers = [item.client for item in self.proposals.current.items]
+        for client in {*readers, *writers}:
             if client is not None:
                 client.close_unknown()
 
     # --- splits ------------------------------------------------------------------------------
 
-    def waiting_clients(self) -> list[Client]:
+    def _waiting_clients(self) -> list[Client]:
         """Return the clients with commands that have not run yet."""
         batches = [*self.proposals.sealed, self.proposals.current]
-        clients = [item[0] for batch in batches for item in batch.items if item[0] is not None]
-        clients += [read[0] for read in self.read_queue.items()]
-        clients += self._blocked.dropped_clients()
-        return clients + [each[0] for each in self._backpressured]
+        items = [item for batch in batches for item in batch.items] + self.read_queue.items()
+        clients = [item.client for item in items if item.client is not None]
+        return clients + self._blocked.dropped_clients()
+
+    def is_reblocking(self) -> bool:
+        """Return whether blocked calls that a leader has dropped are on their way to block again."""
+        return any([client.is_blocked for client in self._waiting_clients()])
 
     def _slots_changed(self, is_drained: bool) -> None:
         self._split_partitions = self.keyspace.split.partitions
@@ -943,7 +954,7 @@ class Replica(ProposalPath):
         if self.routing.forwards_writes:
             self.peers.sharded()
         self.peers.slots_changed()
-        if not is_drained and self.waiting_clients():
+        if not is_drained and self._waiting_clients():
             self.routing.begin_rerouting()
             self._move_reads_to_batch()
         self.log_writer.touch(self)

@@ -6,6 +6,7 @@ from functools import partial
 from respkv.clock import SeededRng
 from respkv.node.runtime.node_runtime import NodeRuntime
 from respkv.simulation.faulty_disk import FaultyDisk
+from respkv.simulation.violation import Violation
 from respkv.simulation.world import MILLISECOND, SECOND, World
 from respkv.steps import Steps, failure_of
 
@@ -111,6 +112,10 @@ class Host(NodeRuntime):
     def work_ms(self) -> int:
         """Return the CPU time that `spend` has counted."""
         return self._work_ms
+
+    def report_bug(self, message: str) -> None:
+        """Fail the simulation."""
+        raise Violation(message)
 
     def spend(self, cpu_ms: int) -> None:
         """Count slow work. A tenth of it delays the next turn, so that input arrives in between."""

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from respkv.config.options import OPTIONS
-from tests.manual import figures_table, options_table
+from tests.manual import divisions_table, figures_table, options_table
 from tests.manual.generated import ROOT, between
 
 README = ROOT / "README.md"
@@ -42,6 +42,11 @@ def test_the_readme_links_to_every_page() -> None:
 def test_the_option_tables_are_current() -> None:
     written = between(options_table.PAGE, options_table.BEGIN, options_table.END)
     assert written == options_table.tables(), "python -m tests.manual.options_table --write"
+
+
+def test_the_table_of_divisions_is_current() -> None:
+    written = between(divisions_table.PAGE, divisions_table.BEGIN, divisions_table.END)
+    assert written == divisions_table.table(), "python -m tests.manual.divisions_table --write"
 
 
 def test_every_documented_option_names_its_values() -> None:

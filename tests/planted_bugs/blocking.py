@@ -37,12 +37,7 @@ BUGS = [
     PlantedBug(
         "push overtakes a saved cancellation",
         "replica/core/writes.py",
-        [
-            (
-                "argvs[0]):\n            return\n        self._blocked.before_write(self)\n",
-                "argvs[0]):\n            return\n",
-            )
-        ],
+        [("self._blocked.before_write(self)", "pass")],
         scenario="push-after-disconnect",
     ),
     PlantedBug(
@@ -101,12 +96,7 @@ BUGS = [
     PlantedBug(
         "held blocking call counts as answered",
         "node/frontend/dispatch.py",
-        [
-            (
-                "encode_command(argv))\n            if not self.is_waiting:",
-                "encode_command(argv))\n            if True:",
-            )
-        ],
+        [("if not (session.is_waiting or session.closing):", "if True:")],
         share="waiting",
     ),
     PlantedBug(

@@ -154,7 +154,7 @@ BUGS = [
     PlantedBug(
         "pipeline: PUBLISH suspends its connection",
         "node/frontend/dispatch.py",
-        [("if name in RUN_IN_ORDER:", "if False:")],
+        [("if flags & AFTER_REPLIES and not", "if flags & (AFTER_REPLIES | IN_ORDER) and not")],
     ),
     PlantedBug(
         "pipeline: a follower separates reads from scripts",
@@ -164,13 +164,8 @@ BUGS = [
     ),
     PlantedBug(
         "pipeline: a full entry is sealed midway",
-        "replica/core/writes.py",
-        [
-            (
-                "len(raw) > ENTRY_BYTES_MAX and batch.payload and pipeline is None:",
-                "len(raw) > ENTRY_BYTES_MAX and batch.payload:",
-            )
-        ],
+        "replica/core/reads.py",
+        [("if pipeline.batch_serial == batch.serial:", "if False:")],
         test=_PIPELINES + "test_a_pipeline_is_not_divided_by_a_full_entry_or_a_full_queue",
     ),
     PlantedBug(
@@ -181,8 +176,8 @@ BUGS = [
     ),
     PlantedBug(
         "pipeline: the ACL is confirmed midway",
-        "node/frontend/dispatch.py",
-        [("needs_confirmed_acl(self, prepared, runs)", "False")],
+        "node/frontend/gates.py",
+        [("_needs_confirmed_acl(session, prepared, segment.runs)", "False")],
         test=_PIPELINES + "test_the_pipeline_of_a_restricted_user_is_not_interleaved",
     ),
     PlantedBug(
@@ -201,7 +196,7 @@ BUGS = [
     PlantedBug(
         "pipeline: a reset drops the requests that wait",
         "node/frontend/connection.py",
-        [("not (self._has_input() and self._has_requests_left())", "True")],
+        [("inbox.has_requests and not session.is_cancelled_by_close", "False")],
         test=_MESSAGES + "test_what_a_client_has_sent_runs_after_it_has_gone",
     ),
 ]

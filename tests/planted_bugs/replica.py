@@ -127,17 +127,8 @@ BUGS = [
     ),
     PlantedBug(
         "pipelined write overtakes a read",
-        "replica/core/writes.py",
-        [
-            (
-                """\
-        if client.barriers and not self._passes_barriers(client, command.flags):
-            client.hold(partial(self.submit_write, client, command, argvs, raw))
-            return
-""",
-                "",
-            )
-        ],
+        "replica/core/reads.py",
+        [("is not None:\n            self._move_reads(client)", "is not None:\n            pass")],
     ),
     PlantedBug(
         "recovery: poison entry skipped on some replicas only",
@@ -228,7 +219,7 @@ BUGS = [
     PlantedBug(
         "recovery: a failed node sends its replies",
         "node/frontend/output.py",
-        [(" or self.node.runtime.has_failed", "")],
+        [(" or self._node.runtime.has_failed", "")],
         test="tests/node/recovery/test_poison_entries.py::"
         "test_a_new_entry_that_ends_every_node_is_unanswered_and_skipped",
     ),

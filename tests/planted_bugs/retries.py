@@ -41,7 +41,7 @@ BUGS = [
     PlantedBug(
         "late: input of a frozen node counts as new",
         "node/clients/stalls.py",
-        [("client.note_stall(before_ms, is_long)", "pass")],
+        [("client.socket.note_stall(before_ms, is_long)", "pass")],
         simulation=_DELAYS,
     ),
     PlantedBug(
@@ -100,7 +100,7 @@ BUGS = [
     PlantedBug(
         "admission: a closed client is dropped",
         "node/admission/queue.py",
-        [("client.admit()", "client.abort() if client.has_closed else client.admit()")],
+        [("writer.wait.end()", "client.abort() if client.has_closed else writer.wait.end()")],
         simulation="tests overload",
     ),
     PlantedBug(

@@ -33,7 +33,7 @@ BUGS = [
     PlantedBug(
         "conditional command is in flight during an ACL change",
         "node/acl/conditional.py",
-        [("if busy and polls:", "if False:")],
+        [("self._drain(DRAIN_MS).then(lambda _: then())", "then()")],
         test=_CONDITIONAL + "test_changes_to_other_users_refuse_no_command[follower]",
     ),
     PlantedBug(
@@ -41,8 +41,8 @@ BUGS = [
         "node/acl/access_control.py",
         [
             (
-                "if client.acl_state != UNKNOWN:",
-                "if client.acl_state != UNKNOWN or client.permissions:",
+                "acl_state == UNKNOWN else",
+                "acl_state == UNKNOWN and not client.permissions else",
             )
         ],
         simulation=REVOKING,

@@ -7,19 +7,16 @@ import pytest
 
 from respkv.clock import SeededRng
 from respkv.commands.table import resolve
-from respkv.consensus.messages import HEARTBEAT, Message
 from respkv.replica.admission.refusals import (
     BATCH_BYTES_MAX,
     PENDING_BYTES_MAX,
     TOO_LARGE,
     TOO_LARGE_TO_LOG,
 )
-from respkv.replica.apply.transaction import Transaction
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.wire.run import encode_command
+from tests.node.frontend.placements import placed
 from tests.replica.one_voter import OneVoter, RecordingClient
-
-MIB = 1 << 20
 
 
 @pytest.fixture
@@ -27,51 +24,38 @@ def node() -> OneVoter:
     return OneVoter(FaultyDisk(SeededRng(1)))
 
 
-@pytest.mark.slow
-def test_writes_beyond_the_limit_wait_for_capacity(node: OneVoter) -> None:
-    """Commands queued after a waiting write also wait, as do commands larger than the limit."""
-    client, other, huge = RecordingClient(), RecordingClient(), RecordingClient()
-    count = PENDING_BYTES_MAX // MIB + 5
-    for number in range(count):
-        node.submit(client, b"SET", b"%d" % number, bytes(MIB))
-        size = resolve([b"DBSIZE"])
-        node.replica.submit_read(client, size, [[b"DBSIZE"]])
-    node.submit(other, b"SET", b"other", bytes(MIB))
-    node.submit(huge, b"SET", b"huge", bytes(PENDING_BYTES_MAX + 1))
-    assert node.replica.pending_bytes <= PENDING_BYTES_MAX
-    assert not node.replica.is_idle(other)
-    node.turns()
-    sizes = [int(size[1:]) for size in client.replies[1::2] if type(size) is bytes]
-    assert client.replies[::2] == [b"+OK\r\n"] * count
-    assert sizes == sorted(sizes)
-    assert other.replies == huge.replies == [b"+OK\r\n"]
-    assert node.replica.pending_bytes == 0
+def crowd(at, *commands):
+    """Hang the disks, and send from clients of their own more than may be in flight."""
+    clients = [at.node.raw_client() for _ in range(6)]
+    at.node.machine.storage.pending_bytes_max = 100_000
+    for each in at.cluster.nodes:
+        each.hang_disk(0.5)
+    for client in clients:
+        client.send_all(*commands)
+        at.cluster.advance(0.005)
+    return clients
 
 
-def test_a_transaction_also_waits_for_capacity(node: OneVoter) -> None:
-    client, other = RecordingClient(), RecordingClient()
-    node.submit(client, b"SET", b"k", bytes(PENDING_BYTES_MAX - MIB))
-    transaction = Transaction(other)
-    argv = [b"SET", b"k", bytes(MIB)]
-    transaction.commands.append((resolve(argv).handler, argv, False))
-    transaction.writes = True
-    node.replica.submit_transaction(other, transaction, [encode_command(argv)], [b"EXEC"])
-    assert node.replica.pending_bytes < PENDING_BYTES_MAX
-    node.turns()
-    assert client.replies == [b"+OK\r\n"]
-    assert other.replies == [b"*1\r\n+OK\r\n"]
+@pytest.mark.parametrize("place", ["standalone", "follower", "cluster"])
+@pytest.mark.parametrize("in_transaction", [False, True])
+def test_writes_beyond_the_limit_wait_in_order(place, in_transaction) -> None:
+    push = ["RPUSH", "{t}list", "x" * 40_000]
+    commands = ["MULTI", push, "EXEC"] if in_transaction else [push]
+    with placed(place) as at:
+        clients = crowd(at, *commands, "LLEN {t}list")
+        queues = [each.proposals for each in at.node.machine.node.replicas()]
+        assert 80_000 < sum(q.pending_bytes + q.current.payload_bytes for q in queues) <= 100_000
+        assert at.node.call("RPUSH", "{t}list", "x" * 200_000) == 7  # more than the limit by itself
+        assert [each.replies(len(commands) + 1)[-1] for each in clients] == [1, 2, 3, 4, 5, 6]
 
 
 def test_a_write_under_backpressure_is_redirected_after_a_leader_change() -> None:
-    node = OneVoter(FaultyDisk(SeededRng(1)), follower=2)
-    client, other = RecordingClient(), RecordingClient()
-    node.submit(client, b"SET", b"k", bytes(PENDING_BYTES_MAX - MIB))
-    node.submit(other, b"SET", b"k", bytes(MIB))
-    node.turns()
-    assert other.replies == []
-    node.replica.step(Message(HEARTBEAT, 2, 1, node.replica.raft.term + 1))
-    node.turns()
-    assert other.replies == [b"-LOADING\r\n"]
+    with placed("cluster") as at:
+        clients = crowd(at, ["RPUSH", "{t}list", "x" * 40_000])
+        at.node.pause()
+        at.cluster.advance(3)
+        at.node.resume()
+        assert str(clients[-1].reply()).startswith("MOVED")
 
 
 def test_a_leader_with_followers_refuses_only_the_oversized_write_of_a_pipeline() -> None:

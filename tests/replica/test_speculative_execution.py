@@ -15,7 +15,8 @@ from respkv.replica.apply.forwarded_results import encode_items
 from respkv.replica.apply.replay import apply_entry
 from respkv.replica.apply.transaction import Transaction
 from respkv.replica.batch import COMPOSED
-from respkv.replica.core import execution, writes
+from respkv.replica.client import Item
+from respkv.replica.core import execution, reads
 from respkv.replica.principal import NODE
 from respkv.replica.protocol.forward import BEGUN, ENDED, Forward, ForwardAnswer
 from respkv.simulation.faulty_disk import FaultyDisk
@@ -29,7 +30,7 @@ SET = b"return redis.call('SET', KEYS[1], 'new')"
 def test_a_batch_cut_within_its_turn_is_not_seen_before_its_sync(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    for module in (writes, execution):
+    for module in (reads, execution):
         monkeypatch.setattr(module, "ENTRY_BYTES_MAX", 200)
     node = RecordingVoter(FaultyDisk(SeededRng(1)))
     writer, reader = RecordingClient(), RecordingClient()
@@ -147,7 +148,7 @@ def test_a_follower_is_notified_only_when_its_scripts_begin() -> None:
     term, last = node.replica.raft.term, node.replica.raft.last_index
     script = [b"EVAL", SET, b"1", b"key"]
     items = encode_items(
-        [(RecordingClient(), resolve(script).handler, [script], 0, COMPOSED, NODE)], True
+        [Item(RecordingClient(), resolve(script).handler, [script], 0, COMPOSED, NODE)], True
     )
     node.replica.handle_forward(Forward(2, 1, term, 1, 1, True, items))
     node.turns()

@@ -42,7 +42,7 @@ NOT_CONSTANT = {
     "respkv/semantics.py": "PAGES_SEMANTICS",
     "respkv/consensus/raft.py": "APPEND_ENTRIES_MAX",
     "respkv/replica/protocol/snapshot_transfer.py": "CHUNK_BYTES",
-    "respkv/replica/core/writes.py": "ENTRY_BYTES_MAX",
+    "respkv/replica/core/reads.py": "ENTRY_BYTES_MAX",
     "respkv/replica/apply/poison_entries.py": "RETRY_TICKS",
     "respkv/scripts/lua_state.py": "READ_CHECKPOINTS_MAX",
 }

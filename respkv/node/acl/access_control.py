@@ -29,9 +29,11 @@ from respkv.node.acl.files import declared_users
 from respkv.node.acl.hash_logins import Credentials, HashLogins
 from respkv.node.clients.client_info import describe
 from respkv.node.clients.internal_client import InternalClient
-from respkv.node.clients.session import UNKNOWN, UNSURE, Session
+from respkv.node.clients.login import UNKNOWN, UNSURE
+from respkv.node.clients.session import Session
 from respkv.node.pubsub.broker import PATTERN
 from respkv.node.runtime.loop import Loop
+from respkv.node.waiting.inbox import Wait
 from respkv.replica.client import Client
 from respkv.replica.principal import NEVER_RECHECKED, NOT_CURRENT, Principal
 from respkv.replica.replica import Replica
@@ -193,7 +195,7 @@ class AccessControl:
     def _log_in(self, client: Session, name: bytes, user: User, hashed: bytes) -> None:
         self._logins += 1
         self.confirmed_version = -1
-        client.login, client.password = self._logins, hashed
+        client.login.number, client.login.password = self._logins, hashed
         client.switch_user(self._principal(name), user)
 
     def _principal(self, name: bytes) -> Principal:
@@ -340,11 +342,11 @@ class AccessControl:
         self.acl_unverified = False
         self._on_changed()
         for client in list(self._clients.values()):
-            name = client.user_name
+            name = client.login.user_name
             user = self.find(name)
             is_changed = before.get(name) != self.rules.get(name)
             stays = not (is_loaded and name != DEFAULT) and self.may_stay(client)
-            if client.changes_users or (
+            if client.login.changes_users or (
                 stays and not (is_changed and self._has_stale_login(client))
             ):
                 client.switch_user(self._principal(name), user or User())
@@ -368,10 +370,12 @@ class AccessControl:
         node may have accepted the login after the change, unaware of it; and a connection of the
         HTTP server is reused for new callers.
         """
-        if client.login <= self.logins_confirmed and client.name != HTTP_CLIENT:
+        if client.login.number <= self.logins_confirmed and client.name != HTTP_CLIENT:
             return False
-        user = self.find(client.user_name)
-        return client.authenticated and (user is None or not user.accepts(client.password))
+        user = self.find(client.login.user_name)
+        return client.login.authenticated and (
+            user is None or not user.accepts(client.login.password)
+        )
 
     def password_changed(self) -> None:
         """Close HTTP connections whose password CONFIG SET requirepass has invalidated."""
@@ -381,8 +385,8 @@ class AccessControl:
     def close_stale_logins(self) -> None:
         """Close the clients whose login does not survive a change of the shared requirepass."""
         for client in list(self._clients.values()):
-            if not client.changes_users and self._has_stale_login(client):
-                client.switch_user(self._principal(client.user_name), User())
+            if not client.login.changes_users and self._has_stale_login(client):
+                client.switch_user(self._principal(client.login.user_name), User())
                 self._close(client)
 
     def close_outdated_http(self, client: Session) -> None:
@@ -395,7 +399,7 @@ class AccessControl:
 
     def may_stay(self, client: Session) -> bool:
         """Return whether a client's user exists and may access all its subscribed channels."""
-        user = self.find(client.user_name)
+        user = self.find(client.login.user_name)
         return user is not None and _may_listen(client, user)
 
     def changed(self) -> None:
@@ -431,11 +435,9 @@ class AccessControl:
 
         self._confirm_acl(confirmed)
 
-    def must_wait(self, client: Session) -> bool:
-        """Return whether a client must wait until the ACL is confirmed; it is resumed then."""
-        if client.acl_state != UNKNOWN:
-            return False
-        return self._confirmations.must_wait(client)
+    def await_confirmation(self, client: Session) -> Wait | None:
+        """Make a client wait until the ACL is confirmed, if that is necessary."""
+        return self._confirmations.confirm(client) if client.login.acl_state == UNKNOWN else None
 
     # --- permission checks -------------------------------------------------------------------
 
@@ -459,18 +461,18 @@ class AccessControl:
         user = client.permissions
         if command.flags & NO_AUTH:
             return
-        if client.acl_state == UNSURE and not allowed_without_quorum(command, argv):
+        if client.login.acl_state == UNSURE and not allowed_without_quorum(command, argv):
             raise CommandError(NOT_CURRENT)
         if user is None:
             return
-        if self.acl_unverified and client.limited_user and command.flags & SCRIPT:
+        if self.acl_unverified and client.login.limited_user and command.flags & SCRIPT:
             # The script would be checked against the replicated ACL.
             raise CommandError(NOT_CURRENT)
         refusal = user.denial(command, argv)
         if refusal is not None:
             client.last_command = command.display_name
             context = b"toplevel" if client.transaction is None else b"multi"
-            self.log_denial(client, refusal.kind, context, refusal.target, client.user_name)
+            self.log_denial(client, refusal.kind, context, refusal.target, client.login.user_name)
             raise CommandError(refusal.message())
         sorting = sort_denial(user, command, argv)
         if sorting and client.transaction is None:  # otherwise EXEC reports it, as in Redis

@@ -24,20 +24,23 @@ from respkv.commands.table import (
 )
 from respkv.node.clients.session import Session
 from respkv.node.runtime.loop import Loop
+from respkv.node.waiting.drain import Drain
 from respkv.scripts.cache import is_evalsha, is_function
 
 PAUSE_SECONDS_MAX: Final = 15.0  # the node that changes the ACL may fail before it ends the pause
 # A node that was suspended or cut off may have missed a change, so it first gets time to catch up.
 TICK_GAP_MS_MAX: Final = 400
 CATCH_UP_TICKS: Final = 5
-DRAIN_POLL_SECONDS: Final = 0.005
-DRAIN_POLLS_MAX: Final = 200  # well within the timeout of the RPC that waits for them
+DRAIN_MS: Final = 1_000  # well within the timeout of the RPC that waits for them
 
 
 class ConditionalCommands:
     """Decides when this node submits conditional commands."""
 
-    def __init__(self, clients: dict[int, Session], loop: Loop, clock: Clock) -> None:
+    def __init__(
+        self, clients: dict[int, Session], loop: Loop, clock: Clock, drain: Callable[[int], Drain]
+    ) -> None:
+        self._drain = drain
         self._clock = clock
         self._ticked_ms = 0
         self._available_ticks = 0  # in a row
@@ -66,18 +69,15 @@ class ConditionalCommands:
         """Allow none during an ACL change; call `then` once those in flight are answered."""
         self._changes.add(change)
         self._loop.call_later(PAUSE_SECONDS_MAX, partial(self.resume, change))
-        self._drain(list(self._clients.values()), DRAIN_POLLS_MAX, then)
+        if any([each.principal.is_conditional for each in self._clients.values()]):
+            # After a timeout, the replicas refuse the commands that the change overtakes.
+            self._drain(DRAIN_MS).then(lambda _: then())
+        else:
+            then()
 
     def resume(self, change: bytes) -> None:
         """End the pause for one change."""
         self._changes.discard(change)
-
-    def _drain(self, clients: list[Session], polls: int, then: Callable[[], None]) -> None:
-        busy = [each for each in clients if each.principal.is_conditional and not each.is_answered]
-        if busy and polls:
-            self._loop.call_later(DRAIN_POLL_SECONDS, partial(self._drain, busy, polls - 1, then))
-        else:
-            then()
 
 
 def is_checked_by_replica(client: Session, command: Command, argvs: list[Argv]) -> bool:

@@ -3,8 +3,11 @@
 from collections.abc import Callable
 from functools import partial
 
-from respkv.node.clients.session import CURRENT, UNSURE, Session
+from respkv.node.clients.login import CURRENT, UNSURE
+from respkv.node.clients.session import Session
 from respkv.node.runtime.loop import Loop
+from respkv.node.waiting import reasons
+from respkv.node.waiting.inbox import Wait
 
 
 class Confirmations:
@@ -20,38 +23,27 @@ class Confirmations:
         self._arrived: list[Session] = []
         self._takes_time = False  # the last confirmation did not complete at once
 
-    def must_wait(self, client: Session) -> bool:
-        """Set the client's `acl_state`, or return True and resume the client once that is done."""
-        if not self._takes_time:
-            return self._begin([client])
-        if not self._arrived:
-            self._loop.call_soon(self._begin_for_arrived)
-        self._arrived.append(client)
-        return True
+    def confirm(self, client: Session) -> Wait | None:
+        """Set the client's `acl_state`, or begin a wait that ends once that is done."""
+        if self._takes_time:
+            if not self._arrived:
+                self._loop.call_soon(self._begin_for_arrived)
+            self._arrived.append(client)
+        else:
+            self._begin([client])
+        return client.inbox.begin_wait(reasons.ACL) if self._takes_time else None
 
     def _begin_for_arrived(self) -> None:
         clients, self._arrived = self._arrived, []
-        if not self._begin(clients):
-            _resume(clients)
+        self._begin(clients)
 
-    def _begin(self, clients: list[Session]) -> bool:
-        """Start a confirmation; return whether the clients are resumed when it completes."""
-        has_returned = is_complete = False
-
-        def confirmed(is_current: bool) -> None:
-            nonlocal is_complete
-            is_complete = True
-            for client in clients:
-                client.acl_state = CURRENT if is_current else UNSURE
-            if has_returned:
-                self._loop.call_soon(partial(_resume, clients))
-
-        self._confirm(confirmed)
-        has_returned = True
-        self._takes_time = not is_complete
-        return not is_complete
+    def _begin(self, clients: list[Session]) -> None:
+        self._confirm(partial(_confirmed, clients))
+        self._takes_time = len(clients) > 0
 
 
-def _resume(clients: list[Session]) -> None:
+def _confirmed(clients: list[Session], is_current: bool) -> None:
     for client in clients:
-        client.resume()
+        client.login.acl_state = CURRENT if is_current else UNSURE
+        client.inbox.end_wait(reasons.ACL)
+    clients.clear()

@@ -15,17 +15,17 @@ Test = Callable[[Session], bool]
 _NOT: Final = b"NOT-"
 _TEXTS: Final[dict[bytes, Callable[[Session], bytes]]] = {
     b"ADDR": lambda client: client.peer.encode(),
-    b"LADDR": lambda client: client.local.encode(),
+    b"LADDR": lambda client: client.socket.local.encode(),
     b"IP": lambda client: client.host.encode(),
     b"NAME": lambda client: client.name,
-    b"LIB-NAME": lambda client: client.library,
-    b"LIB-VER": lambda client: client.library_version,
-    b"USER": lambda client: client.user_name,
+    b"LIB-NAME": lambda client: client.details.library,
+    b"LIB-VER": lambda client: client.details.library_version,
+    b"USER": lambda client: client.login.user_name,
 }
 # The letters that a filter accepts, and those that a client has.
 _LETTERS: Final[dict[bytes, tuple[bytes, Callable[[Session], str]]]] = {
     b"FLAGS": (b"OSMPxbtRBdcuAUreTIiEN", flags_of),
-    b"CAPA": (b"r", lambda client: client.capabilities),
+    b"CAPA": (b"r", lambda client: client.details.capabilities),
 }
 _TYPES: Final = (b"normal", b"pubsub", b"master", b"primary", b"replica", b"slave")
 _NEGATABLE: Final = (*_TEXTS, *_LETTERS, b"ID", b"TYPE", b"DB")
@@ -115,8 +115,8 @@ class ClientFilters:
         if seconds < 1:
             raise CommandError(b"ERR %b should be greater than 0" % name.lower())
         if kind == b"IDLE":
-            return lambda client: now - client.last_input >= seconds
-        return lambda client: now - client.created >= seconds
+            return lambda client: now - client.details.last_input >= seconds
+        return lambda client: now - client.details.created >= seconds
 
 
 def _type_of(client: Session) -> bytes:

@@ -26,16 +26,16 @@ def describe(client: Session, now: float) -> str:
     queued = len(transaction.commands) if transaction else -1
     redirect = -1 if tracking is None else tracking.redirect
     return (
-        f"id={client.id} addr={client.peer} laddr={client.local} fd={client.fd()} "
-        f"name={client.name.decode()} age={max(0, int(now - client.created))} "
-        f"idle={max(0, int(now - client.last_input))} flags={flags_of(client)} "
-        f"db={client.db} {_subscribed(client)} multi={queued} qbuf={client.input_bytes()} "
+        f"id={client.id} addr={client.peer} laddr={client.socket.local} fd={client.socket.fd()} "
+        f"name={client.name.decode()} age={max(0, int(now - client.details.created))} "
+        f"idle={max(0, int(now - client.details.last_input))} flags={flags_of(client)} "
+        f"db={client.db} {_subscribed(client)} multi={queued} qbuf={client.inbox.unparsed_bytes()} "
         f"qbuf-free=0 argv-mem={client.request_bytes()} multi-mem={client.transaction_bytes()} "
         f"rbs=0 rbp=0 obl=0 oll=0 omem={client.output_bytes()} tot-mem={total_bytes(client)} events=r "
-        f"cmd={client.last_command or 'NULL'} user={client.user_name.decode(errors='replace')} "
+        f"cmd={client.last_command or 'NULL'} user={client.login.user_name.decode(errors='replace')} "
         f"redir={redirect} resp={client.resp} "
-        f"capa={client.capabilities} watch={len(client.watched_keys())} "
-        f"lib-name={client.library.decode()} lib-ver={client.library_version.decode()}"
+        f"capa={client.details.capabilities} watch={len(client.watched_keys())} "
+        f"lib-name={client.details.library.decode()} lib-ver={client.details.library_version.decode()}"
     )
 
 
@@ -57,11 +57,11 @@ def flags_of(client: Session) -> str:
         flags += "b"
     if tracking is not None:
         flags += "t" + ("R" if tracking.broken_redirect else "") + ("B" if tracking.bcast else "")
-    if client.is_unix:
+    if client.socket.is_unix:
         flags += "U"
     if client.reads_followers:
         flags += "r"
-    if client.no_evict:
+    if client.details.no_evict:
         flags += "e"
     if client.no_touch:
         flags += "T"

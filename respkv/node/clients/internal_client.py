@@ -33,7 +33,3 @@ class InternalClient(Client):
     def close_unknown(self) -> None:
         """Report through `lost` that the command's outcome is unknown."""
         self._lost()
-
-
-class RoutedClient(InternalClient):
-    """An internal client whose command has keys, so a split waits until it has run."""

@@ -18,7 +18,7 @@ RECOUNT_SHARE: Final = 32  # of the budget: the least growth between two counts 
 
 def total_bytes(client: Session) -> int:
     """Return a client's `tot-mem`."""
-    return CONNECTION_BYTES + TLS_BYTES * client.is_tls + client.buffer_bytes()
+    return CONNECTION_BYTES + TLS_BYTES * client.socket.is_tls + client.buffer_bytes()
 
 
 class ClientMemory:
@@ -91,7 +91,7 @@ class ClientMemory:
                     break
                 client = self._clients[number]
                 is_sender = self._is_default and 2 * client.read_ahead_bytes() > sizes[number]
-                if not (client.no_evict or is_sender):
+                if not (client.details.no_evict or is_sender):
                     evicted.append((client, sizes[number]))
                     self._used_bytes -= sizes.pop(number)
         self._recount_above = max(limit, self._used_bytes + limit // RECOUNT_SHARE)
@@ -105,13 +105,17 @@ class ClientMemory:
 
         Input that the server chose to read is no reason, because TCP can slow its sender down.
         """
-        clients = [client for client in self._clients.values() if not client.is_aborted]
+        clients = [
+            client
+            for client in self._clients.values()
+            if not (client.closing and client.socket.is_lost)
+        ]
         held_bytes = self._used_bytes - sum([client.read_ahead_bytes() for client in clients])
         request_bytes = max([client.unfinished_bytes() for client in clients], default=0)
         return held_bytes > self.limit_bytes and not self._has_free(REQUEST_COPIES * request_bytes)
 
     def _size_of(self, client: Session) -> int:
-        if client.is_aborted:
+        if client.closing and client.socket.is_lost:
             return 0
         return client.buffer_bytes() if self._is_default else total_bytes(client)
 

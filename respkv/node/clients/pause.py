@@ -1,29 +1,36 @@
-"""CLIENT PAUSE: holds all commands, or only writes, until a deadline or CLIENT UNPAUSE."""
+"""A pause holds all commands, or only writes: for CLIENT PAUSE, or for the node's maintenance."""
 
 from collections.abc import Callable
+from functools import partial
+from typing import Final
 
 from respkv.commands.table import Command
 from respkv.node.clients.session import Session
 from respkv.node.runtime.loop import Loop, Timer
+from respkv.node.waiting.drain import Drain
+from respkv.node.waiting.inbox import Wait
+from respkv.node.waiting.reasons import Reason
+
+DRAIN_MS: Final = 10_000  # for CLIENT PAUSE to await the commands in flight,
+BROADCAST_DRAIN_MS: Final = 2_000  # and in replicated mode, where it must answer an RPC in time
+NOT_PAUSED: Final = (
+    b"TRYAGAIN no leader has confirmed the pause, so earlier writes may still be applied"
+)
 
 
 class Pause:
     """A node's pause state. As in Redis, a new pause never shortens or weakens the active one."""
 
     def __init__(
-        self,
-        loop: Loop,
-        now_ms: Callable[[], int],
-        changed: Callable[[], None],
-        grace_ms: Callable[[], int] | None = None,
+        self, reason: Reason, loop: Loop, now_ms: Callable[[], int], changed: Callable[[], None]
     ) -> None:
-        """With `grace_ms`, a closed client that has been held so long loses its commands."""
-        self._grace_ms = grace_ms
+        self.reason = reason
+        self._drains = 0  # that `after_drain` awaits; until then, time does not end the pause
         self.active = False
         self._all = False
         self._applies_to: Callable[[Session], bool] | None = None  # None: to all clients
         self._ends_ms = 0
-        self._waiting: dict[Session, int] = {}  # since when
+        self._waiting: dict[Session, Wait] = {}
         self._timer: Timer | None = None
         self._now_ms = now_ms
         self._loop = loop
@@ -48,41 +55,46 @@ class Pause:
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
-        self.drop_closed()
         waiting, self._waiting = self._waiting, {}
-        for client in waiting:
-            client.resume()
+        for wait in waiting.values():
+            wait.end()
 
-    def drop_closed(self) -> None:
-        """Discard the held commands of clients that have closed, as Redis does."""
-        if self._grace_ms is not None:
-            for client, since_ms in list(self._waiting.items()):
-                if self._now_ms() - since_ms >= self._grace_ms() and client.poll_closed():
-                    client.close_now()
+    def after_drain(self, drain: Drain, duration_ms: int, then: Callable[[bool], None]) -> None:
+        """Count a new pause's duration from the end of a drain; `then` gets whether that is done."""
+
+        def drained(is_done: bool) -> None:
+            self._drains -= 1
+            if self.active:
+                self.begin(self._now_ms() + duration_ms * is_done, self._all)
+            then(is_done)
+
+        self._drains += 1
+        drain.then(drained)
 
     def limit_to(self, applies_to: Callable[[Session], bool]) -> None:
         """End the pause for all other clients."""
         self._applies_to = applies_to
         for client in list(self._waiting):
             if not applies_to(client):
-                self.forget(client)
-                client.resume()
+                self._waiting.pop(client).end()
 
-    def forget(self, client: Session) -> None:
-        """Remove a disconnected client."""
-        self._waiting.pop(client, None)
-
-    def hold_if_paused(self, client: Session, command: Command, writes: bool) -> bool:
-        """Hold the client if the pause applies to its command, and return whether it does."""
+    def applies(self, client: Session, command: Command, writes: bool) -> bool:
+        """Return whether the pause holds a command of this client."""
         if not self.active or not (self._all or writes):
             return False
         if command.name == b"RESPKV.PROBE":  # a paused node must not look dead
             return False
-        if self._applies_to is not None and not self._applies_to(client):
-            return False
-        client.last_command = command.display_name
-        self._waiting[client] = self._now_ms()
-        return True
+        return self._applies_to is None or self._applies_to(client)
+
+    def hold(self, client: Session) -> Wait:
+        """Make a client wait until the pause ends."""
+        wait = self._waiting[client] = client.inbox.begin_wait(self.reason)
+        wait.clean_up = partial(self._forget, client, wait)
+        return wait
+
+    def _forget(self, client: Session, wait: Wait) -> None:
+        if self._waiting.get(client) is wait:
+            del self._waiting[client]
 
     def holds(self, client: Session) -> bool:
         """Return whether the pause holds this client."""
@@ -100,6 +112,8 @@ class Pause:
         self._timer = self._loop.call_later(seconds, self._time_up)
 
     def _time_up(self) -> None:
+        if self._drains:
+            return
         if self._now_ms() >= self._ends_ms:
             self.end()
         else:  # the clock was set back

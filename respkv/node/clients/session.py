@@ -1,26 +1,29 @@
-"""The session: a client as the rest of the node sees it. `Connection` implements its methods."""
+"""The session: a client as the rest of the node sees it.
+
+It is made of parts, each of which owns its state: the socket, the inbox, the login and the details.
+Replies and closing need the node, which imports this module, so `ClientSession` implements those.
+"""
 
 from collections import deque
 from collections.abc import Callable
-from typing import Final
 
-from respkv.acl.user import User
+from respkv.acl.user import DEFAULT, User
 from respkv.cluster.redirect import ClientEndpoint
 from respkv.commands.table import AS_USER, Command
-from respkv.config import BufferLimit
+from respkv.node.clients.client_socket import CLOSING, ClientSocket
+from respkv.node.clients.login import Login
 from respkv.node.clients.tracking_prefixes import ClientPrefixes
 from respkv.node.pubsub.broker import Subscriptions
+from respkv.node.runtime.loop import Timer
+from respkv.node.waiting.inbox import Inbox, ReadyList, Wait
+from respkv.node.waiting.reasons import Reason
 from respkv.replica.apply.transaction import Transaction
 from respkv.replica.client import BlockedCallHandle, Client
 from respkv.replica.principal import Principal
 from respkv.scripts.as_user import AsUser
-from respkv.wire.run import Argv, Run
+from respkv.wire.reply import Reply
+from respkv.wire.run import Argv
 from respkv.wire.streamed_reply import Encoded
-
-# Values of `Session.acl_state`: whether this node's ACL was current at the client's last input.
-UNKNOWN: Final = 0
-CURRENT: Final = 1
-UNSURE: Final = 2  # no leader could confirm the ACL
 
 
 class ClientTracking:
@@ -63,52 +66,60 @@ class AppliedTracking:
         self.pending: deque[tuple[int, ClientTracking | None, list[bytes]]] = deque()
 
 
-class Session(Client):
-    """The state of one client: identity, user, options, transaction and subscriptions."""
+class Details:
+    """What only a few commands or checks use of a client."""
 
-    def __init__(self, number: int, now: float) -> None:
-        super().__init__()
-        self.id = number
-        self.name = b""
+    def __init__(self, now: float) -> None:
         self.library = b""
         self.library_version = b""
+        self.capabilities = ""  # the letters of those that CLIENT CAPA has declared
         self.created = now
         self.last_input = now
         self.last_waited = now  # for a reply, or read a long one; only for `timeout`
-        self.last_command = ""
-        self.is_unix = False
-        self.is_tls = False
-        self.is_local = False
-        self.peer = ""
-        self.local = ""
-        self.closing = False
-        self.is_aborted = False  # its buffers are about to be freed
         self.no_evict = False
+        self.submitted_bytes = 0  # of large input, since the client was last found idle
+        self.blocked_timer: Timer | None = None  # of `Session.blocked`
         self.rdb_content = ""  # what REPLCONF has asked SYNC to send: "keys" or "functions"
         self.export: object = None  # the `KeyExport` that RESPKV.EXPORT has opened
-        self.no_touch = False
-        self.capabilities = ""  # the letters of those that CLIENT CAPA has declared
         self.streamed_commands: list[Argv] = []  # COMMANDLOG waits for the size of their replies
+        self.last_search: Argv | None = None  # if it may be run again
+        self.barrier_input = 0  # the last `input_serial` that waited for the messages in flight
+        # What the peers have answered for requests in the inbox, by the `id` of their arguments.
+        self.peer_replies: dict[int, list[Reply]] | None = None
+
+
+class Session(Client):
+    """The state of one client: identity, user, options, transaction and subscriptions."""
+
+    def __init__(self, number: int, now: float, ready: ReadyList) -> None:
+        super().__init__()
+        self.id = number
+        self.name = b""
+        self.socket = ClientSocket()
+        self.inbox = Inbox(ready)
+        self.login = Login()
+        self.details = Details(now)
+        self.last_command = ""
+        self.no_touch = False
+        self.permissions: User | None = None  # None: unrestricted
         self.transaction: Transaction | None = None  # the commands queued since MULTI
         self.tracking: ClientTracking | None = None
         self.applied_tracking: AppliedTracking | None = None  # None: off, and nothing is pending
         self.subscriptions: Subscriptions | None = None
         self.blocked: BlockedCallHandle | None = None  # the call that the client is blocked in
-        self.last_search: Argv | None = None  # if it may be run again
         self.monitors = False  # the client has sent MONITOR
-        self.user_name = b"default"
-        self.permissions: User | None = None  # None: unrestricted
-        self.limited_user = b""  # the user whose permissions limit its scripts; empty: no limit
-        self._as_user: dict[Command, Command] = {}  # the results of `as_user`
-        self.authenticated = False
-        self.password = b""  # hash of the password that the client authenticated with
-        self.login = 0  # sequence number of that login on this node
-        self.acl_state = UNKNOWN
-        # Its ACL change is pending, and is answered even if that deletes its user
-        self.changes_users = False
         # Replicated mode: the report with its last change of subscriptions, until all peers have it.
         self.awaited_report = 0
-        self.barrier_input = 0  # the last `input_serial` that waited for the messages in flight
+
+    @property
+    def closing(self) -> bool:
+        """Whether the server is closing the connection, so that no further request runs."""
+        return self.socket.state >= CLOSING
+
+    @property
+    def peer(self) -> str:
+        """The client's address and port."""
+        return self.socket.peer
 
     @property
     def host(self) -> str:
@@ -127,40 +138,49 @@ class Session(Client):
 
     def as_user(self, command: Command) -> Command:
         """Return the command, wrapped so that a script or a search runs with the client's permissions."""
-        if not (command.flags & AS_USER and self.limited_user):
+        if not (command.flags & AS_USER and self.login.limited_user):
             return command
-        wrapped = self._as_user.get(command)
+        wrapped = self.login.wrapped.get(command)
         if wrapped is None:
-            handler = AsUser(self.limited_user, command.handler)
-            wrapped = self._as_user[command] = command.with_handler(handler)
+            handler = AsUser(self.login.limited_user, command.handler)
+            wrapped = self.login.wrapped[command] = command.with_handler(handler)
         return wrapped
-
-    def passes_checks(self, command: Command, argvs: list[Argv]) -> bool:
-        """Return whether every call of a run is certain to pass the dispatcher's checks."""
-        raise NotImplementedError
 
     def authenticate(self) -> None:
         """Mark the client as authenticated."""
-        raise NotImplementedError
+        self.login.authenticated = self.inbox.parser.authenticated = True
 
     def switch_user(self, principal: Principal, user: User) -> None:
         """Run later commands as this user, with its permissions."""
-        raise NotImplementedError
+        login, name, may_do_all = self.login, principal.name, user.is_unrestricted
+        login.user_name, login.next_principal = name, principal
+        login.conditional_principal = Principal(name, principal.version, True)
+        if name != self.principal.name or principal.version < self.principal.version:
+            self.principal = principal
+        # Any user but `default` can be deleted at any time, so its commands are always checked.
+        self.permissions = None if may_do_all and name == DEFAULT else user
+        if self.permissions is None and self.principal.is_conditional:
+            self.principal = principal
+        login.prepared = None if self.permissions is None else user.prepared
+        login.limited_user = b"" if may_do_all else name
+        login.wrapped.clear()
 
     def set_tracking(self, state: ClientTracking | None) -> None:
         """Set the client's CLIENT TRACKING options. None turns tracking off."""
-        raise NotImplementedError
+        self.tracking = state
+        self.login.wrapped.clear()  # it has wrappers of the old options' commands
 
     def set_subscriptions(self, subscriptions: Subscriptions | None) -> None:
         """Enter subscriber mode, or leave it if `subscriptions` is None."""
-        raise NotImplementedError
+        self.subscriptions = subscriptions
+
+    @property
+    def is_resp2_subscriber(self) -> bool:
+        """Whether the client has subscribed over RESP2, and so may not send ordinary commands."""
+        return self.resp == 2 and self.subscriptions is not None
 
     def watched_keys(self) -> set[tuple[int, bytes]]:
         """Return the database and name of each key that the client watches."""
-        raise NotImplementedError
-
-    def input_bytes(self) -> int:
-        """Return the size of the input that is not parsed yet."""
         raise NotImplementedError
 
     def request_bytes(self) -> int:
@@ -183,45 +203,12 @@ class Session(Client):
         """Return the size of the command or transaction that the client is still sending."""
         return 0
 
-    def note_stall(self, began_ms: int, is_long: bool) -> None:
-        """Date the unread input to the start of a stall. A long one can make its writes late."""
-
-    # --- suspending requests -----------------------------------------------------------------
-
-    def wait(self) -> None:
-        """Suspend the client's next requests, and the handling of its EOF, until `resume`."""
-        raise NotImplementedError
-
-    def wait_with(self, argvs: list[Argv]) -> None:
-        """Suspend the connection, and run these requests first on `resume`."""
-        raise NotImplementedError
-
-    def call_when_answered(self, call: Callable[[], None]) -> None:
-        """Suspend the next requests until all earlier ones are answered, then invoke `call`."""
-        raise NotImplementedError
-
-    def block_when_answered(self, call: Callable[[], None]) -> None:
-        """Suspend the next requests, and invoke `call` once all earlier ones are answered.
-
-        `call` must arrange for `resume`. EOF is not deferred, so a disconnect is detected at once.
-        """
-        raise NotImplementedError
-
-    def resume(self) -> None:
-        """Run the suspended requests, until one of them suspends the connection again."""
-        raise NotImplementedError
-
-    def admit(self) -> None:
-        """Run the requests that wait in the admission queue."""
-        raise NotImplementedError
-
-    def end_prefetch(self) -> None:
-        """Run the requests that wait for cold records, if there are any."""
+    # --- waiting; see `waiting/inbox.py` -----------------------------------------------------
 
     @property
     def is_waiting(self) -> bool:
-        """Whether requests are suspended until `resume`."""
-        raise NotImplementedError
+        """Whether the inbox has a wait."""
+        return self.inbox.wait is not None
 
     @property
     def is_reported_blocked(self) -> bool:
@@ -229,10 +216,23 @@ class Session(Client):
 
         A blocking command that is not applied yet does not count: a push could still precede it.
         """
-        return False
+        wait = self.inbox.wait
+        is_held = wait is not None and wait.is_pending and wait.reason.is_reported_blocked
+        return is_held or self.blocked is not None
 
-    def requests_waiting(self) -> list[Run] | None:
-        """Return the requests that wait for `resume`, or None if none are suspended."""
+    def await_replies(self, reason: Reason) -> Wait:
+        """Begin a wait that ends once all of the client's commands in flight are answered."""
+        wait = self.inbox.begin_wait(reason)
+        if wait.is_pending:
+            self.when_answered(wait.end)
+        return wait
+
+    def when_answered(self, call: Callable[[], None]) -> None:
+        """Invoke `call` once no command is in flight. Only the holder of the wait may do this."""
+        raise NotImplementedError
+
+    def finish(self, wait: Wait, reply: Reply) -> None:
+        """Answer the command that began a wait, and end the wait, unless the client has closed."""
         raise NotImplementedError
 
     # --- output ------------------------------------------------------------------------------
@@ -257,28 +257,9 @@ class Session(Client):
         """Send one slice of the streamed reply. Return whether more can be sent at once."""
         raise NotImplementedError
 
-    def fd(self) -> int:
-        """Return the socket's file descriptor, or -1 if it is closed."""
-        raise NotImplementedError
-
-    @property
-    def output_limit(self) -> BufferLimit:
-        """The client-output-buffer-limit of this client's class: normal or pubsub."""
-        raise NotImplementedError
-
     def output_bytes(self) -> int:
         """Return the size of the unsent output. A streamed reply's share is an estimate."""
         raise NotImplementedError
-
-    def check_output(self) -> None:
-        """Close the client if its output buffer exceeds client-output-buffer-limit."""
-        raise NotImplementedError
-
-    def check_reader(self) -> None:
-        """Note whether a slow reader has advanced. Called once a second.
-
-        If it has not, its paced requests run until client-output-buffer-limit closes it.
-        """
 
     # --- closing -----------------------------------------------------------------------------
 
@@ -294,10 +275,6 @@ class Session(Client):
     def close_now(self) -> None:
         """Send the replies that are ready, then close."""
         raise NotImplementedError
-
-    def end_output(self) -> None:
-        """Send the replies that are ready and then EOF, and discard input until `close_now`."""
-        self.close_now()
 
     def abort(self) -> None:
         """Close at once, and discard unsent output."""

@@ -5,6 +5,7 @@ from typing import Final
 
 from respkv.node.clients.session import Session
 from respkv.node.runtime.node_runtime import NodeRuntime
+from respkv.node.waiting import reasons
 from respkv.replica.outages import STALL_MS
 from respkv.replica.replica import Replica
 from respkv.steps import Waits
@@ -53,26 +54,31 @@ class Stalls:
                 replica.outages.add(frozen_from_ms, now_ms)
         is_long = now_ms - before_ms >= min(runtime.delayed_ms, runtime.late_ms)
         for client in self._clients.values():
-            client.note_stall(before_ms, is_long)
+            client.socket.note_stall(before_ms, is_long)
         if is_long:
             runtime.run_waits(self._accepting(before_ms))
 
-    def reading_ahead(self, client: Session, end: Callable[[], None]) -> Waits:
-        """Call `end` once a suspended client's input has ceased, or the client has closed.
+    def reading_ahead(self, client: Session) -> Waits:
+        """Let a client's requests wait until its input has ceased, or it has closed.
 
         If its socket was full, more old input and then its close may still be on the client's side.
         """
+        wait = client.inbox.begin_wait(reasons.READ_AHEAD)
         self._readers += 1
         for _ in range(READ_AHEAD_POLLS_MAX):
-            before = client.input_bytes()
+            before = client.inbox.unparsed_bytes()
             yield READ_AHEAD_POLL_SECONDS
             yield 0  # timers may run before the sockets are read
-            if client.input_bytes() - before < FULL_SOCKET_BYTES_MIN or client.poll_closed():
+            if (
+                client.inbox.unparsed_bytes() - before < FULL_SOCKET_BYTES_MIN
+                or client.poll_closed()
+            ):
                 break
         self._readers -= 1
         if not self._readers:
             self._read_ahead_bytes = 0
-        end()
+        client.socket.check_unread()
+        wait.end()
 
     def count_read_ahead(self, size: int) -> bool:
         """Count input that was read ahead, and return whether there is room for more."""

@@ -9,6 +9,8 @@ from respkv.commands.common.blocking import UNBLOCKED
 from respkv.errors import CommandError, Unblocked
 from respkv.node.clients.session import Session
 from respkv.node.runtime.loop import Loop, Timer
+from respkv.node.waiting import reasons
+from respkv.node.waiting.inbox import Wait
 from respkv.wire.reply import Reply
 
 Progress = Callable[[], tuple[Reply, bool]]  # returns the reply so far, and whether it is final
@@ -58,10 +60,6 @@ class ReplicationWaits:
     def __len__(self) -> int:
         return len(self._calls)
 
-    def has(self, client: Session) -> bool:
-        """Return whether a client is blocked in WAIT or WAITAOF."""
-        return client in self._calls
-
     def doubt_writes(self, partition: int, index: int) -> None:
         """Never confirm the writes after `index` so far: other entries may take their indexes."""
         for client in self._clients.values():
@@ -105,27 +103,23 @@ class ReplicationWaits:
         self._answer(client, reply)
         return True
 
-    def begin(self, client: Session, wanted: int, timeout_ms: int) -> None:
-        """Reply once `wanted` peers have acknowledged, or after `timeout_ms` (0: no timeout).
-
-        The timeout starts once all earlier commands are answered, which is when Redis runs WAIT.
-        """
-        progress = partial(self._acknowledged, client, wanted)
-        client.block_when_answered(lambda: self.block(client, progress, timeout_ms))
+    def begin(self, client: Session, wanted: int, timeout_ms: int) -> Wait:
+        """Reply once `wanted` peers have acknowledged, or after `timeout_ms` (0: no timeout)."""
+        return self.block(client, partial(self._acknowledged, client, wanted), timeout_ms)
 
     def _acknowledged(self, client: Session, wanted: int) -> tuple[Reply, bool]:
         count, may_grow = self.count_acks(client)
         return count, count >= wanted or not may_grow
 
-    def block(self, client: Session, progress: Progress, timeout_ms: int) -> None:
-        """Reply to a suspended client once its progress is final, or after the timeout."""
-        if client.closing:
-            return
+    def block(self, client: Session, progress: Progress, timeout_ms: int) -> Wait:
+        """Reply to a client once its progress is final, or after the timeout."""
+        wait = client.inbox.begin_wait(reasons.REPLICATION)
         call = self._calls[client] = _WaitCall(partial(self._checked, client, progress))
         if not self._answer_if_done(client, call) and timeout_ms:
             call.timer = self._loop.call_later(
                 timeout_ms / 1000, lambda: self._answer(client, call.progress()[0])
             )
+        return wait
 
     def poll(self) -> None:
         """Answer the clients whose writes have enough acknowledgements."""
@@ -156,4 +150,4 @@ class ReplicationWaits:
     def _answer(self, client: Session, reply: Reply) -> None:
         self._remove_call(client)
         self._answer_now(client, reply)
-        self._loop.call_soon(client.resume)
+        client.inbox.end_wait(reasons.REPLICATION)

@@ -9,11 +9,11 @@ from respkv.cluster.topology import Topology, refusal
 from respkv.errors import CommandError
 from respkv.keyspace.slots import Layout
 from respkv.keyspace.snapshots.split import split_obstacle
-from respkv.node.clients.session import Session
 from respkv.node.multiraft.node_rpc import Answered
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
 from respkv.node.replicated.cross_slot import CrossSlotCounts
+from respkv.node.waiting.drain import PENDING, Drain
 from respkv.replica.core.base import internal_command
 from respkv.semantics import SPLIT_SEMANTICS
 from respkv.wire.reply import OK
@@ -139,10 +139,10 @@ class Sharding:
             self._end(refusal(NO_QUORUM))
             return
         self._began_ms, self._serial = runtime.monotonic_ms(), 0
-        self._node.sharding_pause.begin(runtime.now_ms() + TIMEOUT_MS, everything=True)
-        self._poll()
+        self._node.sharding_pause.begin(self._began_ms + TIMEOUT_MS, everything=True)
+        self._poll(self._node.drain(DRAIN_MS))
 
-    def _poll(self) -> None:
+    def _poll(self, drain: Drain) -> None:
         node, replica = self._node, self._node.replica
         waited_ms = node.runtime.monotonic_ms() - self._began_ms
         if node.in_cluster_mode:
@@ -152,11 +152,11 @@ class Sharding:
         elif 0 < self._serial <= replica.proposals.done_serial:
             self._end(refusal(self._obstacle() or "the leader was busy: try again"))
         else:
-            is_drained = not any([isinstance(each, Session) for each in replica.waiting_clients()])
-            if not self._serial and (is_drained or waited_ms > DRAIN_MS):
+            # After a timeout, the commands that are behind the entry are redirected.
+            if not self._serial and drain.poll() != PENDING:
                 command, term = internal_command(b"RESPKV.SPLIT"), b"%d" % replica.leading_term
                 self._serial = replica.log_fence(command, SHARD, term)
-            node.call_later(POLL_SECONDS, self._poll)
+            node.call_later(POLL_SECONDS, lambda: self._poll(drain))
 
     def _end(self, reply: str | CommandError) -> None:
         requests, self._requests = self._requests, []

@@ -17,7 +17,9 @@ from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import (
     ACL_CATEGORIES,
     ADMIN,
+    AFTER_REPLIES,
     CONNECTION,
+    DIVIDES,
     INDEXED,
     LOADING,
     NOSCRIPT,
@@ -32,9 +34,9 @@ from respkv.node.acl.access_control import EMPTY_FILE
 from respkv.node.acl.acl_log import REASONS, AclLogEntry
 from respkv.node.acl.files import read_acl_file
 from respkv.node.clients.internal_client import InternalClient
-from respkv.node.frontend.connection import Connection
-from respkv.node.frontend.dispatch import LATER
+from respkv.node.frontend.client_session import ClientSession
 from respkv.node.host.config_file import write_atomically
+from respkv.node.waiting import reasons
 from respkv.wire.reply import OK, Reply, SetReply
 from respkv.wire.run import Argv
 
@@ -62,7 +64,7 @@ container("ACL", group="server")
 
 
 @command(name="ACL|CAT", arity=-2, flags=_ALWAYS, group="server")
-def cat(session: Connection, argv: Argv) -> Reply:
+def cat(session: ClientSession, argv: Argv) -> Reply:
     _check_length(argv, 3)
     if len(argv) == 2:
         return [category.encode() for category in ACL_CATEGORIES]
@@ -77,7 +79,7 @@ def _check_length(argv: Argv, longest: int) -> None:
         raise BadSubcommand(b"ACL", argv[1])
 
 
-def _change(session: Connection, argv: Argv, finish: Callable[[], Reply]) -> Reply:
+def _change(session: ClientSession, argv: Argv, finish: Callable[[], Reply]) -> Reply:
     """Commit an ACL change; reply with the result of `finish` once reachable nodes enforce it."""
     node = session.node
     if node.loading:
@@ -96,7 +98,7 @@ def _change(session: Connection, argv: Argv, finish: Callable[[], Reply]) -> Rep
 
     def submit() -> None:
         if session.id in node.clients:  # otherwise the client's own user may be gone by now
-            session.changes_users = True
+            session.login.changes_users = True
             node.change_users(argv, InternalClient(0, answered, session.close_unknown))
 
     def answered(done: Reply) -> None:
@@ -108,17 +110,17 @@ def _change(session: Connection, argv: Argv, finish: Callable[[], Reply]) -> Rep
 
     def end(reply: Reply) -> None:
         node.router.answer(session, reply)
-        session.changes_users = False
-        is_replaced = is_load and reply is OK and session.user_name != DEFAULT
+        session.login.changes_users = False
+        is_replaced = is_load and reply is OK and session.login.user_name != DEFAULT
         stays = node.users.may_stay(session) and not is_replaced
-        node.call_soon(session.resume if stays else session.quit)
+        node.call_soon(wait.end if stays else session.quit)
 
-    session.wait()
+    wait = session.inbox.begin_wait(reasons.COMMAND)
     refresh_all(False, submit)  # nodes also learn which logins precede a password change
-    return LATER
+    return wait
 
 
-def save_users(session: Connection, lines: list[bytes], write: Callable[[], Reply]) -> Reply:
+def save_users(session: ClientSession, lines: list[bytes], write: Callable[[], Reply]) -> Reply:
     """Log the digest of `lines`, then have `write` save them to the node's file.
 
     Because of the logged digest, the next start does not mistake the file for an operator's edit.
@@ -134,8 +136,8 @@ def save_users(session: Connection, lines: list[bytes], write: Callable[[], Repl
     return _change(session, [b"RESPKV.SAVEUSERS", digest], finish)
 
 
-@command(name="ACL|DELUSER", arity=-3, flags=_ADMIN, group="server")
-def deluser(session: Connection, argv: Argv) -> Reply:
+@command(name="ACL|DELUSER", arity=-3, flags=_ADMIN | AFTER_REPLIES, group="server")
+def deluser(session: ClientSession, argv: Argv) -> Reply:
     names = dict.fromkeys(argv[2:])
     if DEFAULT in names:
         raise CommandError(b"ERR The 'default' user cannot be removed")
@@ -143,8 +145,8 @@ def deluser(session: Connection, argv: Argv) -> Reply:
     return _change(session, [b"RESPKV.DELUSER", *names], lambda: len(known))
 
 
-@command(name="ACL|SETUSER", arity=-3, flags=_ADMIN, group="server")
-def setuser(session: Connection, argv: Argv) -> Reply:
+@command(name="ACL|SETUSER", arity=-3, flags=_ADMIN | AFTER_REPLIES, group="server")
+def setuser(session: ClientSession, argv: Argv) -> Reply:
     name = argv[2]
     if not name:  # the empty name denotes the unrestricted internal principal
         raise CommandError(b"ERR the username must not be empty")
@@ -159,7 +161,7 @@ def setuser(session: Connection, argv: Argv) -> Reply:
 
 
 @command(name="ACL|DRYRUN", arity=-4, flags=_ADMIN, group="server")
-def dryrun(session: Connection, argv: Argv) -> Reply:
+def dryrun(session: ClientSession, argv: Argv) -> Reply:
     user = session.node.users.find(argv[2])
     if user is None:
         raise CommandError(b"ERR User '%b' not found" % quoted(argv[2]))
@@ -176,7 +178,7 @@ def dryrun(session: Connection, argv: Argv) -> Reply:
 
 
 @command(name="ACL|GENPASS", arity=-2, flags=_ALWAYS, group="server")
-def genpass(session: Connection, argv: Argv) -> Reply:
+def genpass(session: ClientSession, argv: Argv) -> Reply:
     _check_length(argv, 3)
     bits = parse_int64(argv[2]) if len(argv) == 3 else 256
     if not 0 < bits <= 4096:
@@ -189,7 +191,7 @@ def genpass(session: Connection, argv: Argv) -> Reply:
 
 
 @command(name="ACL|GETUSER", arity=3, flags=_ADMIN, group="server")
-def getuser(session: Connection, argv: Argv) -> Reply:
+def getuser(session: ClientSession, argv: Argv) -> Reply:
     user = session.node.users.find(argv[2])
     if user is None:
         return None
@@ -210,13 +212,13 @@ def _rules(selector: Selector) -> dict[bytes, Reply]:
 
 
 @command(name="ACL|LIST", arity=2, flags=_ADMIN, group="server")
-def acl_list(session: Connection, argv: Argv) -> Reply:
+def acl_list(session: ClientSession, argv: Argv) -> Reply:
     users = session.node.users
     return list(users.lines(users.names()))
 
 
-@command(name="ACL|LOAD", arity=2, flags=_ADMIN, group="server")
-def load(session: Connection, argv: Argv) -> Reply:
+@command(name="ACL|LOAD", arity=2, flags=_ADMIN | AFTER_REPLIES, group="server")
+def load(session: ClientSession, argv: Argv) -> Reply:
     config = session.node.config
     if not config["aclfile"]:
         raise CommandError(_NO_FILE)
@@ -238,8 +240,8 @@ def load(session: Connection, argv: Argv) -> Reply:
     return _change(session, load_command(file, ORDERED, session.node.semantics_in_use()), finish)
 
 
-@command(name="ACL|SAVE", arity=2, flags=_ADMIN, group="server")
-def save(session: Connection, argv: Argv) -> Reply:
+@command(name="ACL|SAVE", arity=2, flags=_ADMIN | DIVIDES, group="server")
+def save(session: ClientSession, argv: Argv) -> Reply:
     config, users = session.node.config, session.node.users
     if not config["aclfile"]:
         raise CommandError(_NO_FILE)
@@ -257,7 +259,7 @@ def save(session: Connection, argv: Argv) -> Reply:
 
 
 @command(name="ACL|LOG", arity=-2, flags=_ADMIN, group="server")
-def log(session: Connection, argv: Argv) -> Reply:
+def log(session: ClientSession, argv: Argv) -> Reply:
     _check_length(argv, 3)
     users = session.node.users
     if len(argv) == 3 and argv[2].upper() == b"RESET":
@@ -284,13 +286,13 @@ def _log_entry_reply(entry: AclLogEntry, now_ms: int) -> Reply:
 
 
 @command(name="ACL|USERS", arity=2, flags=_ADMIN, group="server")
-def users(session: Connection, argv: Argv) -> Reply:
+def users(session: ClientSession, argv: Argv) -> Reply:
     return list(session.node.users.names())
 
 
 @command(name="ACL|WHOAMI", arity=2, flags=_ALWAYS, group="server")
-def whoami(session: Connection, argv: Argv) -> Reply:
-    return session.user_name
+def whoami(session: ClientSession, argv: Argv) -> Reply:
+    return session.login.user_name
 
 
 declare_help("ACL", group="server", flags=CONNECTION)

@@ -11,6 +11,7 @@ from respkv.commands.table import (
     ADMIN,
     ALLOW_BUSY,
     CONNECTION,
+    DIVIDES,
     INTERNAL,
     LOADING,
     NO_ASYNC_LOADING,
@@ -33,9 +34,10 @@ from respkv.node.backup.key_export import KeyExport
 from respkv.node.backup.service import REPLY_BYTES
 from respkv.node.clients.internal_client import InternalClient
 from respkv.node.commands.cluster_replies import nodes_text
-from respkv.node.frontend.connection import Connection
-from respkv.node.frontend.dispatch import LATER, LATER_UNTIMED
+from respkv.node.frontend.client_session import ClientSession
+from respkv.node.frontend.dispatch import NO_REPLY
 from respkv.node.rdb_transfer import USE_EXPORT, send_rdb
+from respkv.node.waiting import reasons
 from respkv.replica.apply.transaction import DeferredReply
 from respkv.replica.replica import Replica
 from respkv.wire.reply import OK, Reply
@@ -62,26 +64,26 @@ _SYNC_FLAGS: Final = CONNECTION | ADMIN | NOSCRIPT | NO_ASYNC_LOADING | NO_MULTI
 @command(
     arity=-1, flags=CONNECTION | ADMIN | NOSCRIPT | LOADING | STALE | ALLOW_BUSY, group="server"
 )
-def replconf(session: Connection, argv: Argv) -> Reply:
+def replconf(session: ClientSession, argv: Argv) -> Reply:
     """Accept the options of `redis-cli --rdb` and `--functions-rdb`."""
     if len(argv) % 2 == 0:
         raise BadSyntax
     words = [word.lower() for word in argv]
     for option in zip(words[1::2], words[2::2], strict=True):
         if option == (b"rdb-only", b"1"):
-            session.rdb_content = session.rdb_content or "keys"
+            session.details.rdb_content = session.details.rdb_content or "keys"
         elif option == (b"rdb-filter-only", b"functions"):
-            session.rdb_content = "functions"
+            session.details.rdb_content = "functions"
         elif option[0] not in (b"capa", b"version"):
             raise CommandError(_NO_REPLICAS)
     return OK
 
 
-@command(arity=1, flags=_SYNC_FLAGS, group="server")
-def sync(session: Connection, argv: Argv) -> Any:
+@command(arity=1, flags=_SYNC_FLAGS | DIVIDES, group="server")
+def sync(session: ClientSession, argv: Argv) -> Any:
     """Send an RDB file to a client that has asked for no replication stream."""
     node = session.node
-    if not session.rdb_content:
+    if not session.details.rdb_content:
         raise CommandError(_NO_REPLICAS)
     if node.in_cluster_mode:
         raise CommandError(USE_EXPORT)
@@ -89,18 +91,17 @@ def sync(session: Connection, argv: Argv) -> Any:
     if node.backups.is_sending_rdb:
         raise CommandError(b"TRYAGAIN another client is receiving an RDB file")
     node.backups.is_sending_rdb = True
-    session.wait()
     node.process.spawn(send_rdb(session))
-    return LATER
+    return session.inbox.begin_wait(reasons.COMMAND)
 
 
 @command(arity=-3, flags=_SYNC_FLAGS, group="server")
-def psync(session: Connection, argv: Argv) -> Reply:
+def psync(session: ClientSession, argv: Argv) -> Reply:
     """Refuse PSYNC: the log is not a replication stream; see `respkv/migration/DESIGN.md`."""
     raise CommandError(_NO_REPLICAS)
 
 
-def _check_reads_all_keys(session: Connection) -> None:
+def _check_reads_all_keys(session: ClientSession) -> None:
     user = session.permissions
     if user and not any([each.reads_all_keys() for each in (user.root, *user.selectors)]):
         raise CommandError(_NEEDS_ALL_KEYS)
@@ -108,28 +109,28 @@ def _check_reads_all_keys(session: Connection) -> None:
 
 @command(name="RESPKV.EXPORT", arity=-2, flags=_FLAGS, group="server", keys=(1, 1, 1),
          access="RO access")  # fmt: skip
-def export(session: Connection, argv: Argv) -> Any:
+def export(session: ClientSession, argv: Argv) -> Any:
     """With `key name`, open a view; with `key`, read on. See `respkv/migration/DESIGN.md`."""
     _check_reads_all_keys(session)
     if len(argv) > 3:
         raise BadSyntax
-    opened, session.export = session.export, None
+    opened, session.details.export = session.details.export, None
     if len(argv) == 3:
         read = TABLE[b"RESPKV.EXPORT"].with_handler(partial(_open_export, session))
         read.flags = READONLY | INTERNAL
         session.node.router.submit_read(session, read, [argv])
-        return LATER_UNTIMED
+        return NO_REPLY
     if not isinstance(opened, KeyExport):
         raise CommandError(b"TRYAGAIN this connection has no open export")
     try:
         part = opened.next_part()
     except OSError as error:
         raise _failure(error) from None
-    session.export = opened if part else None
+    session.details.export = opened if part else None
     return part
 
 
-def _open_export(session: Connection, keyspace: Keyspace, argv: Argv) -> Reply:
+def _open_export(session: ClientSession, keyspace: Keyspace, argv: Argv) -> Reply:
     """Reply with the type, the length or -1 if fields may expire, and the deadline or 0."""
     value = keyspace.peek(argv[1])
     if not isinstance(value, Collection | Stream):
@@ -143,7 +144,7 @@ def _open_export(session: Connection, keyspace: Keyspace, argv: Argv) -> Reply:
     ]
 
     def adopt() -> Reply:
-        session.export = opened
+        session.details.export = opened
         _close_when_unused(session, weakref.ref(opened))
         return reply
 
@@ -151,19 +152,19 @@ def _open_export(session: Connection, keyspace: Keyspace, argv: Argv) -> Reply:
     return adopt() if keyspace.context.effects is None else DeferredReply(adopt)
 
 
-def _close_when_unused(session: Connection, reference: Callable[[], KeyExport | None]) -> None:
+def _close_when_unused(session: ClientSession, reference: Callable[[], KeyExport | None]) -> None:
     opened = reference()
-    if opened is None or opened is not session.export:
+    if opened is None or opened is not session.details.export:
         return
     opened.idle_seconds += 1
     if session.id in session.node.clients and opened.idle_seconds <= VIEW_IDLE_SECONDS_MAX:
         session.node.call_later(1.0, partial(_close_when_unused, session, reference))
     else:
-        session.export = None
+        session.details.export = None
 
 
-@command(name="RESPKV.BACKUP", arity=-2, flags=_FLAGS, group="server")
-def backup(session: Connection, argv: Argv) -> Any:
+@command(name="RESPKV.BACKUP", arity=-2, flags=_FLAGS | DIVIDES, group="server")
+def backup(session: ClientSession, argv: Argv) -> Any:
     """Run a subcommand: STATUS, BASE, SNAPSHOT, ENTRIES, HOLD, STORED or RELEASE."""
     _check_reads_all_keys(session)
     handler = _SUBCOMMANDS.get(argv[1].upper())
@@ -186,15 +187,16 @@ def _numbers(words: Argv, count: int) -> list[int]:
     return numbers
 
 
-def _status(session: Connection, words: Argv) -> Any:
+def _status(session: ClientSession, words: Argv) -> Any:
     """STATUS [SPLITS]: describe the deployment and the local replicas, as JSON."""
     if [word.upper() for word in words] not in ([], [b"SPLITS"]):
         raise BadSyntax
-    StatusRequest(session, _deployment_ids(session), bool(words)).start()
-    return LATER
+    request = StatusRequest(session, _deployment_ids(session), bool(words))
+    request.start()
+    return request.wait
 
 
-def _deployment_ids(session: Connection) -> list[str]:
+def _deployment_ids(session: ClientSession) -> list[str]:
     """Return the deployment's ids; a server that has grown into a cluster has two."""
     cluster, backups = session.node.coordinator, session.node.backups
     if cluster is None:
@@ -209,7 +211,7 @@ class StatusRequest:
     `complete_ms` is the log time of that arrival.
     """
 
-    def __init__(self, session: Connection, ids: list[str], knows_splits: bool) -> None:
+    def __init__(self, session: ClientSession, ids: list[str], knows_splits: bool) -> None:
         self._knows_splits = knows_splits
         self._session = session
         self._ids = ids
@@ -217,11 +219,11 @@ class StatusRequest:
         self._confirmed: dict[int, dict[str, int]] = {}  # by partition
         self._unanswered: set[int] = set()
         self._has_replied = False
+        self.wait = session.inbox.begin_wait(reasons.COMMAND)
 
     def start(self) -> None:
-        """Suspend the client, and submit the reads."""
+        """Submit the reads."""
         node = self._session.node
-        self._session.wait()
         able = [
             replica
             for replica in node.replicas()
@@ -280,7 +282,7 @@ class StatusRequest:
             node.router.answer(session, json.dumps(status).encode())
         else:
             node.router.answer(session, CommandError(_OLD_TOOL))
-        node.call_soon(session.resume)
+        self.wait.end()
 
     def _describe(self, replica: Replica) -> dict[str, int]:
         return {
@@ -292,13 +294,13 @@ class StatusRequest:
         }
 
 
-def _base(session: Connection, words: Argv) -> Reply:
+def _base(session: ClientSession, words: Argv) -> Reply:
     """BASE name partition: choose the state that a backup downloads; see `begin_base`."""
     (partition,) = _numbers(words[1:], 1)
     return [*session.node.backups.begin_base(partition, words[0].decode(errors="replace"))]
 
 
-def _snapshot(session: Connection, words: Argv) -> Any:
+def _snapshot(session: ClientSession, words: Argv) -> Any:
     """SNAPSHOT partition index offset: a piece of a snapshot file, or nil if the state is gone."""
     partition, index, offset = _numbers(words, 3)
     node = session.node
@@ -320,16 +322,15 @@ def _snapshot(session: Connection, words: Argv) -> Any:
                 reply = transfer.read_at(offset, REPLY_BYTES)
             except OSError as error:
                 reply = _failure(error)
-        node.router.answer(session, reply)
-        node.call_soon(session.resume)
+        session.finish(wait, reply)
 
-    session.wait()
+    wait = session.inbox.begin_wait(reasons.COMMAND)
     transfer.when_exported[request] = answer
     node.call_later(EXPORT_SECONDS, answer)
-    return LATER
+    return wait
 
 
-def _entries(session: Connection, words: Argv) -> Reply:
+def _entries(session: ClientSession, words: Argv) -> Reply:
     """ENTRIES partition index: a block with the next entries, or nil if they are gone."""
     partition, index = _numbers(words, 2)
     backups = session.node.backups
@@ -339,7 +340,7 @@ def _entries(session: Connection, words: Argv) -> Reply:
     return backups.block_after(replica, index)
 
 
-def _hold(session: Connection, words: Argv) -> Reply:
+def _hold(session: ClientSession, words: Argv) -> Reply:
     """HOLD name seconds [partition index ...]: keep the entries after these indexes."""
     if not words or len(words) % 2:
         raise BadSyntax
@@ -351,7 +352,7 @@ def _hold(session: Connection, words: Argv) -> Reply:
     return OK
 
 
-def _stored(session: Connection, words: Argv) -> Reply:
+def _stored(session: ClientSession, words: Argv) -> Reply:
     """STORED time is-following gap-time: a backup is complete up to this Unix time, in ms."""
     time_ms, is_following, gap_ms = _numbers(words, 3)
     state = session.node.backups.state
@@ -361,14 +362,14 @@ def _stored(session: Connection, words: Argv) -> Reply:
     return OK
 
 
-def _release(session: Connection, words: Argv) -> Reply:
+def _release(session: ClientSession, words: Argv) -> Reply:
     """RELEASE: drop all holds, and forget the times of backups."""
     _numbers(words, 0)
     session.node.backups.release()
     return OK
 
 
-_SUBCOMMANDS: Final[dict[bytes, Callable[[Connection, Argv], Any]]] = {
+_SUBCOMMANDS: Final[dict[bytes, Callable[[ClientSession, Argv], Any]]] = {
     b"STATUS": _status,
     b"BASE": _base,
     b"SNAPSHOT": _snapshot,

@@ -7,7 +7,7 @@ from respkv.errors import CommandError, NeedsUpgrade
 from respkv.node.clients.client_filters import ClientFilters
 from respkv.node.clients.client_info import describe
 from respkv.node.clients.session import Session
-from respkv.node.frontend.connection import Connection
+from respkv.node.frontend.client_session import ClientSession
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
@@ -16,13 +16,13 @@ _ALWAYS: Final = CONNECTION | NOSCRIPT | LOADING | STALE
 
 
 @command(name="CLIENT|INFO", arity=2, flags=_ALWAYS, group="connection", tips=VARIES)
-def client_info(session: Connection, argv: Argv) -> Reply:
+def client_info(session: ClientSession, argv: Argv) -> Reply:
     """Describe this connection in one line."""
     return Verbatim((describe(session, session.node.turn_time) + "\n").encode())
 
 
 @command(name="CLIENT|LIST", arity=-2, flags=_ALWAYS | ADMIN, group="connection", tips=VARIES)
-def client_list(session: Connection, argv: Argv) -> Reply:
+def client_list(session: ClientSession, argv: Argv) -> Reply:
     """Describe each matching connection in one line."""
     chosen = _matching(session, argv)
     return Verbatim(
@@ -30,7 +30,7 @@ def client_list(session: Connection, argv: Argv) -> Reply:
     )
 
 
-def _matching(session: Connection, argv: Argv) -> list[Session]:
+def _matching(session: ClientSession, argv: Argv) -> list[Session]:
     node = session.node
     filters = ClientFilters(argv, node.turn_time, node.config["databases"], node.users.names())
     # A peer of the previous release would reject them, and its clients would be left out.
@@ -40,7 +40,7 @@ def _matching(session: Connection, argv: Argv) -> list[Session]:
 
 
 @command(name="CLIENT|KILL", arity=-3, flags=_ALWAYS | ADMIN, group="connection")
-def client_kill(session: Connection, argv: Argv) -> Reply:
+def client_kill(session: ClientSession, argv: Argv) -> Reply:
     """Close connections, by address or by filters."""
     if len(argv) == 3:
         found = [c for c in session.node.clients.values() if c.peer.encode() == argv[2]]
@@ -54,7 +54,7 @@ def client_kill(session: Connection, argv: Argv) -> Reply:
     return len(chosen)
 
 
-def _close(client: Session, caller: Connection) -> None:
+def _close(client: Session, caller: ClientSession) -> None:
     if client is caller:
         client.node.call_soon(client.quit)  # after its own reply
     else:

@@ -8,6 +8,7 @@ from respkv.commands.generic.scan import needs_steps
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import (
     ADMIN,
+    AFTER_REPLIES,
     CONNECTION,
     FAST,
     LOADING,
@@ -23,7 +24,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import SLOTS, slot_of
 from respkv.node.cluster_service import ClusterService
 from respkv.node.commands import cluster_replies as replies
-from respkv.node.frontend.connection import Connection
+from respkv.node.frontend.client_session import ClientSession
 from respkv.node.routing.router import ClusterRouter
 from respkv.node.stats.slot_stats import count_keys_in_slot, keys_in_slot, slot_stats
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
@@ -36,7 +37,7 @@ _ADMIN: Final = CONNECTION | STALE | ADMIN
 _CHANGES: Final = _ADMIN | NO_ASYNC_LOADING
 
 
-def cluster_of(session: Connection) -> ClusterService:
+def cluster_of(session: ClientSession) -> ClusterService:
     """Return the node's cluster service.
 
     Raises:
@@ -48,7 +49,7 @@ def cluster_of(session: Connection) -> ClusterService:
     return cluster
 
 
-def _reported_cluster(session: Connection) -> ClusterService:
+def _reported_cluster(session: ClientSession) -> ClusterService:
     """Like `cluster_of`, for what cluster clients need: replicated mode shows itself as one shard."""
     node = session.node
     if (
@@ -60,7 +61,7 @@ def _reported_cluster(session: Connection) -> ClusterService:
     return cluster_of(session)
 
 
-def _only_master(session: Connection, cluster: ClusterService) -> int:
+def _only_master(session: ClientSession, cluster: ClusterService) -> int:
     """Return the leader in replicated mode, and 0 in cluster mode."""
     return 0 if session.node.in_cluster_mode else cluster.view.shown[0]
 
@@ -71,19 +72,19 @@ container("CLUSTER", flags=CONNECTION, group="cluster")
 # --- cluster state -------------------------------------------------------------------------------
 
 
-def _map_for(session: Connection, argv: Argv) -> ClusterService:
+def _map_for(session: ClientSession, argv: Argv) -> ClusterService:
     """Return the cluster service, and record that the client is fetching the slot map."""
     cluster = _reported_cluster(session)
     router = session.node.router
-    if isinstance(router, ClusterRouter) and isinstance(session, Connection):  # not a script
+    if isinstance(router, ClusterRouter) and isinstance(session, ClientSession):  # not a script
         router.record_slot_map(session, argv[1].upper())
-    elif isinstance(session, Connection):
+    elif isinstance(session, ClientSession):
         session.node.library_warnings.record_slot_map(session)
     return cluster
 
 
 @command(name="CLUSTER|SLOTS", arity=2, flags=_QUERY, group="cluster", tips=VARIES)
-def cluster_slots(session: Connection, argv: Argv) -> Reply:
+def cluster_slots(session: ClientSession, argv: Argv) -> Reply:
     """Return each slot range and its master."""
     cluster = _map_for(session, argv)
     followers: bool = session.node.config["cluster-announce-replicas"]
@@ -97,7 +98,7 @@ def cluster_slots(session: Connection, argv: Argv) -> Reply:
 
 
 @command(name="CLUSTER|SHARDS", arity=2, flags=_QUERY, group="cluster", tips=VARIES)
-def cluster_shards(session: Connection, argv: Argv) -> Reply:
+def cluster_shards(session: ClientSession, argv: Argv) -> Reply:
     """Return one shard per node, with the slot ranges that the node leads."""
     cluster = _map_for(session, argv)
     master = _only_master(session, cluster)
@@ -105,7 +106,7 @@ def cluster_shards(session: Connection, argv: Argv) -> Reply:
 
 
 @command(name="CLUSTER|NODES", arity=2, flags=_QUERY, group="cluster", tips=VARIES)
-def cluster_nodes(session: Connection, argv: Argv) -> Reply:
+def cluster_nodes(session: ClientSession, argv: Argv) -> Reply:
     """Describe each node in one line."""
     if session.node.config["report-cluster"] != "nodes":
         cluster_of(session)  # some plain clients, and the tools of 0.3.0, tell the mode by this
@@ -115,41 +116,41 @@ def cluster_nodes(session: Connection, argv: Argv) -> Reply:
 
 
 @command(name="CLUSTER|INFO", arity=2, flags=_QUERY, group="cluster", tips=VARIES)
-def cluster_info(session: Connection, argv: Argv) -> Reply:
+def cluster_info(session: ClientSession, argv: Argv) -> Reply:
     """Report whether every slot has a leader, and the cluster's counters."""
     return Verbatim(replies.info_text(_reported_cluster(session)).encode())
 
 
 @command(name="CLUSTER|LINKS", arity=2, flags=_QUERY, group="cluster", tips=VARIES)
-def cluster_links(session: Connection, argv: Argv) -> Reply:
+def cluster_links(session: ClientSession, argv: Argv) -> Reply:
     """List the open peer connections."""
     cluster = cluster_of(session)
     return replies.links_reply(cluster.view, cluster.links())
 
 
 @command(name="CLUSTER|MYID", arity=2, flags=_QUERY, group="cluster")
-def cluster_myid(session: Connection, argv: Argv) -> Reply:
+def cluster_myid(session: ClientSession, argv: Argv) -> Reply:
     """Return this node's permanent id: 40 hexadecimal digits."""
     return _reported_cluster(session).view.own.node_id.encode()
 
 
 @command(name="CLUSTER|MYSHARDID", arity=2, flags=_QUERY | LOADING, group="cluster", tips=VARIES,
          since=NEWER_COMMANDS_SEMANTICS)  # fmt: skip
-def cluster_myshardid(session: Connection, argv: Argv) -> Reply:
+def cluster_myshardid(session: ClientSession, argv: Argv) -> Reply:
     """Return this node's id: CLUSTER SHARDS shows each node as a shard."""
     return cluster_myid(session, argv)
 
 
 @command(name="CLUSTER|SLAVES", arity=3, flags=_ADMIN, group="cluster", tips=VARIES)
 @command(name="CLUSTER|REPLICAS", arity=3, flags=_ADMIN, group="cluster", tips=VARIES)
-def cluster_replicas(session: Connection, argv: Argv) -> Reply:
+def cluster_replicas(session: ClientSession, argv: Argv) -> Reply:
     """Return an empty list: every node is shown as the master of the slots it leads."""
     _node_number(cluster_of(session), argv[2])
     return []
 
 
 @command(name="CLUSTER|COUNT-FAILURE-REPORTS", arity=3, flags=_ADMIN, group="cluster", tips=VARIES)
-def cluster_count_failure_reports(session: Connection, argv: Argv) -> Reply:
+def cluster_count_failure_reports(session: ClientSession, argv: Argv) -> Reply:
     """Return 1 if this node cannot reach the given one; peers' reports are not collected."""
     cluster = cluster_of(session)
     return int(not cluster.view.nodes[_node_number(cluster, argv[2])].up)
@@ -162,7 +163,7 @@ def _node_number(cluster: ClusterService, node_id: bytes) -> int:
     return number
 
 
-def _preferred(session: Connection) -> str:
+def _preferred(session: ClientSession) -> str:
     preferred: str = session.node.config["cluster-preferred-endpoint-type"]
     return preferred
 
@@ -171,14 +172,14 @@ def _preferred(session: Connection) -> str:
 
 
 @command(name="CLUSTER|KEYSLOT", arity=3, flags=_QUERY, group="cluster")
-def cluster_keyslot(session: Connection, argv: Argv) -> Reply:
+def cluster_keyslot(session: ClientSession, argv: Argv) -> Reply:
     """Return the slot of a key, honoring its hash tag."""
     _reported_cluster(session)
     return slot_of(argv[2])
 
 
-@command(name="CLUSTER|COUNTKEYSINSLOT", arity=3, flags=_QUERY, group="cluster")
-def cluster_countkeysinslot(session: Connection, argv: Argv) -> Reply:
+@command(name="CLUSTER|COUNTKEYSINSLOT", arity=3, flags=_QUERY | AFTER_REPLIES, group="cluster")
+def cluster_countkeysinslot(session: ClientSession, argv: Argv) -> Reply:
     """Count a slot's keys if this node leads it; tools take any other count for a second owner.
 
     This scans all keys of the partition: an index per slot would slow down every write.
@@ -193,8 +194,14 @@ def cluster_countkeysinslot(session: Connection, argv: Argv) -> Reply:
     return _stepped(keyspace, count_keys_in_slot(KeyWalk(keyspace, 0), slot))
 
 
-@command(name="CLUSTER|GETKEYSINSLOT", arity=4, flags=_QUERY, group="cluster", tips=VARIES)
-def cluster_getkeysinslot(session: Connection, argv: Argv) -> Reply:
+@command(
+    name="CLUSTER|GETKEYSINSLOT",
+    arity=4,
+    flags=_QUERY | AFTER_REPLIES,
+    group="cluster",
+    tips=VARIES,
+)
+def cluster_getkeysinslot(session: ClientSession, argv: Argv) -> Reply:
     """Return up to `count` keys of a slot, by the same scan as CLUSTER COUNTKEYSINSLOT."""
     cluster = cluster_of(session)
     slot, count = parse_int64(argv[2]), parse_int64(argv[3])
@@ -206,20 +213,20 @@ def cluster_getkeysinslot(session: Connection, argv: Argv) -> Reply:
     return _stepped(keyspace, keys_in_slot(KeyWalk(keyspace, 0), slot, count))
 
 
-@command(name="CLUSTER|SLOT-STATS", arity=-4, flags=_QUERY | LOADING, group="cluster",
+@command(name="CLUSTER|SLOT-STATS", arity=-4, flags=_QUERY | LOADING | AFTER_REPLIES, group="cluster",
          tips=(*VARIES, "request_policy:all_shards"), since=NEWER_COMMANDS_SEMANTICS)  # fmt: skip
-def cluster_slot_stats(session: Connection, argv: Argv) -> Reply:
+def cluster_slot_stats(session: ClientSession, argv: Argv) -> Reply:
     """Count the keys in the slots that this node leads."""
     cluster = cluster_of(session)
     return slot_stats(_led_keyspaces(session, cluster), cluster.view.layout, argv)
 
 
-def _led_keyspace(session: Connection, cluster: ClusterService, slot: int) -> Keyspace | None:
+def _led_keyspace(session: ClientSession, cluster: ClusterService, slot: int) -> Keyspace | None:
     keyspace = cluster.keyspace(cluster.view.partition_of_slot[slot])
     return keyspace if keyspace in _led_keyspaces(session, cluster).values() else None
 
 
-def _led_keyspaces(session: Connection, cluster: ClusterService) -> dict[int, Keyspace]:
+def _led_keyspaces(session: ClientSession, cluster: ClusterService) -> dict[int, Keyspace]:
     led = {replica.partition: replica.keyspace for replica in session.node.reported_replicas()}
     for child in cluster.view.new_children:
         keyspace = cluster.keyspace(child)
@@ -237,7 +244,7 @@ def _stepped(keyspace: Keyspace, steps: Steps[Reply]) -> Reply:
 
 
 @command(name="CLUSTER|FAILOVER", arity=-2, flags=_CHANGES, group="cluster")
-def cluster_failover(session: Connection, argv: Argv) -> Reply:
+def cluster_failover(session: ClientSession, argv: Argv) -> Reply:
     """Make this node the leader of every partition that it votes in and does not lead.
 
     Each leader transfers leadership once this node has its whole log, so no write is lost. FORCE,
@@ -274,7 +281,7 @@ def cluster_failover(session: Connection, argv: Argv) -> Reply:
 @command(
     arity=1, flags=CONNECTION | FAST | LOADING | STALE, group="cluster", categories=("connection",)
 )
-def readonly(session: Connection, argv: Argv) -> Reply:
+def readonly(session: ClientSession, argv: Argv) -> Reply:
     """Allow this connection to read from followers, which may return stale data."""
     if session.node.cluster is None:
         raise ClusterDisabled()
@@ -285,7 +292,7 @@ def readonly(session: Connection, argv: Argv) -> Reply:
 @command(
     arity=1, flags=CONNECTION | FAST | LOADING | STALE, group="cluster", categories=("connection",)
 )
-def readwrite(session: Connection, argv: Argv) -> Reply:
+def readwrite(session: ClientSession, argv: Argv) -> Reply:
     """Restore linearizable reads for this connection."""
     session.reads_followers = False  # also in a standalone server, which may grow
     if session.node.cluster is None:
@@ -294,7 +301,7 @@ def readwrite(session: Connection, argv: Argv) -> Reply:
 
 
 @command(arity=1, flags=CONNECTION | FAST, group="cluster", categories=("connection",))
-def asking(session: Connection, argv: Argv) -> Reply:
+def asking(session: ClientSession, argv: Argv) -> Reply:
     """Do nothing: a slot never has two owners, so respkv never sends -ASK."""
     cluster_of(session)
     return OK

@@ -17,7 +17,7 @@ from respkv.commands.table import (
 )
 from respkv.errors import CommandError
 from respkv.node.commands.cluster import cluster_of
-from respkv.node.frontend.connection import Connection
+from respkv.node.frontend.client_session import ClientSession
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv
 
@@ -36,7 +36,7 @@ def _declare_unsupported(
 ) -> None:
     message = f"ERR CLUSTER {name} is not supported: {instead}".encode()
 
-    def handler(session: Connection, argv: Argv) -> Reply:
+    def handler(session: ClientSession, argv: Argv) -> Reply:
         cluster_of(session)
         raise CommandError(message)
 

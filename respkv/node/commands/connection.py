@@ -6,8 +6,10 @@ from respkv import REDIS_VERSION
 from respkv.acl.user import DEFAULT
 from respkv.commands.arguments import parse_int64
 from respkv.commands.table import (
+    AFTER_REPLIES,
     ALLOW_BUSY,
     CONNECTION,
+    DIVIDES,
     FAST,
     KEY_ONLY,
     LOADING,
@@ -29,8 +31,7 @@ from respkv.errors import (
 )
 from respkv.node.clients.client_info import checked_name
 from respkv.node.clients.wait import parse_wait_timeout_ms
-from respkv.node.frontend.connection import Connection
-from respkv.node.frontend.dispatch import LATER
+from respkv.node.frontend.client_session import ClientSession
 from respkv.replica.batch import database_number
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv
@@ -40,7 +41,7 @@ _ALWAYS: Final = CONNECTION | NOSCRIPT | LOADING | STALE
 
 @command(arity=-1, flags=CONNECTION | FAST, group="connection",
          tips=("request_policy:all_shards", "response_policy:all_succeeded"))  # fmt: skip
-def ping(session: Connection, argv: Argv) -> Reply:
+def ping(session: ClientSession, argv: Argv) -> Reply:
     """Return PONG, or the given message."""
     if len(argv) > 2:
         raise WrongArity(b"ping")
@@ -50,12 +51,12 @@ def ping(session: Connection, argv: Argv) -> Reply:
 
 
 @command(arity=2, flags=CONNECTION | FAST | LOADING | STALE, group="connection")
-def echo(session: Connection, argv: Argv) -> Reply:
+def echo(session: ClientSession, argv: Argv) -> Reply:
     """Return the given message."""
     return argv[1]
 
 
-def _authenticate(session: Connection, argv: Argv, user: bytes, password: bytes) -> None:
+def _authenticate(session: ClientSession, argv: Argv, user: bytes, password: bytes) -> None:
     users = session.node.users
     if not users.authenticate(session, user, password, argv[0]):
         raise WrongPassword()
@@ -63,8 +64,8 @@ def _authenticate(session: Connection, argv: Argv, user: bytes, password: bytes)
         session.node.settings.learn_password(to_text(password))
 
 
-@command(arity=-2, flags=_ALWAYS | FAST | NO_AUTH | ALLOW_BUSY, group="connection")
-def auth(session: Connection, argv: Argv) -> Reply:
+@command(arity=-2, flags=_ALWAYS | FAST | NO_AUTH | ALLOW_BUSY | AFTER_REPLIES, group="connection")
+def auth(session: ClientSession, argv: Argv) -> Reply:
     """Authenticate the connection: AUTH [username] password."""
     if len(argv) > 3:
         raise BadSyntax()
@@ -81,8 +82,8 @@ def auth(session: Connection, argv: Argv) -> Reply:
     return OK
 
 
-@command(arity=-1, flags=_ALWAYS | FAST | NO_AUTH | ALLOW_BUSY, group="connection")
-def hello(session: Connection, argv: Argv) -> Reply:
+@command(arity=-1, flags=_ALWAYS | FAST | NO_AUTH | ALLOW_BUSY | AFTER_REPLIES, group="connection")
+def hello(session: ClientSession, argv: Argv) -> Reply:
     """Select the protocol version, and describe the server and the connection."""
     version = session.resp
     if len(argv) > 1:
@@ -103,7 +104,7 @@ def hello(session: Connection, argv: Argv) -> Reply:
             at += 2
         else:
             raise CommandError(b"ERR Syntax error in HELLO option '%b'" % argv[at])
-    if not session.authenticated:
+    if not session.login.authenticated:
         raise HelloWithoutLogin()
     session.node.users.close_outdated_http(session)
     session.resp = version
@@ -119,7 +120,7 @@ def hello(session: Connection, argv: Argv) -> Reply:
 
 
 @command(arity=2, flags=CONNECTION | FAST | LOADING | STALE, group="connection")
-def select(session: Connection, argv: Argv) -> Reply:
+def select(session: ClientSession, argv: Argv) -> Reply:
     """Select the connection's database; cluster mode has only database 0."""
     if session.node.in_cluster_mode:
         try:
@@ -130,34 +131,34 @@ def select(session: Connection, argv: Argv) -> Reply:
     return OK
 
 
-@command(arity=-1, flags=_ALWAYS | FAST | NO_AUTH | ALLOW_BUSY, group="connection")
-def quit(session: Connection, argv: Argv) -> Reply:  # noqa: A001
+@command(arity=-1, flags=_ALWAYS | FAST | NO_AUTH | ALLOW_BUSY | DIVIDES, group="connection")
+def quit(session: ClientSession, argv: Argv) -> Reply:  # noqa: A001
     """Declare QUIT; the connection closes itself once all replies are sent."""
     return OK
 
 
-@command(arity=1, flags=_ALWAYS | FAST | NO_AUTH | ALLOW_BUSY, group="connection")
-def reset(session: Connection, argv: Argv) -> Reply:
+@command(arity=1, flags=_ALWAYS | FAST | NO_AUTH | ALLOW_BUSY | AFTER_REPLIES, group="connection")
+def reset(session: ClientSession, argv: Argv) -> Reply:
     """Reset the connection to its initial state."""
     session.reset()
     return "RESET"
 
 
 @command(arity=1, flags=_ALWAYS | FAST | ALLOW_BUSY, group="transactions")
-def multi(session: Connection, argv: Argv) -> Reply:
+def multi(session: ClientSession, argv: Argv) -> Reply:
     """Start a transaction: queue commands until EXEC."""
     session.multi.begin(session)
     return OK
 
 
 @command(arity=1, flags=_ALWAYS | SKIP_SLOWLOG, group="transactions")
-def exec(session: Connection, argv: Argv) -> Reply:  # noqa: A001
+def exec(session: ClientSession, argv: Argv) -> Reply:  # noqa: A001
     """Declare EXEC; the connection runs the transaction itself."""
     raise CommandError(b"ERR EXEC without MULTI")
 
 
 @command(arity=1, flags=_ALWAYS | FAST | ALLOW_BUSY, group="transactions")
-def discard(session: Connection, argv: Argv) -> Reply:
+def discard(session: ClientSession, argv: Argv) -> Reply:
     """Discard the queued transaction."""
     if session.transaction is None:
         raise CommandError(b"ERR DISCARD without MULTI")
@@ -167,39 +168,38 @@ def discard(session: Connection, argv: Argv) -> Reply:
 
 @command(
     arity=-2,
-    flags=_ALWAYS | FAST | ALLOW_BUSY | KEY_ONLY,
+    flags=_ALWAYS | FAST | ALLOW_BUSY | KEY_ONLY | DIVIDES,
     group="transactions",
     keys=(1, -1, 1),
     access="RO",
 )
-def watch(session: Connection, argv: Argv) -> Reply:
+def watch(session: ClientSession, argv: Argv) -> Reply:
     """Declare WATCH; the replica reads the keys' modification counters itself."""
     raise BadSyntax()
 
 
 @command(arity=1, flags=_ALWAYS | FAST | ALLOW_BUSY, group="transactions")
-def unwatch(session: Connection, argv: Argv) -> Reply:
+def unwatch(session: ClientSession, argv: Argv) -> Reply:
     """Stop watching all keys."""
     session.multi.unwatch()
     return OK
 
 
-def _wait_in_transaction(session: Connection, argv: Argv) -> Reply:
+def _wait_in_transaction(session: ClientSession, argv: Argv) -> Reply:
     """Return the current number of acknowledging replicas: WAIT does not block in a transaction."""
     _wait_arguments(argv)
     waits = session.node.replication_waits
     return 0 if waits.report_doubt(session) else waits.count_acks(session)[0]
 
 
-@command(name="WAIT", arity=3, flags=CONNECTION | NOSCRIPT, group="generic",
+@command(name="WAIT", arity=3, flags=CONNECTION | NOSCRIPT | AFTER_REPLIES, group="generic",
          categories=("-keyspace", "connection"),
          tips=("request_policy:all_shards", "response_policy:agg_min"),
          in_transaction=_wait_in_transaction)  # fmt: skip
-def wait(session: Connection, argv: Argv) -> Reply:
+def wait(session: ClientSession, argv: Argv) -> Reply:
     """Block until enough peers have this connection's writes on disk; return how many do."""
     wanted, timeout_ms = _wait_arguments(argv)
-    session.node.replication_waits.begin(session, wanted, timeout_ms)
-    return LATER
+    return session.node.replication_waits.begin(session, wanted, timeout_ms)
 
 
 def _wait_arguments(argv: Argv) -> tuple[int, int]:

@@ -18,6 +18,7 @@ from respkv.commands.generic.objects import encoding_of
 from respkv.commands.introspection.help import help_lines
 from respkv.commands.table import (
     ADMIN,
+    AFTER_REPLIES,
     CONNECTION,
     LOADING,
     NOSCRIPT,
@@ -36,9 +37,11 @@ from respkv.keyspace.slots import slot_of
 from respkv.keyspace.types.values import Container, Value
 from respkv.node.clients.internal_client import InternalClient
 from respkv.node.clients.script_calls import ScriptSession
-from respkv.node.frontend.connection import Connection
-from respkv.node.frontend.dispatch import LATER, LATER_UNTIMED
+from respkv.node.frontend.client_session import ClientSession
+from respkv.node.frontend.dispatch import NO_REPLY
 from respkv.node.routing.router import ClusterRouter
+from respkv.node.waiting import reasons
+from respkv.node.waiting.inbox import Wait
 from respkv.scripts.preemption import checkpoint
 from respkv.semantics import POPULATE_SEMANTICS
 from respkv.storage.damage import RecordDamaged, RecordLost
@@ -64,7 +67,7 @@ DIGESTED_BYTES: Final = 2 << 20  # less data is digested at once
 RELOAD_OPTIONS: Final = frozenset((b"MERGE", b"NOFLUSH", b"NOSAVE"))
 
 
-def _debug_in_transaction(session: Connection, argv: Argv) -> Reply:
+def _debug_in_transaction(session: ClientSession, argv: Argv) -> Reply:
     """Run a DEBUG subcommand inside EXEC or a script."""
     name = argv[1].upper()
     if name in (b"POPULATE", b"RELOAD", b"LOADAOF"):
@@ -72,43 +75,32 @@ def _debug_in_transaction(session: Connection, argv: Argv) -> Reply:
     return frozen(_reply_to(session, argv))
 
 
-@command(arity=-2, flags=CONNECTION | ADMIN | NOSCRIPT | LOADING | STALE, group="server",
+@command(arity=-2, flags=CONNECTION | ADMIN | NOSCRIPT | LOADING | STALE | AFTER_REPLIES, group="server",
          in_transaction=_debug_in_transaction)  # fmt: skip
-def debug(session: Connection, argv: Argv) -> Reply:
+def debug(session: ClientSession, argv: Argv) -> Reply:
     """Run a DEBUG subcommand once all earlier commands have been answered."""
     name = argv[1].upper()
     if name == b"SLEEP" and len(argv) == 3:
-        session.wait()
+        wait = session.inbox.begin_wait(reasons.COMMAND)
         seconds = max(0.0, _seconds(argv[2]))  # 0 for NaN
-        session.node.call_later(seconds, lambda: _end_sleep(session, argv, seconds))
-        return LATER_UNTIMED
+        session.node.call_later(seconds, lambda: _end_sleep(session, wait, argv, seconds))
+        return NO_REPLY
     if name == b"POPULATE" and len(argv) in (3, 4, 5):
         _populate(session, argv)
-        return LATER
-    session.call_when_answered(lambda: _answer(session, argv))
-    return LATER
-
-
-def _answer(session: Connection, argv: Argv) -> None:
+        return NO_REPLY
     try:
-        reply = _reply_to(session, argv)
-    except CommandError as error:
-        reply = error
+        return _reply_to(session, argv)
     except RecordDamaged as error:
-        reply = lost_error(error) if isinstance(error, RecordLost) else DataDamaged()
-    if reply is not LATER:
-        session.node.router.answer(session, reply)
+        return lost_error(error) if isinstance(error, RecordLost) else DataDamaged()
 
 
-def _end_sleep(session: Connection, argv: Argv, seconds: float) -> None:
+def _end_sleep(session: ClientSession, wait: Wait, argv: Argv, seconds: float) -> None:
     stats = session.node.command_stats
     stats.record_one(debug, argv, stats.clock() - seconds, session)
-    if not session.closing:
-        session.node.router.answer(session, OK)
-        session.resume()
+    session.finish(wait, OK)
 
 
-def _sleep_atomically(session: Connection | ScriptSession, argv: Argv) -> Reply:
+def _sleep_atomically(session: ClientSession | ScriptSession, argv: Argv) -> Reply:
     """Sleep inside EXEC, which stops the node, or inside a script, which is preempted as usual."""
     end = time.perf_counter() + _seconds(argv[2])
     while time.perf_counter() < end:
@@ -125,7 +117,7 @@ def _seconds(value: bytes) -> float:
         return 0.0
 
 
-def _reply_to(session: Connection, argv: Argv) -> Reply:
+def _reply_to(session: ClientSession, argv: Argv) -> Reply:
     name = argv[1].upper()
     found = _SUBCOMMANDS.get(name)
     if found is None or not found[0] <= len(argv) - 2 <= found[1]:
@@ -143,7 +135,7 @@ def _unknown(argv: Argv) -> CommandError:
 # --- subcommands that inspect or load data ----------------------------------------------------
 
 
-def _keyspace(session: Connection, key: bytes) -> Keyspace | None:
+def _keyspace(session: ClientSession, key: bytes) -> Keyspace | None:
     router = session.node.router
     if not isinstance(router, ClusterRouter):
         return router.keyspace
@@ -151,7 +143,7 @@ def _keyspace(session: Connection, key: bytes) -> Keyspace | None:
     return None if replica is None else replica.keyspace
 
 
-def _find(session: Connection, key: bytes) -> tuple[Keyspace, Value] | None:
+def _find(session: ClientSession, key: bytes) -> tuple[Keyspace, Value] | None:
     keyspace = _keyspace(session, key)
     value = None
     if keyspace is not None:
@@ -159,14 +151,14 @@ def _find(session: Connection, key: bytes) -> tuple[Keyspace, Value] | None:
     return None if keyspace is None or value is None else (keyspace, value)
 
 
-def _existing(session: Connection, key: bytes) -> tuple[Keyspace, Value]:
+def _existing(session: ClientSession, key: bytes) -> tuple[Keyspace, Value]:
     found = _find(session, key)
     if found is None:
         raise CommandError(b"ERR no such key")
     return found
 
 
-def _object(session: Connection, argv: Argv) -> Reply:
+def _object(session: ClientSession, argv: Argv) -> Reply:
     keyspace, value = _existing(session, argv[2])
     size = len(value.dump()) if isinstance(value, Container) else len(value) + 1
     encoding = encoding_of(value, keyspace.node.limits).decode()
@@ -176,21 +168,21 @@ def _object(session: Connection, argv: Argv) -> Reply:
     )
 
 
-def _listpack(session: Connection, argv: Argv) -> Reply:
+def _listpack(session: ClientSession, argv: Argv) -> Reply:
     keyspace, value = _existing(session, argv[2])
     if encoding_of(value, keyspace.node.limits) != b"listpack":
         raise CommandError(b"ERR Not a listpack encoded object.")
     return "Listpack structure printed on stdout"
 
 
-def _quicklist(session: Connection, argv: Argv) -> Reply:
+def _quicklist(session: ClientSession, argv: Argv) -> Reply:
     keyspace, value = _existing(session, argv[2])
     if encoding_of(value, keyspace.node.limits) != b"quicklist":
         raise CommandError(b"ERR Not a quicklist encoded object.")
     return "Quicklist structure printed on stdout"
 
 
-def _digest(session: Connection, argv: Argv) -> Reply:
+def _digest(session: ClientSession, argv: Argv) -> Reply:
     """Return the digest of all data; in cluster mode, of the partitions that this node leads."""
     replicas = session.node.replicas()
     keyspaces = [each.keyspace for each in replicas if each.leads or each.routing.forwards_writes]
@@ -199,7 +191,7 @@ def _digest(session: Connection, argv: Argv) -> Reply:
     return reply if size > DIGESTED_BYTES else reply.finish()
 
 
-def _digest_value(session: Connection, argv: Argv) -> Reply:
+def _digest_value(session: ClientSession, argv: Argv) -> Reply:
     replies = []
     for key in argv[2:]:
         found = _find(session, key)
@@ -211,7 +203,7 @@ def _digest_value(session: Connection, argv: Argv) -> Reply:
     return replies
 
 
-def _htstats(session: Connection, argv: Argv) -> Reply:
+def _htstats(session: ClientSession, argv: Argv) -> Reply:
     db = int64_or_none(argv[2])
     if db is None:
         raise NotAnInteger()
@@ -224,7 +216,7 @@ def _htstats(session: Connection, argv: Argv) -> Reply:
     return Verbatim((text + f" number of elements: {expires}\n").encode())
 
 
-def _reload(session: Connection, argv: Argv) -> Reply:
+def _reload(session: ClientSession, argv: Argv) -> Reply:
     if not all([option.upper() in RELOAD_OPTIONS for option in argv[2:]]):
         raise CommandError(b"ERR DEBUG RELOAD only supports the MERGE, NOFLUSH and NOSAVE options.")
     for replica in session.node.replicas():
@@ -232,7 +224,7 @@ def _reload(session: Connection, argv: Argv) -> Reply:
     return OK
 
 
-def _populate(session: Connection, argv: Argv) -> None:
+def _populate(session: ClientSession, argv: Argv) -> None:
     """Create the keys of DEBUG POPULATE through the log."""
     count, size = int64_or_none(argv[2]), int64_or_none(argv[4]) if len(argv) > 4 else 0
     refusal = b""
@@ -250,14 +242,17 @@ def _populate(session: Connection, argv: Argv) -> None:
     ]  # fmt: skip
     per_entry = POPULATED_BYTES // (POPULATED_KEY_BYTES + len(populate[2]) + (size or 0)) + 1
     if (count or 0) > per_entry and session.node.semantics_in_use() >= POPULATE_SEMANTICS:
-        session.wait()
-        session.block_when_answered(lambda: _populate_from(session, populate, 0, per_entry))
+        _populate_from(
+            session, session.inbox.begin_wait(reasons.LONG_WRITE), populate, 0, per_entry
+        )
         return
     internal = _internal(populate[0])
     session.node.router.submit_write(session, internal, [populate], encode_command(populate))
 
 
-def _populate_from(session: Connection, populate: Argv, start: int, per_entry: int) -> None:
+def _populate_from(
+    session: ClientSession, wait: Wait, populate: Argv, start: int, per_entry: int
+) -> None:
     """Log one part of the keys, and the next once that is applied."""
     node, count = session.node, int(populate[1])
     end = min(start + per_entry, count)
@@ -267,13 +262,11 @@ def _populate_from(session: Connection, populate: Argv, start: int, per_entry: i
             if start:  # a refusal would claim that nothing has changed
                 reply = CommandError(b"ERR stopped after %d keys: %b" % (start, reply.text))
         elif end < count:
-            _populate_from(session, populate, end, per_entry)
+            _populate_from(session, wait, populate, end, per_entry)
             return
         else:
             session.written_index = node.replica.applied_index
-        if not session.closing:
-            node.router.answer(session, reply)
-            session.resume()
+        session.finish(wait, reply)
 
     client = InternalClient(
         session.db, lambda reply: node.call_soon(lambda: applied(reply)), session.close_unknown
@@ -292,7 +285,7 @@ def _internal(name: bytes) -> Command:
 # --- other subcommands ------------------------------------------------------------------------
 
 
-def _protocol(session: Connection | ScriptSession, argv: Argv) -> Reply:
+def _protocol(session: ClientSession | ScriptSession, argv: Argv) -> Reply:
     kind = argv[2].lower()
     reply = _PROTOCOL.get(kind, _UNKNOWN)
     if reply is _UNKNOWN:
@@ -310,33 +303,33 @@ def _protocol(session: Connection | ScriptSession, argv: Argv) -> Reply:
     return reply
 
 
-def _error(session: Connection, argv: Argv) -> Reply:
+def _error(session: ClientSession, argv: Argv) -> Reply:
     raise CommandError(argv[2])
 
 
-def _log(session: Connection, argv: Argv) -> Reply:
+def _log(session: ClientSession, argv: Argv) -> Reply:
     logger.warning("DEBUG LOG: %s", argv[2].decode(errors="replace"))
     return OK
 
 
-def _set_active_expire(session: Connection, argv: Argv) -> Reply:
+def _set_active_expire(session: ClientSession, argv: Argv) -> Reply:
     session.node.sweeps = argv[2] not in (b"0",)
     for replica in session.node.replicas():
         replica.sweeps = session.node.sweeps
     return OK
 
 
-def _allow_in_scripts(session: Connection, argv: Argv) -> Reply:
+def _allow_in_scripts(session: ClientSession, argv: Argv) -> Reply:
     session.node.script_calls.allows_debug = argv[2] != b"0"
     return OK
 
 
-def _change_repl_id(session: Connection, argv: Argv) -> Reply:
+def _change_repl_id(session: ClientSession, argv: Argv) -> Reply:
     session.node.run_id = secrets.token_hex(20)
     return OK
 
 
-def _packed_threshold(session: Connection, argv: Argv) -> Reply:
+def _packed_threshold(session: ClientSession, argv: Argv) -> Reply:
     try:
         parsers.size(0, (4 << 30) - 1)(argv[2].decode(errors="replace"))
     except ValueError:
@@ -346,26 +339,26 @@ def _packed_threshold(session: Connection, argv: Argv) -> Reply:
     return OK
 
 
-def _page_limits(session: Connection, argv: Argv) -> Reply:
+def _page_limits(session: ClientSession, argv: Argv) -> Reply:
     budget = session.node.runtime.storage.budget
     limits = parse_range(argv[2], 0, ATTACHED_ELEMENTS), parse_range(argv[3], 1, PAGE_BYTES)
     budget.paged_elements, budget.page_bytes = limits
     return OK
 
 
-def _stringmatch_len(session: Connection, argv: Argv) -> Reply:
+def _stringmatch_len(session: ClientSession, argv: Argv) -> Reply:
     return int(bool(matcher(argv[2])(argv[3])))
 
 
-def _structsize(session: Connection, argv: Argv) -> Reply:
+def _structsize(session: ClientSession, argv: Argv) -> Reply:
     return b"bits:64 robj:16 dictentry:24 sdshdr5:1 sdshdr8:3 sdshdr16:5 sdshdr32:9 sdshdr64:17 "
 
 
-def _ignored(session: Connection, argv: Argv) -> Reply:
+def _ignored(session: ClientSession, argv: Argv) -> Reply:
     return OK
 
 
-def _reply_buffer(session: Connection, argv: Argv) -> Reply:
+def _reply_buffer(session: ClientSession, argv: Argv) -> Reply:
     option, value = argv[2].upper(), argv[3].upper()
     if option == b"PEAK-RESET-TIME" and value not in (b"NEVER", b"RESET"):
         parse_int64(value)
@@ -374,7 +367,7 @@ def _reply_buffer(session: Connection, argv: Argv) -> Reply:
     return OK
 
 
-def _help(session: Connection, argv: Argv) -> Reply:
+def _help(session: ClientSession, argv: Argv) -> Reply:
     return help_lines("DEBUG")
 
 
@@ -399,7 +392,7 @@ _PUSH: Final = b">2\r\n$16\r\nserver-cpu-usage\r\n:42\r\n"
 _UNKNOWN: Final = object()
 
 # By subcommand: the minimum and maximum number of arguments, and the handler.
-_Handler = Callable[[Connection, Argv], Reply]
+_Handler = Callable[[ClientSession, Argv], Reply]
 _SUBCOMMANDS: Final[dict[bytes, tuple[int, int, _Handler]]] = {
     b"AOF-FLUSH-SLEEP": (1, 1, _ignored),
     b"CHANGE-REPL-ID": (0, 0, _change_repl_id),

@@ -13,6 +13,7 @@ from respkv.cluster.view import PORT_MAX, bus_port
 from respkv.commands.table import (
     ADMIN,
     CONNECTION,
+    DIVIDES,
     INTERNAL,
     LOADING,
     NO_ASYNC_LOADING,
@@ -31,9 +32,9 @@ from respkv.node.cluster.split_request import check_split
 from respkv.node.cluster.status import members_status, rebalance_plan, replacement_status
 from respkv.node.commands import cluster_replies as replies
 from respkv.node.commands.cluster import cluster_of
-from respkv.node.frontend.connection import Connection
-from respkv.node.frontend.dispatch import LATER
+from respkv.node.frontend.client_session import ClientSession
 from respkv.node.host.option_warnings import is_loopback, warn_of_empty_secret
+from respkv.node.waiting import reasons
 from respkv.semantics import METADATA_SEMANTICS
 from respkv.wire.reply import OK, Reply, Verbatim
 
@@ -46,7 +47,7 @@ _NOT_BOOTSTRAPPED: Final = b"ERR this node is not part of a cluster, or bootstra
 
 @command(name="RESPKV.FORM", arity=5, flags=CONNECTION | INTERNAL | NO_AUTH | LOADING | STALE,
          group="cluster")  # fmt: skip
-def answer(session: Connection, argv: Argv) -> Reply:
+def answer(session: ClientSession, argv: Argv) -> Reply:
     """Handle a signed bootstrap or join request from another node."""
     cluster = session.node.cluster
     if cluster is None:
@@ -58,7 +59,7 @@ def answer(session: Connection, argv: Argv) -> Reply:
 
 @command(name="RESPKV.PROBE", arity=1, flags=CONNECTION | INTERNAL | NO_AUTH | LOADING | STALE,
          group="cluster")  # fmt: skip
-def probe(session: Connection, argv: Argv) -> Reply:
+def probe(session: ClientSession, argv: Argv) -> Reply:
     """Return, in the format of INFO, what health checks must know without a login or in a pause.
 
     It also names the connection, because a pause would hold the HTTP process's HELLO.
@@ -80,9 +81,12 @@ def probe(session: Connection, argv: Argv) -> Reply:
 
 
 @command(
-    name="RESPKV.CLUSTER", arity=-2, flags=CONNECTION | INTERNAL | LOADING | STALE, group="cluster"
+    name="RESPKV.CLUSTER",
+    arity=-2,
+    flags=CONNECTION | INTERNAL | LOADING | STALE | DIVIDES,
+    group="cluster",
 )
-def members(session: Connection, argv: Argv) -> Reply:
+def members(session: ClientSession, argv: Argv) -> Reply:
     """Answer CLUSTER INFO, NODES and KEYSLOT, in replicated mode too."""
     cluster = session.node.cluster
     if cluster is None:
@@ -97,7 +101,7 @@ def members(session: Connection, argv: Argv) -> Reply:
     raise CommandError(b"ERR RESPKV.CLUSTER takes INFO, NODES or KEYSLOT key")
 
 
-def _bootstrapped_cluster(session: Connection) -> ClusterCoordinator:
+def _bootstrapped_cluster(session: ClientSession) -> ClusterCoordinator:
     cluster = session.node.coordinator
     if not isinstance(cluster, ClusterCoordinator):
         raise CommandError(_NOT_BOOTSTRAPPED)
@@ -105,7 +109,7 @@ def _bootstrapped_cluster(session: Connection) -> ClusterCoordinator:
 
 
 def _submit_admin_request(
-    session: Connection, argv: Argv, format_reply: Callable[[Reply], Reply] | None = None
+    session: ClientSession, argv: Argv, format_reply: Callable[[Reply], Reply] | None = None
 ) -> Any:
     """Submit an admin request to the metadata group; suspend the client until the reply.
 
@@ -116,13 +120,12 @@ def _submit_admin_request(
         raise CommandError(
             b"ERR nodes cannot be added, removed or moved yet: run respkv cluster upgrade first"
         )
-    session.wait()
+    wait = session.inbox.begin_wait(reasons.COMMAND)
 
     def answered(reply: Reply) -> None:
         if format_reply is not None and isinstance(reply, bytes):
             reply = format_reply(reply)
-        session.node.router.answer(session, reply)
-        session.node.call_soon(session.resume)
+        session.finish(wait, reply)
 
     def submit() -> None:
         _await_metadata_leader(session, cluster, lambda: cluster.metadata.submit(argv, answered))
@@ -131,11 +134,11 @@ def _submit_admin_request(
         check_split(cluster, argv[1:], answered, submit)
     else:
         submit()
-    return LATER
+    return wait
 
 
 def _await_metadata_leader(
-    session: Connection,
+    session: ClientSession,
     cluster: ClusterCoordinator,
     then: Callable[[], None],
     attempts: int = LEADER_ATTEMPTS,
@@ -149,9 +152,12 @@ def _await_metadata_leader(
 
 
 @command(
-    name="RESPKV.MEMBERS", arity=-1, flags=CONNECTION | INTERNAL | ADMIN | STALE, group="cluster"
+    name="RESPKV.MEMBERS",
+    arity=-1,
+    flags=CONNECTION | INTERNAL | ADMIN | STALE | DIVIDES,
+    group="cluster",
 )
-def orders(session: Connection, argv: Argv) -> Any:
+def orders(session: ClientSession, argv: Argv) -> Any:
     """Report members, joining nodes and moves as JSON, or run a subcommand that changes them.
 
     Subcommands: ADD node, REMOVE node, DRAIN node, COPIES number, MOVE partition node, REBALANCE,
@@ -176,7 +182,7 @@ def orders(session: Connection, argv: Argv) -> Any:
 
 
 def _with_reports(
-    session: Connection, describe: Callable[[ClusterCoordinator, dict[int, NodeReport]], object]
+    session: ClientSession, describe: Callable[[ClusterCoordinator, dict[int, NodeReport]], object]
 ) -> Any:
     """Collect the nodes' reports, and then reply with JSON."""
     cluster = _bootstrapped_cluster(session)
@@ -186,15 +192,14 @@ def _with_reports(
             reply: Reply = json.dumps(describe(cluster, reports)).encode()
         except CommandError as error:
             reply = error
-        session.node.router.answer(session, reply)
-        session.node.call_soon(session.resume)
+        session.finish(wait, reply)
 
-    session.wait()
+    wait = session.inbox.begin_wait(reasons.COMMAND)
     cluster.metadata.planning.reports.collect(collected)
-    return LATER
+    return wait
 
 
-def _shard(session: Connection, options: Argv) -> Any:
+def _shard(session: ClientSession, options: Argv) -> Any:
     if session.node.cluster is None:
         raise CommandError(b"ERR a standalone server cannot shard: run respkv cluster grow first")
     cluster = _bootstrapped_cluster(session)
@@ -202,21 +207,23 @@ def _shard(session: Connection, options: Argv) -> Any:
         raise BadSyntax
 
     def answered(reply: Reply) -> None:
-        session.node.router.answer(session, b"{}" if reply is OK else reply)
-        session.node.call_soon(session.resume)
+        session.finish(wait, b"{}" if reply is OK else reply)
 
-    session.wait()
+    wait = session.inbox.begin_wait(reasons.COMMAND)
     if options:
         cluster.sharding.check(cluster.topology, answered)
     else:
         cluster.sharding.request(answered)
-    return LATER
+    return wait
 
 
 @command(
-    name="RESPKV.REPLACE", arity=3, flags=CONNECTION | INTERNAL | ADMIN | STALE, group="cluster"
+    name="RESPKV.REPLACE",
+    arity=3,
+    flags=CONNECTION | INTERNAL | ADMIN | STALE | DIVIDES,
+    group="cluster",
 )
-def replace(session: Connection, argv: Argv) -> Any:
+def replace(session: ClientSession, argv: Argv) -> Any:
     """Permanently replace a member with a joining node.
 
     `respkv cluster replace` sends this to the leader of partition 0; the reply is JSON.
@@ -231,7 +238,7 @@ def replace(session: Connection, argv: Argv) -> Any:
 @command(
     name="RESPKV.REPLACEMENT", arity=2, flags=CONNECTION | INTERNAL | ADMIN | STALE, group="cluster"
 )
-def replacement(session: Connection, argv: Argv) -> Reply:
+def replacement(session: ClientSession, argv: Argv) -> Reply:
     """Report the progress of a replacement in the partitions that this node leads.
 
     `respkv cluster replace` sends this to every node; the reply is JSON.
@@ -242,7 +249,7 @@ def replacement(session: Connection, argv: Argv) -> Reply:
 @command(
     name="RESPKV.SEMANTICS", arity=1, flags=CONNECTION | INTERNAL | ADMIN | STALE, group="cluster"
 )
-def semantics(session: Connection, argv: Argv) -> Reply:
+def semantics(session: ClientSession, argv: Argv) -> Reply:
     """Report the cluster's active semantics and each node's release.
 
     `respkv cluster status` sends this to any node; the reply is JSON.
@@ -253,7 +260,7 @@ def semantics(session: Connection, argv: Argv) -> Reply:
 @command(
     name="RESPKV.UPGRADE", arity=1, flags=CONNECTION | INTERNAL | ADMIN | STALE, group="cluster"
 )
-def upgrade(session: Connection, argv: Argv) -> Reply:
+def upgrade(session: ClientSession, argv: Argv) -> Reply:
     """Enable the newest semantics; this cannot be undone.
 
     `respkv cluster upgrade` sends this to any node; the reply is that of RESPKV.SEMANTICS.
@@ -261,22 +268,22 @@ def upgrade(session: Connection, argv: Argv) -> Reply:
     return json.dumps(_bootstrapped_cluster(session).member.gossip.version_gate.upgrade()).encode()
 
 
-@command(name="CLUSTER|MEET", arity=-4, flags=_CHANGES, group="cluster")
-def meet(session: Connection, argv: Argv) -> Any:
+@command(name="CLUSTER|MEET", arity=-4, flags=_CHANGES | DIVIDES, group="cluster")
+def meet(session: ClientSession, argv: Argv) -> Any:
     """Add the node that is waiting to join at this address, as `respkv cluster add` does."""
     cluster_of(session)
     return _submit_admin_request(session, [b"ADD", argv[2] + b":" + argv[3]], lambda _: OK)
 
 
-@command(name="CLUSTER|FORGET", arity=3, flags=_CHANGES, group="cluster")
-def forget(session: Connection, argv: Argv) -> Any:
+@command(name="CLUSTER|FORGET", arity=3, flags=_CHANGES | DIVIDES, group="cluster")
+def forget(session: ClientSession, argv: Argv) -> Any:
     """Remove a node permanently, as `respkv cluster remove` does."""
     cluster_of(session)
     return _submit_admin_request(session, [b"REMOVE", argv[2]], lambda _: OK)
 
 
 @command(name="RESPKV.GROW", arity=1, flags=_CHANGES | INTERNAL | NO_MULTI, group="cluster")
-def grow(session: Connection, argv: Argv) -> str:
+def grow(session: ClientSession, argv: Argv) -> str:
     """Switch a standalone server to replicated mode, keeping its data and clients."""
     node = session.node
     if node.cluster is not None:

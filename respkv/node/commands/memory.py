@@ -3,9 +3,9 @@
 from typing import Final
 
 from respkv.commands.introspection.help import declare_help
-from respkv.commands.table import CONNECTION, LOADING, STALE, command
+from respkv.commands.table import CONNECTION, IN_ORDER, LOADING, STALE, command
 from respkv.keyspace.types.memory_estimate import KEY_BYTES, KEYSPACE_BYTES
-from respkv.node.frontend.connection import Connection
+from respkv.node.frontend.client_session import ClientSession
 from respkv.node.info.storage import storage_fields
 from respkv.system import system
 from respkv.wire.reply import OK, Reply, Verbatim
@@ -18,8 +18,8 @@ _SPECIAL: Final = (
 )
 
 
-@command(name="MEMORY|DOCTOR", arity=2, flags=CONNECTION, group="server", tips=_SPECIAL)
-def memory_doctor(session: Connection, argv: Argv) -> Reply:
+@command(name="MEMORY|DOCTOR", arity=2, flags=CONNECTION | IN_ORDER, group="server", tips=_SPECIAL)
+def memory_doctor(session: ClientSession, argv: Argv) -> Reply:
     """Summarize the node's memory use, and what happens when the data reaches `maxmemory`."""
     node = session.node
     used = node.memory.used_bytes()
@@ -38,8 +38,8 @@ def memory_doctor(session: Connection, argv: Argv) -> Reply:
     return Verbatim("\n".join([*lines, ""]).encode())
 
 
-@command(name="MEMORY|STATS", arity=2, flags=CONNECTION, group="server", tips=_SPECIAL)
-def memory_stats(session: Connection, argv: Argv) -> Reply:
+@command(name="MEMORY|STATS", arity=2, flags=CONNECTION | IN_ORDER, group="server", tips=_SPECIAL)
+def memory_stats(session: ClientSession, argv: Argv) -> Reply:
     """Report those of Redis' memory fields that apply to respkv; buffers are not counted."""
     node = session.node
     used = node.memory.used_bytes()
@@ -80,14 +80,14 @@ def memory_stats(session: Connection, argv: Argv) -> Reply:
 
 
 @command(name="MEMORY|MALLOC-STATS", arity=2, flags=CONNECTION, group="server", tips=_SPECIAL)
-def memory_malloc_stats(session: Connection, argv: Argv) -> Reply:
+def memory_malloc_stats(session: ClientSession, argv: Argv) -> Reply:
     """Return a notice in place of statistics: respkv has no allocator of its own."""
     return Verbatim(b"respkv uses Python's allocator and has no statistics for it.")
 
 
 @command(name="MEMORY|PURGE", arity=2, flags=CONNECTION, group="server",
          tips=("request_policy:all_shards", "response_policy:all_succeeded"))  # fmt: skip
-def memory_purge(session: Connection, argv: Argv) -> Reply:
+def memory_purge(session: ClientSession, argv: Argv) -> Reply:
     """Return the heap's free pages to the operating system."""
     system.trim_heap()
     return OK

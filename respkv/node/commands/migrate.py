@@ -17,17 +17,19 @@ from respkv.commands.generic.dump_restore import dumped_value
 from respkv.commands.generic.keys import del_
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.routing import spans_slots
-from respkv.commands.table import CONNECTION, TABLE, VARIES, WRITE, command
+from respkv.commands.table import AFTER_REPLIES, CONNECTION, TABLE, VARIES, WRITE, command
 from respkv.errors import BadDataFormat, BadPayload, BadSyntax, CommandError, CrossSlot, Moved
 from respkv.keyspace.keyspace import Keyspace, Watched
 from respkv.keyspace.slots import slot_of
 from respkv.keyspace.type_table.table import ambiguous_value_in, safe_payload_of
 from respkv.network.reply_reader import ReplyReader, read_reply, send_request
 from respkv.network.stream_sender import StreamSender, TargetRefused
-from respkv.node.clients.internal_client import RoutedClient
-from respkv.node.frontend.connection import Connection
-from respkv.node.frontend.dispatch import LATER, LATER_UNTIMED
+from respkv.node.clients.internal_client import InternalClient
+from respkv.node.frontend.client_session import ClientSession
+from respkv.node.frontend.dispatch import NO_REPLY
 from respkv.node.routing.router import RETRY_SECONDS, ClusterRouter
+from respkv.node.waiting import reasons
+from respkv.node.waiting.inbox import Wait
 from respkv.replica.apply.transaction import Transaction
 from respkv.replica.apply.watch import WatchList
 from respkv.replica.replica import Replica
@@ -112,25 +114,26 @@ def _after_keys(argv: Argv) -> int:
     return 0
 
 
-@command(arity=-6, flags=CONNECTION | WRITE, group="generic",
+@command(arity=-6, flags=CONNECTION | WRITE | AFTER_REPLIES, group="generic",
          specs=(KeySpec("RW access delete", (3, 3, 1), finder=single_key),
                 KeySpec("RW access delete incomplete", (-2, -1, 1), keyword="KEYS", finder=listed_keys)),
          categories=("dangerous",), tips=VARIES)  # fmt: skip
-def migrate(session: Connection, argv: Argv) -> Reply:
+def migrate(session: ClientSession, argv: Argv) -> Reply:
     """Start the migration once the client's earlier commands are answered; later ones wait."""
     options = MigrateOptions(argv)
     replica = session.node.router.replica_for(session, argv)
     if replica is None:
-        return LATER_UNTIMED  # the router has rejected the command, or holds it for a leader
+        return NO_REPLY  # the router has rejected the command, or holds it for a leader
     task = MigrationTask(session, replica, options)
-    session.block_when_answered(lambda: session.node.process.spawn(task.run()))
-    return LATER
+    wait = session.inbox.begin_wait(reasons.LONG_WRITE)
+    session.node.process.spawn(task.run(wait))
+    return wait
 
 
 class MigrationTask:
     """One MIGRATE in flight: dumps the keys, restores them on the target, and deletes them."""
 
-    def __init__(self, session: Connection, replica: Replica, options: MigrateOptions) -> None:
+    def __init__(self, session: ClientSession, replica: Replica, options: MigrateOptions) -> None:
         self._db = session.db
         self._session = session
         self._replica = replica
@@ -146,7 +149,7 @@ class MigrationTask:
         if self._answer is not None and not self._answer.done():
             self._answer.set_exception(OutcomeUnknown())
 
-    async def run(self) -> None:
+    async def run(self, wait: Wait) -> None:
         """Migrate the keys, send the reply, and resume the client."""
         session = self._session
         try:
@@ -156,9 +159,7 @@ class MigrationTask:
             return
         finally:
             self._watches.release()
-        if not session.closing:
-            session.node.router.answer(session, reply)
-            session.resume()
+        session.finish(wait, reply)
 
     async def _reply(self) -> Reply:
         try:
@@ -302,7 +303,7 @@ class MigrationTask:
         )
         return transaction.ran
 
-    async def _route(self) -> RoutedClient:
+    async def _route(self) -> InternalClient:
         """Find the keys' replica again, as a split may have moved them; return a client for it.
 
         Raises:
@@ -321,7 +322,7 @@ class MigrationTask:
             if isinstance(refusal, Moved) or node.runtime.monotonic_ms() >= deadline_ms:
                 raise refusal
             await asyncio.sleep(RETRY_SECONDS)
-        return RoutedClient(self._db, self._answered, self._lost)
+        return InternalClient(self._db, self._answered, self._lost)
 
     async def _await_reply(self, submit: Callable[[], None]) -> Any:
         """Call `submit`, and await the replica's reply.

@@ -5,8 +5,10 @@ from typing import Final
 from respkv.commands.common.glob import check_length
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import (
+    AFTER_REPLIES,
     CONNECTION,
     FAST,
+    IN_ORDER,
     LOADING,
     MAY_REPLICATE,
     NOSCRIPT,
@@ -17,8 +19,8 @@ from respkv.commands.table import (
 )
 from respkv.errors import CommandError, SlotNotServed
 from respkv.keyspace.slots import slot_of
-from respkv.node.frontend.connection import Connection
-from respkv.node.frontend.dispatch import LATER_UNTIMED
+from respkv.node.frontend.client_session import ClientSession
+from respkv.node.frontend.dispatch import NO_REPLY
 from respkv.node.pubsub.broker import CHANNEL, PATTERN, SHARD, Kind
 from respkv.node.pubsub.pattern_index import channel_matcher
 from respkv.node.routing.router import ClusterRouter
@@ -29,13 +31,13 @@ _ALWAYS: Final = CONNECTION | PUBSUB | LOADING | STALE
 _SHARD_CHANNEL: Final = "not_key"  # a shard channel hashes to a slot, but is not a key
 
 
-def _is_published(session: Connection, argv: Argv) -> bool:
+def _is_published(session: ClientSession, argv: Argv) -> bool:
     """Return whether a message went to the leader with the batch that is being applied."""
     sent = session.node.runtime.sent_messages
     return sent is not None and id(argv) in sent.commands
 
 
-def _subscribe(session: Connection, kind: Kind, names: list[bytes]) -> Reply:
+def _subscribe(session: ClientSession, kind: Kind, names: list[bytes]) -> Reply:
     pubsub = session.node.pubsub
     if session.id not in session.node.clients:
         return Several([])  # the client disconnected before EXEC ran
@@ -44,7 +46,7 @@ def _subscribe(session: Connection, kind: Kind, names: list[bytes]) -> Reply:
     return Several(confirmations)
 
 
-def _unsubscribe(session: Connection, kind: Kind, names: list[bytes]) -> Reply:
+def _unsubscribe(session: ClientSession, kind: Kind, names: list[bytes]) -> Reply:
     pubsub = session.node.pubsub
     if names:
         confirmations = pubsub.unsubscribe(session, kind, names)
@@ -54,34 +56,34 @@ def _unsubscribe(session: Connection, kind: Kind, names: list[bytes]) -> Reply:
     return Several(confirmations)
 
 
-@command(arity=-2, flags=_ALWAYS | NOSCRIPT, group="pubsub")
-def subscribe(session: Connection, argv: Argv) -> Reply:
+@command(arity=-2, flags=_ALWAYS | NOSCRIPT | AFTER_REPLIES, group="pubsub")
+def subscribe(session: ClientSession, argv: Argv) -> Reply:
     """Subscribe to channels."""
     return _subscribe(session, CHANNEL, argv[1:])
 
 
-@command(arity=-1, flags=_ALWAYS | NOSCRIPT, group="pubsub")
-def unsubscribe(session: Connection, argv: Argv) -> Reply:
+@command(arity=-1, flags=_ALWAYS | NOSCRIPT | AFTER_REPLIES, group="pubsub")
+def unsubscribe(session: ClientSession, argv: Argv) -> Reply:
     """Unsubscribe from the given channels, or from all."""
     return _unsubscribe(session, CHANNEL, argv[1:])
 
 
-@command(arity=-2, flags=_ALWAYS | NOSCRIPT, group="pubsub")
-def psubscribe(session: Connection, argv: Argv) -> Reply:
+@command(arity=-2, flags=_ALWAYS | NOSCRIPT | AFTER_REPLIES, group="pubsub")
+def psubscribe(session: ClientSession, argv: Argv) -> Reply:
     """Subscribe to channel patterns."""
     for pattern in argv[1:]:
         check_length(pattern)
     return _subscribe(session, PATTERN, argv[1:])
 
 
-@command(arity=-1, flags=_ALWAYS | NOSCRIPT, group="pubsub")
-def punsubscribe(session: Connection, argv: Argv) -> Reply:
+@command(arity=-1, flags=_ALWAYS | NOSCRIPT | AFTER_REPLIES, group="pubsub")
+def punsubscribe(session: ClientSession, argv: Argv) -> Reply:
     """Unsubscribe from the given patterns, or from all."""
     return _unsubscribe(session, PATTERN, argv[1:])
 
 
-@command(arity=3, flags=_ALWAYS | FAST | MAY_REPLICATE, group="pubsub")
-def publish(session: Connection, argv: Argv) -> Reply:
+@command(arity=3, flags=_ALWAYS | FAST | MAY_REPLICATE | IN_ORDER, group="pubsub")
+def publish(session: ClientSession, argv: Argv) -> Reply:
     """Publish a message; return the number of receivers (in cluster mode, on this node only)."""
     if _is_published(session, argv):
         return session.node.pubsub.receivers(argv[1], False)
@@ -92,7 +94,7 @@ def publish(session: Connection, argv: Argv) -> Reply:
 # EXEC runs only where the slot is led, so the handlers for transactions do not check that.
 
 
-def _is_served(session: Connection, argv: Argv) -> bool:
+def _is_served(session: ClientSession, argv: Argv) -> bool:
     """Return whether this node leads the channels' slot; False: the command is held or rejected.
 
     Raises:
@@ -106,7 +108,7 @@ def _is_served(session: Connection, argv: Argv) -> bool:
     return True
 
 
-def _takes_subscribers(session: Connection, argv: Argv) -> bool:
+def _takes_subscribers(session: ClientSession, argv: Argv) -> bool:
     """Like `_is_served`, but a follower will do while it has a leader to send it the messages."""
     router = session.node.router
     if isinstance(router, ClusterRouter) and router.serves_channel(argv[1]):
@@ -116,43 +118,43 @@ def _takes_subscribers(session: Connection, argv: Argv) -> bool:
     return _is_served(session, argv)
 
 
-def _ssubscribe_in_transaction(session: Connection, argv: Argv) -> Reply:
+def _ssubscribe_in_transaction(session: ClientSession, argv: Argv) -> Reply:
     raise CommandError(b"ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client")
 
 
-@command(arity=-2, flags=_ALWAYS | NOSCRIPT, group="pubsub", keys=(1, -1, 1), access=_SHARD_CHANNEL,
+@command(arity=-2, flags=_ALWAYS | NOSCRIPT | AFTER_REPLIES, group="pubsub", keys=(1, -1, 1), access=_SHARD_CHANNEL,
          in_transaction=_ssubscribe_in_transaction)  # fmt: skip
-def ssubscribe(session: Connection, argv: Argv) -> Reply:
+def ssubscribe(session: ClientSession, argv: Argv) -> Reply:
     """Subscribe to shard channels, for as long as this node has a replica of their slot."""
     if not _takes_subscribers(session, argv):
-        return LATER_UNTIMED
+        return NO_REPLY
     return _subscribe(session, SHARD, argv[1:])
 
 
-def _sunsubscribe_here(session: Connection, argv: Argv) -> Reply:
+def _sunsubscribe_here(session: ClientSession, argv: Argv) -> Reply:
     return _unsubscribe(session, SHARD, argv[1:])
 
 
-@command(arity=-1, flags=_ALWAYS | NOSCRIPT, group="pubsub", keys=(1, -1, 1), access=_SHARD_CHANNEL,
+@command(arity=-1, flags=_ALWAYS | NOSCRIPT | AFTER_REPLIES, group="pubsub", keys=(1, -1, 1), access=_SHARD_CHANNEL,
          in_transaction=_sunsubscribe_here)  # fmt: skip
-def sunsubscribe(session: Connection, argv: Argv) -> Reply:
+def sunsubscribe(session: ClientSession, argv: Argv) -> Reply:
     """Unsubscribe from the given shard channels, or from all."""
     if len(argv) > 1 and not _takes_subscribers(session, argv):
-        return LATER_UNTIMED
+        return NO_REPLY
     return _unsubscribe(session, SHARD, argv[1:])
 
 
-def _spublish_here(session: Connection, argv: Argv) -> Reply:
+def _spublish_here(session: ClientSession, argv: Argv) -> Reply:
     if _is_published(session, argv):
         return session.node.pubsub.receivers(argv[1], True)
     return session.node.pubsub.publish_to_shard(argv[1], argv[2], session)
 
 
-@command(arity=3, flags=_ALWAYS | FAST | MAY_REPLICATE, group="pubsub", keys=(1, 1, 1),
+@command(arity=3, flags=_ALWAYS | FAST | MAY_REPLICATE | IN_ORDER, group="pubsub", keys=(1, 1, 1),
          access=_SHARD_CHANNEL, in_transaction=_spublish_here)  # fmt: skip
-def spublish(session: Connection, argv: Argv) -> Reply:
+def spublish(session: ClientSession, argv: Argv) -> Reply:
     """Publish a message to a shard channel; return the number of receivers."""
-    return _spublish_here(session, argv) if _is_served(session, argv) else LATER_UNTIMED
+    return _spublish_here(session, argv) if _is_served(session, argv) else NO_REPLY
 
 
 # --- PUBSUB --------------------------------------------------------------------------------------
@@ -160,7 +162,7 @@ def spublish(session: Connection, argv: Argv) -> Reply:
 container("PUBSUB", flags=CONNECTION, group="pubsub")
 
 
-def _active(session: Connection, kind: Kind, argv: Argv) -> Reply:
+def _active(session: ClientSession, kind: Kind, argv: Argv) -> Reply:
     if len(argv) > 3:
         raise CommandError(
             b"ERR unknown subcommand or wrong number of arguments for '%b'. Try PUBSUB HELP."
@@ -173,39 +175,39 @@ def _active(session: Connection, kind: Kind, argv: Argv) -> Reply:
     return [name for name in names if matches(name)]
 
 
-def _counts(session: Connection, kind: Kind, argv: Argv) -> Reply:
+def _counts(session: ClientSession, kind: Kind, argv: Argv) -> Reply:
     reply: list[bytes | int] = []
     for name in argv[2:]:
         reply += (name, session.node.pubsub.count(kind, name))
     return reply
 
 
-@command(name="PUBSUB|CHANNELS", arity=-2, flags=_ALWAYS, group="pubsub")
-def pubsub_channels(session: Connection, argv: Argv) -> Reply:
+@command(name="PUBSUB|CHANNELS", arity=-2, flags=_ALWAYS | IN_ORDER, group="pubsub")
+def pubsub_channels(session: ClientSession, argv: Argv) -> Reply:
     """List the channels that have subscribers; in cluster mode, on this node only."""
     return _active(session, CHANNEL, argv)
 
 
-@command(name="PUBSUB|NUMSUB", arity=-2, flags=_ALWAYS, group="pubsub")
-def pubsub_numsub(session: Connection, argv: Argv) -> Reply:
+@command(name="PUBSUB|NUMSUB", arity=-2, flags=_ALWAYS | IN_ORDER, group="pubsub")
+def pubsub_numsub(session: ClientSession, argv: Argv) -> Reply:
     """Count each channel's subscribers; in cluster mode, on this node only."""
     return _counts(session, CHANNEL, argv)
 
 
-@command(name="PUBSUB|NUMPAT", arity=2, flags=_ALWAYS, group="pubsub")
-def pubsub_numpat(session: Connection, argv: Argv) -> Reply:
+@command(name="PUBSUB|NUMPAT", arity=2, flags=_ALWAYS | IN_ORDER, group="pubsub")
+def pubsub_numpat(session: ClientSession, argv: Argv) -> Reply:
     """Count the subscribed patterns; in cluster mode, on this node only."""
     return len(session.node.pubsub.names(PATTERN))
 
 
-@command(name="PUBSUB|SHARDCHANNELS", arity=-2, flags=_ALWAYS, group="pubsub")
-def pubsub_shardchannels(session: Connection, argv: Argv) -> Reply:
+@command(name="PUBSUB|SHARDCHANNELS", arity=-2, flags=_ALWAYS | IN_ORDER, group="pubsub")
+def pubsub_shardchannels(session: ClientSession, argv: Argv) -> Reply:
     """List the shard channels that have subscribers; in cluster mode, on this node only."""
     return _active(session, SHARD, argv)
 
 
-@command(name="PUBSUB|SHARDNUMSUB", arity=-2, flags=_ALWAYS, group="pubsub")
-def pubsub_shardnumsub(session: Connection, argv: Argv) -> Reply:
+@command(name="PUBSUB|SHARDNUMSUB", arity=-2, flags=_ALWAYS | IN_ORDER, group="pubsub")
+def pubsub_shardnumsub(session: ClientSession, argv: Argv) -> Reply:
     """Count each shard channel's subscribers; in cluster mode, on this node only."""
     return _counts(session, SHARD, argv)
 

@@ -16,7 +16,7 @@ from respkv.commands.table import (
 )
 from respkv.errors import CommandError
 from respkv.keyspace.cluster_wide.functions import Function
-from respkv.node.frontend.connection import Connection
+from respkv.node.frontend.client_session import ClientSession
 from respkv.replica.admission.refusals import busy_error_line
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import OK, Reply
@@ -29,19 +29,19 @@ container("SCRIPT", group="scripting")
 
 @command(name="SCRIPT|LOAD", arity=3, flags=_FLAGS | STALE, group="scripting",
          tips=("request_policy:all_nodes", "response_policy:all_succeeded"))  # fmt: skip
-def script_load(session: Connection, argv: Argv) -> Reply:
+def script_load(session: ClientSession, argv: Argv) -> Reply:
     return session.node.scripts.load(argv[2])
 
 
 @command(name="SCRIPT|EXISTS", arity=-3, flags=_FLAGS, group="scripting",
          tips=("request_policy:all_shards", "response_policy:agg_logical_and"))  # fmt: skip
-def script_exists(session: Connection, argv: Argv) -> Reply:
+def script_exists(session: ClientSession, argv: Argv) -> Reply:
     return [int(session.node.scripts.knows(sha)) for sha in argv[2:]]
 
 
 @command(name="SCRIPT|SHOW", arity=3, flags=_FLAGS | STALE, group="scripting",
          since=NEWER_COMMANDS_SEMANTICS)  # fmt: skip
-def script_show(session: Connection, argv: Argv) -> Reply:
+def script_show(session: ClientSession, argv: Argv) -> Reply:
     source = session.node.scripts.source_of(argv[2])
     if source is None:
         raise CommandError(b"NOSCRIPT No matching script.")
@@ -50,7 +50,7 @@ def script_show(session: Connection, argv: Argv) -> Reply:
 
 @command(name="SCRIPT|FLUSH", arity=-2, flags=_FLAGS, group="scripting",
          tips=("request_policy:all_nodes", "response_policy:all_succeeded"))  # fmt: skip
-def script_flush(session: Connection, argv: Argv) -> Reply:
+def script_flush(session: ClientSession, argv: Argv) -> Reply:
     if len(argv) > 3 or (len(argv) == 3 and argv[2].upper() not in (b"SYNC", b"ASYNC")):
         raise CommandError(b"ERR SCRIPT FLUSH only support SYNC|ASYNC option")
     session.node.scripts.flush()
@@ -59,13 +59,13 @@ def script_flush(session: Connection, argv: Argv) -> Reply:
 
 @command(name="SCRIPT|KILL", arity=2, flags=_FLAGS | ALLOW_BUSY, group="scripting",
          tips=("request_policy:all_shards", "response_policy:one_succeeded"))  # fmt: skip
-def script_kill(session: Connection, argv: Argv) -> Reply:
+def script_kill(session: ClientSession, argv: Argv) -> Reply:
     session.node.script_control.kill()
     return OK
 
 
 @command(name="SCRIPT|DEBUG", arity=3, flags=_FLAGS, group="scripting")
-def script_debug(session: Connection, argv: Argv) -> Reply:
+def script_debug(session: ClientSession, argv: Argv) -> Reply:
     if argv[2].upper() == b"NO":
         return OK
     if argv[2].upper() in (b"YES", b"SYNC"):
@@ -78,14 +78,14 @@ declare_help("SCRIPT", flags=CONNECTION, group="scripting")
 
 @command(name="FUNCTION|KILL", arity=2, flags=_FLAGS | ALLOW_BUSY, group="scripting",
          tips=("request_policy:all_shards", "response_policy:one_succeeded"))  # fmt: skip
-def function_kill(session: Connection, argv: Argv) -> Reply:
+def function_kill(session: ClientSession, argv: Argv) -> Reply:
     session.node.script_control.kill(functions=True)
     return OK
 
 
 @command(name="FUNCTION|STATS", arity=2, flags=_FLAGS | ALLOW_BUSY, group="scripting",
          tips=(*VARIES, "request_policy:all_shards", "response_policy:special"))  # fmt: skip
-def function_stats(session: Connection, argv: Argv) -> Reply:
+def function_stats(session: ClientSession, argv: Argv) -> Reply:
     node = session.node
     running: Reply = None
     for task in node.script_control.running():

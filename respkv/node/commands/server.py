@@ -10,9 +10,12 @@ from respkv.commands.introspection import describe
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import (
     ADMIN,
+    AFTER_REPLIES,
     ALLOW_BUSY,
     CONNECTION,
+    DIVIDES,
     FAST,
+    IN_ORDER,
     INTERNAL,
     LOADING,
     NO_ASYNC_LOADING,
@@ -37,14 +40,14 @@ from respkv.node.config_set import (
     set_options_in_transaction,
     shared_options,
 )
-from respkv.node.frontend.connection import Connection
-from respkv.node.frontend.dispatch import LATER
+from respkv.node.frontend.client_session import ClientSession
 from respkv.node.host.config_file import rewrite_config
 from respkv.node.info import info_text, master_of, master_offset, replicas_of, save_status
 from respkv.node.info.modules import MODULES
 from respkv.node.node import Node
 from respkv.node.replicated.sentinel.subcommands import answer_sentinel
 from respkv.node.runtime.checkpoint_scheduler import DUE, SAVE
+from respkv.node.waiting import reasons
 from respkv.semantics import VOID_SEMANTICS
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
@@ -54,16 +57,16 @@ logger = logging.getLogger("respkv")
 _ALWAYS = CONNECTION | LOADING | STALE
 
 
-@command(arity=-1, flags=_ALWAYS, group="server", categories=("dangerous",),
+@command(arity=-1, flags=_ALWAYS | IN_ORDER, group="server", categories=("dangerous",),
          tips=("nondeterministic_output", "request_policy:all_shards", "response_policy:special"))  # fmt: skip
-def info(session: Connection, argv: Argv) -> Reply:
+def info(session: ClientSession, argv: Argv) -> Reply:
     """Return the requested INFO sections."""
     sections = [section.decode(errors="replace").lower() for section in argv[1:]]
     return Verbatim(info_text(session.node, sections).encode())
 
 
 @command(arity=1, flags=_ALWAYS | FAST, group="server", tips=VARIES)
-def time_(session: Connection, argv: Argv) -> Reply:
+def time_(session: ClientSession, argv: Argv) -> Reply:
     """Return the wall clock as seconds and microseconds."""
     seconds, nanoseconds = divmod(time.time_ns(), 1_000_000_000)
     return [b"%d" % seconds, b"%d" % (nanoseconds // 1000)]
@@ -73,27 +76,27 @@ container("CONFIG", flags=CONNECTION, group="server")
 
 
 @command(name="CONFIG|GET", arity=-3, flags=_ALWAYS | ADMIN | NOSCRIPT, group="server")
-def config_get(session: Connection, argv: Argv) -> Reply:
+def config_get(session: ClientSession, argv: Argv) -> Reply:
     """Return the directives that match the patterns, with their values."""
     found = session.node.config.matching(argv[2:], matcher)
     return {name.encode(): to_bytes(value) for name, value in found.items()}
 
 
-def _config_set_in_transaction(session: Connection, argv: Argv) -> Reply:
+def _config_set_in_transaction(session: ClientSession, argv: Argv) -> Reply:
     return set_options_in_transaction(session, argv[2:])
 
 
-@command(name="CONFIG|SET", arity=-4, flags=_ALWAYS | ADMIN | NOSCRIPT, group="server",
+@command(name="CONFIG|SET", arity=-4, flags=_ALWAYS | ADMIN | NOSCRIPT | DIVIDES, group="server",
          tips=("request_policy:all_nodes", "response_policy:all_succeeded"),
          in_transaction=_config_set_in_transaction)  # fmt: skip
-def config_set(session: Connection, argv: Argv) -> Reply:
+def config_set(session: ClientSession, argv: Argv) -> Reply:
     """Change mutable directives: all of the given ones, or none."""
     return set_options(session, argv[2:])
 
 
-@command(name="RESPKV.CONFIG", arity=-2, flags=_ALWAYS | INTERNAL | ADMIN | NOSCRIPT | NO_MULTI,
+@command(name="RESPKV.CONFIG", arity=-2, flags=_ALWAYS | INTERNAL | ADMIN | NOSCRIPT | NO_MULTI | DIVIDES,
          group="server")  # fmt: skip
-def respkv_config(session: Connection, argv: Argv) -> Reply:
+def respkv_config(session: ClientSession, argv: Argv) -> Reply:
     """List the shared options, reset them, or change options on this node only.
 
     No ACL rule can name this command, so it needs the permission for CONFIG GET or CONFIG SET too.
@@ -114,8 +117,8 @@ def respkv_config(session: Connection, argv: Argv) -> Reply:
     )
 
 
-@command(name="CONFIG|REWRITE", arity=2, flags=_ALWAYS | ADMIN | NOSCRIPT, group="server")
-def config_rewrite(session: Connection, argv: Argv) -> Reply:
+@command(name="CONFIG|REWRITE", arity=2, flags=_ALWAYS | ADMIN | NOSCRIPT | DIVIDES, group="server")
+def config_rewrite(session: ClientSession, argv: Argv) -> Reply:
     """Write the current options to the configuration file, preserving its comments."""
     config, users = session.node.config, session.node.users
     if config["processes"]:  # this node's ports, directory and maxmemory differ from the file's
@@ -143,8 +146,13 @@ def _rewrite(node: Node, users: list[bytes] | None) -> Reply:
     return OK
 
 
-@command(name="CONFIG|RESETSTAT", arity=2, flags=_ALWAYS | ADMIN | NOSCRIPT, group="server")
-def config_resetstat(session: Connection, argv: Argv) -> Reply:
+@command(
+    name="CONFIG|RESETSTAT",
+    arity=2,
+    flags=_ALWAYS | ADMIN | NOSCRIPT | AFTER_REPLIES,
+    group="server",
+)
+def config_resetstat(session: ClientSession, argv: Argv) -> Reply:
     """Reset the statistics that INFO reports."""
     session.node.reset_statistics()
     return OK
@@ -153,7 +161,7 @@ def config_resetstat(session: Connection, argv: Argv) -> Reply:
 declare_help("CONFIG", flags=CONNECTION, group="server")
 
 
-def _command(session: Connection, argv: Argv) -> Reply:
+def _command(session: ClientSession, argv: Argv) -> Reply:
     return describe.info_reply(None)
 
 
@@ -165,7 +173,7 @@ container("COMMAND", arity=-1, flags=_ALWAYS, group="server", categories=_CATEGO
 
 @command(arity=1, flags=CONNECTION | NOSCRIPT | FAST | LOADING | STALE, group="server",
          categories=("admin", "dangerous"))  # fmt: skip
-def role(session: Connection, argv: Argv) -> Reply:
+def role(session: ClientSession, argv: Argv) -> Reply:
     """Report the replication role; in replicated mode, `report-role` decides who is a master."""
     node = session.node
     master = master_of(node)
@@ -182,7 +190,7 @@ def role(session: Connection, argv: Argv) -> Reply:
 
 
 @command(arity=-1, flags=CONNECTION | INTERNAL | LOADING | STALE, group="server")
-def sentinel(session: Connection, argv: Argv) -> Reply:
+def sentinel(session: ClientSession, argv: Argv) -> Reply:
     """Answer as Redis Sentinel would; clients without a password use `sentinel-port` instead."""
     node = session.node
 
@@ -194,26 +202,26 @@ def sentinel(session: Connection, argv: Argv) -> Reply:
 
 @command(name="COMMAND|INFO", arity=-2, flags=_ALWAYS, group="server", categories=_CATEGORIES,
          tips=UNORDERED)  # fmt: skip
-def command_info(session: Connection, argv: Argv) -> Reply:
+def command_info(session: ClientSession, argv: Argv) -> Reply:
     """Return the arity, flags, key specifications and ACL categories of commands."""
     return describe.info_reply(argv[2:] or None)
 
 
 @command(name="COMMAND|COUNT", arity=2, flags=_ALWAYS, group="server", categories=_CATEGORIES)
-def command_count(session: Connection, argv: Argv) -> Reply:
+def command_count(session: ClientSession, argv: Argv) -> Reply:
     """Return the number of commands."""
     return describe.count_reply()
 
 
 @command(name="COMMAND|DOCS", arity=-2, flags=_ALWAYS, group="server", categories=_CATEGORIES,
          tips=UNORDERED)  # fmt: skip
-def command_docs(session: Connection, argv: Argv) -> Reply:
+def command_docs(session: ClientSession, argv: Argv) -> Reply:
     """Return the summary, arguments and history of commands."""
     return describe.docs_reply(argv[2:])
 
 
 @command(name="COMMAND|GETKEYS", arity=-4, flags=_ALWAYS, group="server", categories=_CATEGORIES)
-def command_getkeys(session: Connection, argv: Argv) -> Reply:
+def command_getkeys(session: ClientSession, argv: Argv) -> Reply:
     """Return the keys among a command's arguments."""
     return describe.getkeys_reply(argv[2:])
 
@@ -225,14 +233,14 @@ def command_getkeys(session: Connection, argv: Argv) -> Reply:
     group="server",
     categories=_CATEGORIES,
 )
-def command_getkeysandflags(session: Connection, argv: Argv) -> Reply:
+def command_getkeysandflags(session: ClientSession, argv: Argv) -> Reply:
     """Return the keys among a command's arguments, with their access flags."""
     return describe.getkeys_and_flags_reply(argv[2:])
 
 
 @command(name="COMMAND|LIST", arity=-2, flags=_ALWAYS, group="server", categories=_CATEGORIES,
          tips=UNORDERED)  # fmt: skip
-def command_list(session: Connection, argv: Argv) -> Reply:
+def command_list(session: ClientSession, argv: Argv) -> Reply:
     """Return the command names, optionally filtered."""
     if len(argv) == 2:
         return describe.list_reply()
@@ -255,13 +263,17 @@ declare_help("COMMAND", flags=CONNECTION, group="server", categories=_CATEGORIES
 @command(
     arity=1, flags=_ALWAYS | FAST, group="server", categories=("admin", "dangerous"), tips=VARIES
 )
-def lastsave(session: Connection, argv: Argv) -> Reply:
+def lastsave(session: ClientSession, argv: Argv) -> Reply:
     """Return the Unix time of the last completed save."""
     return int(save_status(session.node).last_time)
 
 
-@command(arity=1, flags=CONNECTION | ADMIN | NOSCRIPT | NO_ASYNC_LOADING | NO_MULTI, group="server")
-def save(session: Connection, argv: Argv) -> Reply:
+@command(
+    arity=1,
+    flags=CONNECTION | ADMIN | NOSCRIPT | NO_ASYNC_LOADING | NO_MULTI | AFTER_REPLIES,
+    group="server",
+)
+def save(session: ClientSession, argv: Argv) -> Reply:
     """Save like BGSAVE, and block only this client until that ends."""
     checkpoints, file = session.node.checkpoints, session.node.process.saved_file
     # An automatic checkpoint is awaited instead.
@@ -270,20 +282,20 @@ def save(session: Connection, argv: Argv) -> Reply:
 
     def ended(ok: bool) -> None:
         failed = CommandError(b"ERR the snapshot could not be written; see the log")
-        session.node.router.answer(session, OK if ok else failed)
-        session.resume()
+        session.finish(wait, OK if ok else failed)
 
-    if file is None:
-        session.wait()  # first, because a checkpoint may end at once
-        checkpoints.start(ended)
-    else:
+    if file is not None:
         file.start(ended)
-        session.wait()
-    return LATER
+    wait = session.inbox.begin_wait(reasons.COMMAND)
+    if file is None:
+        checkpoints.start(ended)  # which may end at once
+    return wait
 
 
-@command(arity=-1, flags=CONNECTION | ADMIN | NOSCRIPT | NO_ASYNC_LOADING, group="server")
-def bgsave(session: Connection, argv: Argv) -> Reply:
+@command(
+    arity=-1, flags=CONNECTION | ADMIN | NOSCRIPT | NO_ASYNC_LOADING | AFTER_REPLIES, group="server"
+)
+def bgsave(session: ClientSession, argv: Argv) -> Reply:
     """Start a save in the background; SCHEDULE queues it behind a log compaction."""
     if len(argv) > 1 and (len(argv) != 2 or argv[1].upper() != b"SCHEDULE"):
         raise BadSyntax()
@@ -298,8 +310,10 @@ def bgsave(session: Connection, argv: Argv) -> Reply:
     return f"Background saving {outcome}"
 
 
-@command(arity=-1, flags=_ALWAYS | ADMIN | NOSCRIPT | NO_MULTI | ALLOW_BUSY, group="server")
-def shutdown(session: Connection, argv: Argv) -> Reply:
+@command(
+    arity=-1, flags=_ALWAYS | ADMIN | NOSCRIPT | NO_MULTI | ALLOW_BUSY | DIVIDES, group="server"
+)
+def shutdown(session: ClientSession, argv: Argv) -> Reply:
     """Finish requests in flight, sync the log and exit; the connection closes without a reply."""
     options = {option.upper() for option in argv[1:]}
     saves, aborts = {b"SAVE", b"NOSAVE"}, b"ABORT" in options
@@ -315,8 +329,7 @@ def shutdown(session: Connection, argv: Argv) -> Reply:
         if ok or is_forced:
             node.call_soon(node.process.stop)
         else:
-            node.router.answer(session, CommandError(b"ERR Errors trying to SHUTDOWN. Check logs."))
-            session.resume()
+            session.finish(wait, CommandError(b"ERR Errors trying to SHUTDOWN. Check logs."))
 
     file = node.process.saved_file
     if file is None or b"SAVE" not in options:
@@ -328,13 +341,13 @@ def shutdown(session: Connection, argv: Argv) -> Reply:
             if not is_forced:
                 raise
             saved(False)
-    session.wait()
-    return LATER
+    wait = session.inbox.begin_wait(reasons.COMMAND)
+    return wait
 
 
 @command(name="RESPKV.SKIP", arity=3, flags=_ALWAYS | INTERNAL | ADMIN | NOSCRIPT | NO_MULTI,
          group="server")  # fmt: skip
-def skip_entry(session: Connection, argv: Argv) -> Reply:
+def skip_entry(session: ClientSession, argv: Argv) -> Reply:
     """Approve skipping the entry that a partition is stuck on; return its commands once it is."""
     partition, index = parse_int64(argv[1]), parse_int64(argv[2])
     managers = session.node.snapshot_managers()

@@ -7,7 +7,7 @@ from respkv.commands.table import CONNECTION, LOADING, NOSCRIPT, STALE, command
 from respkv.errors import BadSyntax, CommandError, quoted
 from respkv.node.clients.session import ClientTracking
 from respkv.node.clients.tracking_prefixes import ClientPrefixes, first_overlapping, overlap
-from respkv.node.frontend.connection import Connection
+from respkv.node.frontend.client_session import ClientSession
 from respkv.wire.reply import OK, Reply, SetReply
 from respkv.wire.run import Argv
 
@@ -21,7 +21,7 @@ _SWITCH: Final = (
 class _TrackingOptions:
     """The arguments of CLIENT TRACKING."""
 
-    def __init__(self, session: Connection, argv: Argv) -> None:
+    def __init__(self, session: ClientSession, argv: Argv) -> None:
         self.redirect = 0
         self.flags: set[bytes] = set()
         self.prefixes: list[bytes] = []
@@ -47,7 +47,7 @@ class _TrackingOptions:
 
 
 @command(name="CLIENT|TRACKING", arity=-3, flags=_ALWAYS, group="connection")
-def client_tracking(session: Connection, argv: Argv) -> Reply:
+def client_tracking(session: ClientSession, argv: Argv) -> Reply:
     """Turn invalidation messages on or off."""
     options = _TrackingOptions(session, argv)
     switch = argv[2].upper()
@@ -60,7 +60,7 @@ def client_tracking(session: Connection, argv: Argv) -> Reply:
     return OK
 
 
-def _turn_on(session: Connection, options: _TrackingOptions) -> None:
+def _turn_on(session: ClientSession, options: _TrackingOptions) -> None:
     flags = options.flags
     bcast, optin, optout = b"BCAST" in flags, b"OPTIN" in flags, b"OPTOUT" in flags
     if options.prefixes and not bcast:
@@ -100,7 +100,7 @@ def _check_overlaps(before: ClientTracking | None, prefixes: list[bytes]) -> Non
 
 
 @command(name="CLIENT|CACHING", arity=3, flags=_ALWAYS, group="connection")
-def client_caching(session: Connection, argv: Argv) -> Reply:
+def client_caching(session: ClientSession, argv: Argv) -> Reply:
     """Choose whether the keys of the next command or transaction are tracked."""
     state = session.tracking
     if state is None:
@@ -122,7 +122,7 @@ def client_caching(session: Connection, argv: Argv) -> Reply:
 
 
 @command(name="CLIENT|TRACKINGINFO", arity=2, flags=_ALWAYS, group="connection")
-def client_trackinginfo(session: Connection, argv: Argv) -> Reply:
+def client_trackinginfo(session: ClientSession, argv: Argv) -> Reply:
     """Report the connection's tracking options."""
     state = session.tracking
     if state is None:
@@ -146,6 +146,6 @@ def client_trackinginfo(session: Connection, argv: Argv) -> Reply:
 
 
 @command(name="CLIENT|GETREDIR", arity=2, flags=_ALWAYS, group="connection")
-def client_getredir(session: Connection, argv: Argv) -> Reply:
+def client_getredir(session: ClientSession, argv: Argv) -> Reply:
     """Return the id of the client that gets invalidations; 0: this one, -1: tracking is off."""
     return -1 if session.tracking is None else session.tracking.redirect

@@ -18,7 +18,7 @@ from respkv.commands.table import (
 )
 from respkv.config.unsupported_directives import REPLICAOF_UNSUPPORTED
 from respkv.errors import CommandError
-from respkv.node.frontend.connection import Connection
+from respkv.node.frontend.client_session import ClientSession
 from respkv.node.info import master_of, modules
 from respkv.node.runtime.checkpoint_scheduler import REWRITE
 from respkv.wire.reply import OK, Reply, Verbatim
@@ -36,7 +36,7 @@ _MODULES: Final = (
 
 
 @command(arity=1, flags=_CHANGES, group="server")
-def bgrewriteaof(session: Connection, argv: Argv) -> Reply:
+def bgrewriteaof(session: ClientSession, argv: Argv) -> Reply:
     """Take a checkpoint, which makes the log before it obsolete."""
     snapshots = session.node.checkpoints
     if snapshots.cause == REWRITE:
@@ -46,7 +46,7 @@ def bgrewriteaof(session: Connection, argv: Argv) -> Reply:
     return f"Background append only file rewriting {outcome}"
 
 
-def _replicaof(session: Connection, argv: Argv) -> Reply:
+def _replicaof(session: ClientSession, argv: Argv) -> Reply:
     """Handle REPLICAOF: accept only NO ONE, and only on a node that is already the master."""
     if session.node.in_cluster_mode:
         raise CommandError(b"ERR REPLICAOF not allowed in cluster mode.")
@@ -62,7 +62,7 @@ for _name in ("REPLICAOF", "SLAVEOF"):
 
 
 @command(arity=-1, flags=_ADMIN | STALE, group="server")
-def failover(session: Connection, argv: Argv) -> Reply:
+def failover(session: ClientSession, argv: Argv) -> Reply:
     """Refuse FAILOVER: a leader transfers leadership at SENTINEL FAILOVER, or when it stops."""
     node = session.node
     if node.in_cluster_mode:
@@ -75,7 +75,7 @@ def failover(session: Connection, argv: Argv) -> Reply:
 
 
 @command(arity=-1, flags=CONNECTION | READONLY | FAST, group="server")
-def lolwut(session: Connection, argv: Argv) -> Reply:
+def lolwut(session: ClientSession, argv: Argv) -> Reply:
     """Return both versions. Clients look for the words "Redis ver.", so those stay."""
     return Verbatim(f"respkv {__version__}, compatible with Redis ver. {REDIS_VERSION}\n".encode())
 
@@ -84,12 +84,12 @@ container("MODULE", flags=CONNECTION, group="server")
 
 
 @command(name="MODULE|LIST", arity=2, flags=_ADMIN, group="server", tips=UNORDERED)
-def module_list(session: Connection, argv: Argv) -> Reply:
+def module_list(session: ClientSession, argv: Argv) -> Reply:
     """Return the built-in features that clients know as modules."""
     return modules.module_list(session.node)
 
 
-def _refuse_module(session: Connection, argv: Argv) -> Reply:
+def _refuse_module(session: ClientSession, argv: Argv) -> Reply:
     raise CommandError(_MODULES)
 
 

@@ -3,32 +3,34 @@
 from typing import Final
 
 from respkv.commands.table import SCRIPT, lookup
-from respkv.node.clients.session import Session
-from respkv.node.frontend.lookahead import first_write, written_slots
+from respkv.node.frontend.client_session import ClientSession
 from respkv.node.frontend.once import ONCE, wrapped_calls
+from respkv.node.frontend.segment import first_write, written_slots
 from respkv.node.node import Node
 from respkv.node.routing.router import UNROUTED, ClusterRouter
-from respkv.wire.run import Argv, Run
+from respkv.node.waiting.inbox import Wait
+from respkv.wire.run import Argv
 
 COMMAND_BYTES: Final = 1_024  # a longer command counts as several
 
 
-def awaits_admission(node: Node, client: Session, runs: list[Run]) -> bool:
-    """Return whether the queue holds these requests: all together, so that a pipeline stays whole."""
+def await_admission(node: Node, client: ClientSession) -> Wait | None:
+    """Queue the client if its parsed requests write, and the current round is full."""
+    runs = client.inbox.runs
     write = first_write(client, runs)
     if write is None:
-        return False
+        return None
     work = [(_kind_of(argvs[0]), len(argvs) + len(raw) // COMMAND_BYTES) for argvs, raw in runs]
     if client.transaction is not None:
         work += [(_kind_of(queued[1]), 1) for queued in client.transaction.commands]
     router = node.router
     if not isinstance(router, ClusterRouter):
-        return node.admission.holds(client, work, router)
+        return node.admission.hold(client, work, router)
     slot = (written_slots([([write], b"")]) or [UNROUTED])[0]
     replica = None if slot == UNROUTED else router.replica_of(slot)
     if replica is None and slot != UNROUTED:
-        return False  # it is due a redirect
-    return node.admission.holds(client, work, replica)
+        return None  # it is due a redirect
+    return node.admission.hold(client, work, replica)
 
 
 def _kind_of(argv: Argv) -> int:

@@ -9,7 +9,10 @@ import logging
 from typing import Final
 
 from respkv.node.clients.session import Session
+from respkv.node.frontend.client_session import sessions_of
 from respkv.node.node import Node
+from respkv.node.waiting import reasons
+from respkv.node.waiting.drain import DONE
 from respkv.steps import Waits
 from respkv.system import system
 
@@ -27,14 +30,15 @@ def take_no_commands(node: Node) -> None:
     node.stop_pause.begin(node.runtime.monotonic_ms() + PAUSE_MS, everything=True)
 
 
-class ClientDrain:
+class ClosingClients:
     """The clients that a node still waits for after `take_no_commands`."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
         self._now_ms = node.runtime.monotonic_ms
         self._began_ms = self._now_ms()
-        self._open = list(node.clients.values())
+        self._in_flight = node.drain(REPLIES_MS)
+        self._open = sessions_of(node)
         self._busy = {each for each in self._open if not each.is_answered and each.blocked is None}
         self._lingering: dict[Session, int] = {}  # with the time until which input is expected
 
@@ -64,12 +68,8 @@ class ClientDrain:
 
     def _end_answered(self) -> None:
         node = self._node
-        may_serve_blocked = not all(
-            [
-                each.is_settled if each.is_sole_voter else each.suspend_blocked()
-                for each in node.replicas()
-            ]
-        )
+        are_suspended = [each.is_sole_voter or each.suspend_blocked() for each in node.replicas()]
+        may_serve_blocked = not all(are_suspended) or self._in_flight.poll() != DONE
         clients = [each for each in self._open if each.id in node.clients]
         waiting = {each for each in clients if self._awaits_reply(each, may_serve_blocked)}
         self._open = []
@@ -77,7 +77,12 @@ class ClientDrain:
             if client in waiting or (waiting and _listens(client)):
                 self._open.append(client)
                 continue
-            is_busy = client in self._busy or self._is_paused(client) or client.input_bytes() > 0
+            is_busy = (
+                client in self._busy
+                or self._is_paused(client)
+                or client.inbox.has_requests
+                or client.inbox.unparsed_bytes() > 0
+            )
             self._lingering[client] = self._now_ms() + (LINGER_MS if is_busy else 0)
             client.end_output()
 
@@ -92,12 +97,15 @@ class ClientDrain:
         )
 
     def _is_paused(self, client: Session) -> bool:
-        return any([pause.holds(client) for pause in self._node.pauses])
+        return client.inbox.wait is not None and client.inbox.wait.reason in (
+            reasons.PAUSE,
+            reasons.MAINTENANCE,
+        )
 
     def _lingers(self, client: Session, until_ms: int) -> bool:
         if client.id not in self._node.clients:
             return False
-        if client.output_bytes() or system.unsent_bytes(client.fd()):
+        if client.output_bytes() or system.unsent_bytes(client.socket.fd()):
             return not (self._is_late and _listens(client) and client not in self._busy)
         return not client.has_closed and self._now_ms() < until_ms
 

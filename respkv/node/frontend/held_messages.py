@@ -49,8 +49,6 @@ def hold(node: Node, session: Session, command: Command, argv: Argv, run: Publis
         session.has_held_message = node.cluster is not None
         if precedes_write(session):
             router.answer_with_batch(session)
-            if session.barriers:  # it joins a later batch
-                node.mode.expect_message(session)
         if session.batch_serial > router.proposals.done_serial:  # its writes may outlive this node
             node.mode.expect_message(session)
         router.answer_in_order(session, run, argv)

@@ -9,13 +9,14 @@ from zlib import crc32
 from respkv.commands.generic.sort import is_logged
 from respkv.commands.routing import is_routed, slot_of_command
 from respkv.commands.table import (
+    AFTER_REPLIES,
     ALLOW_BUSY,
     CONNECTION,
     DENYOOM,
+    DIVIDES,
     INDEXED,
     MAY_STORE,
     NO_MULTI,
-    PUBSUB,
     READONLY,
     SCRIPT,
     WRITE,
@@ -28,11 +29,13 @@ from respkv.keyspace.keyspace import Watched
 from respkv.keyspace.slots import slot_of
 from respkv.node.clients.session import Session
 from respkv.node.frontend import held_messages
+from respkv.node.frontend.buffers.name_sizes import NameSizes
 from respkv.node.frontend.loading import run_without_data
 from respkv.node.frontend.once import record_name
 from respkv.node.node import Node
 from respkv.node.routing.fan_out import FAN_OUT_COMMANDS
 from respkv.node.routing.router import ClusterRouter
+from respkv.node.waiting import reasons
 from respkv.replica.apply.client_handlers import KnownReply
 from respkv.replica.apply.transaction import PUBLISHES, TICKET_COMMAND, Transaction, execute
 from respkv.replica.apply.watch import WatchList
@@ -42,11 +45,6 @@ from respkv.scripts.queued import CachingScript, QueuedScripts
 from respkv.wire.reply import QUEUED, Reply
 from respkv.wire.run import Argv, encode_command
 
-# These commands change the encoding of replies, or the permissions of commands in flight. They
-# therefore run only after all earlier commands have been answered.
-CHANGES_REPLIES: Final = frozenset(
-    b"AUTH HELLO RESET CLIENT|REPLY ACL|DELUSER ACL|LOAD ACL|SETUSER".split()
-)
 # These commands are answered asynchronously, so MULTI cannot queue them.
 NOT_QUEUED: Final = frozenset(
     b"ACL|DELUSER ACL|LOAD ACL|SAVE ACL|SETUSER MIGRATE CLUSTER|FORGET CLUSTER|MEET RESPKV.MEMBERS "
@@ -70,14 +68,15 @@ class Multi:
         self.watches = WatchList()
         self.queued_bytes = 0  # about the size of the queued commands' arguments
         self.is_broken = False  # a command was refused, so EXEC discards the transaction
-        self.runs_alone = False  # a queued command satisfies `runs_alone`
+        self.runs_alone = False  # a queued command divides pipelines, or changes later replies
         # False while the user's current permissions are known to allow every queued command.
         self.needs_recheck = False
         # The transactions of the last pipeline whose SELECT or CLIENT TRACKING the session already
         # reflects, each with the database to return to if it does not run.
         self.assumed: list[tuple[Transaction, int]] | None = None
         self._node = node
-        self._has_watched = False  # a WATCH was submitted for `watches`, and may be in flight
+        self._name_sizes: NameSizes | None = None
+        self.has_watched = False  # a WATCH was submitted for `watches`, and may be in flight
         self._raws: list[bytes] = []  # the RESP form of the queued commands that are not local
         self._selects = False  # a queued command is SELECT
         self._reads = False  # a queued data command is not a write
@@ -104,12 +103,25 @@ class Multi:
         self.is_broken = self.runs_alone = False
         self.unwatch()
 
+    def close(self, session: Session) -> None:
+        """Drop all references to a closed client."""
+        self.assumed = None
+        self.end(session)
+
+    def name_bytes(self, session: Session) -> int:
+        """Estimate the memory of the watched keys, and of the other names that the client keeps."""
+        watched = self.watches.positions
+        if not watched and session.subscriptions is None and session.tracking is None:
+            return 0
+        self._name_sizes = self._name_sizes or NameSizes()
+        return self._name_sizes.of(session, watched)
+
     def watch(self, session: Session, argv: Argv) -> None:
         """Submit WATCH. While the node loads, it has no state of the keys to compare with."""
         if self._node.loading:
             self._node.router.answer(session, CommandError(self._node.readiness.loading_error))
             return
-        self._has_watched = True
+        self.has_watched = True
         self._node.router.submit_watch(session, self.watches, argv)
 
     def unwatch(self) -> None:
@@ -119,9 +131,9 @@ class Multi:
             watches.release()
 
     def _take_watches(self) -> WatchList | None:
-        if not self._has_watched:
+        if not self.has_watched:
             return None
-        watches, self.watches, self._has_watched = self.watches, WatchList(), False
+        watches, self.watches, self.has_watched = self.watches, WatchList(), False
         return watches
 
     def queue_run(
@@ -184,8 +196,8 @@ class Multi:
                 command = node.tracking.with_tracking(session, command)
             if command.name in PUBLISHES:
                 self._publishes = True
-            else:
-                self.runs_alone |= runs_alone(command)
+            elif flags & (AFTER_REPLIES | DIVIDES) or command.name == b"CLIENT|REPLY":
+                self.runs_alone = True
             transaction.has_scripts |= flags & SCRIPT != 0
             if local:
                 self._note_local(transaction, command.name)
@@ -248,17 +260,16 @@ class Multi:
             busy = self._node.script_control.busy_error() if router.is_idle(session) else None
             router.answer(session, CommandError(ABORTED) if busy is None else Discarded(busy.text))
             return
-        if self._has_watched:
+        if self.has_watched:
             transaction.watches = self.watches.states
         if self.needs_recheck and session.permissions is not None:
             self._refuse_queued(session, transaction)
         if router.holds_exec(session, transaction, argv):
             return
-        if self._node.environment.cross_slot:
-            if self._has_watched and session.barriers:  # its WATCH may be in flight
-                session.hold(partial(self._count_if_cross_slot, transaction))
-            else:
-                self._count_if_cross_slot(transaction)
+        if self._node.environment.cross_slot and not fits_one_slot(
+            transaction, transaction.watches
+        ):
+            self._node.environment.count_cross_slot("multi")
         if len(argv) > 1:
             self._add_ticket(session, transaction, argv)
             argv = [b"EXEC"]
@@ -291,8 +302,9 @@ class Multi:
                 is_awaited |= may_abort or not self._shares_outcome(session, transaction, argv)
                 self.assumed = [*(self.assumed or []), (transaction, session.db)]
                 session.db = db
-        if is_awaited:
-            session.call_when_answered(partial(self._settle_after, session, transaction))
+        if is_awaited and not (session.is_waiting or session.closing):
+            session.inbox.begin_wait(reasons.TRANSACTION)
+            session.when_answered(partial(self._settle_after, session, transaction))
 
     def _shares_outcome(self, session: Session, transaction: Transaction, argv: Argv) -> bool:
         """Return whether the rest of the pipeline joins the transaction's batch or read round.
@@ -300,7 +312,7 @@ class Multi:
         Whatever may still refuse the transaction, such as a failover, then refuses the rest too.
         """
         pipeline = session.pipeline
-        if pipeline is None or not pipeline.is_short or session.held:
+        if pipeline is None or not pipeline.is_short:
             return False
         if pipeline.last_run is not None and pipeline.last_run[-1] is argv:
             return False  # there is no rest
@@ -310,27 +322,25 @@ class Multi:
             return False
         replica = self._node.replica
         items = replica.proposals.current.items
-        if items and items[-1][1] is transaction:
+        if items and items[-1].handler is transaction:
             return True
         only_reads = not (transaction.writes or pipeline.reads_before_write)
-        return only_reads and replica.read_queue.ends_with(pipeline)
+        return (
+            only_reads
+            and session.last_read is not None
+            and session.last_read.handler is transaction
+        )
 
     def keep_db(self, db: int) -> None:
         """Note a SELECT outside MULTI, which holds even if an earlier transaction does not run."""
         if self.assumed is not None:
             self.assumed = [(transaction, db) for transaction, _ in self.assumed]
 
-    def await_assumed(self, session: Session) -> None:
-        """Suspend the client's next requests until the outcome of `assumed` is known."""
-        if self._node.router.is_idle(session):
-            self.settle(session)
-        else:
-            session.call_when_answered(partial(self.settle, session))
-
     def _settle_after(self, session: Session, transaction: Transaction) -> None:
         self.settle(session)
         if self._selects and transaction.last_db >= 0:  # a new ACL may have denied a SELECT
             session.db = transaction.last_db
+        session.inbox.end_wait(reasons.TRANSACTION)
 
     def settle(self, session: Session) -> None:
         """Undo what was assumed of transactions that have not run; all must be answered."""
@@ -350,10 +360,6 @@ class Multi:
         if transaction.ticket is not None:  # its record is part of the data
             return Discarded(self._node.readiness.loading_error)
         return run_without_data(self._node, transaction, argv)
-
-    def _count_if_cross_slot(self, transaction: Transaction) -> None:
-        if not fits_one_slot(transaction, transaction.watches):
-            self._node.environment.count_cross_slot("multi")
 
     def _add_ticket(self, session: Session, transaction: Transaction, argv: Argv) -> None:
         """Make the transaction run at most once; with DISCARD, not at all unless it has run."""
@@ -402,7 +408,7 @@ class Multi:
         node = self._node
         scripts = QueuedScripts(node.scripts)
         # As outside MULTI, a script is cached even if its command is then refused.
-        caches_now = not (self._has_watched or self._uses_script_cache or transaction.watches)
+        caches_now = not (self.has_watched or self._uses_script_cache or transaction.watches)
         for position, (handler, argv, local) in enumerate(transaction.commands):
             command = resolve_logged(argv)
             if not local and command.flags & SCRIPT:
@@ -448,11 +454,6 @@ def fits_one_slot(transaction: Transaction, watches: list[Watched]) -> bool:
         if len(slots) > 1:
             return False
     return True
-
-
-def runs_alone(command: Command) -> bool:
-    """Return whether a command may run only while its client has no other command in flight."""
-    return command.flags & PUBSUB != 0 or command.name in CHANGES_REPLIES
 
 
 def _publishes_locally(transaction: Transaction) -> bool:

@@ -30,6 +30,7 @@ from respkv.commands.table import (
 from respkv.errors import CommandError, NeedsUpgrade, WrongArity
 from respkv.keyspace.positions.requests import ONCE_WORDS
 from respkv.node.clients.session import Session
+from respkv.node.frontend.checks import passes_checks
 from respkv.node.frontend.once_pipeline import submit_pipeline
 from respkv.node.node import Node
 from respkv.node.routing.router import ClusterRouter
@@ -69,11 +70,11 @@ class FastPath:
             or session.tracking is not None
             or node.memory.refusal
             or node.semantics_in_use() < NEWER_COMMANDS_SEMANTICS
-            or not session.passes_checks(command, [argv[ONCE_WORDS:] for argv in checked])
+            or not passes_checks(session, node, command, [argv[ONCE_WORDS:] for argv in checked])
         ):
             return False
-        if client_id != self._client_id or session.user_name != self._user:
-            self._user, self._client_id = session.user_name, client_id
+        if client_id != self._client_id or session.login.user_name != self._user:
+            self._user, self._client_id = session.login.user_name, client_id
             self._record = record_name(session, client_id)
         record = self._record
         if not record:
@@ -139,7 +140,7 @@ def record_name(session: Session, client_id: bytes) -> bytes:
 
     A held command is dispatched again, so the id may be such a name already.
     """
-    prefix = b"" if session.user_name == DEFAULT else session.user_name + b" "
+    prefix = b"" if session.login.user_name == DEFAULT else session.login.user_name + b" "
     client_id = client_id.removeprefix(prefix)
     is_valid = 0 < len(client_id) <= CLIENT_ID_BYTES_MAX and b" " not in client_id
     return prefix + client_id if is_valid else b""

@@ -5,7 +5,8 @@ from typing import Final
 
 from respkv.node.clients.session import Session
 from respkv.node.node import Node
-from respkv.node.pubsub.broker import CHANNEL, PATTERN, SHARD, Kind, may_match_events
+from respkv.node.pubsub.broker import CHANNEL, PATTERN, SHARD, may_match_events
+from respkv.node.waiting import reasons
 from respkv.wire.run import Argv
 
 _SUBSCRIBES: Final = {b"SUBSCRIBE": CHANNEL, b"PSUBSCRIBE": PATTERN, b"SSUBSCRIBE": SHARD}
@@ -14,29 +15,26 @@ CHANGES_SUBSCRIPTIONS: Final = frozenset((*_SUBSCRIBES, *_UNSUBSCRIBES, b"RESET"
 
 
 def awaits_messages(node: Node, session: Session, argv: Argv) -> bool:
-    """Return whether a command must be deferred; if so, the session is resumed later.
+    """Return whether a command must go back to the inbox; if so, a wait has begun.
 
     One wait covers all requests that have arrived together.
     """
-    if session.barrier_input == session.input_serial and not session.has_forwarded_message:
+    if session.details.barrier_input == session.input_serial and not session.has_forwarded_message:
         return False
     if not _needs_barrier(node, session, argv):
         return False
-    session.barrier_input, session.has_forwarded_message = session.input_serial, False
-    kind = _UNSUBSCRIBES.get(argv[0].upper())
-    if kind is None or session.subscriptions is None:
-        return node.mode.await_messages(session.resume)
-    names = argv[1:] or list(session.subscriptions.names[kind])
-    if not node.mode.await_messages(partial(_finish_leaving, node, session, kind, names)):
+    session.details.barrier_input, session.has_forwarded_message = session.input_serial, False
+    reason = reasons.MESSAGES if session.transaction is None else reasons.TRANSACTION
+    if not node.mode.await_messages(partial(session.inbox.end_wait, reason)):
         return False
-    node.pubsub.begin_leaving(session, kind, names)  # so the new counts share that round trip
-    node.mode.await_counts(session)
+    wait, kind = session.inbox.begin_wait(reason), _UNSUBSCRIBES.get(argv[0].upper())
+    if kind is not None and session.subscriptions is not None:
+        names = argv[1:] or list(session.subscriptions.names[kind])
+        node.pubsub.begin_leaving(session, kind, names)  # so the new counts share that round trip
+        node.mode.await_counts(session)
+        # By then, the command may have been paused or refused.
+        wait.clean_up = partial(node.pubsub.cancel_leaving, session, kind, names)
     return True
-
-
-def _finish_leaving(node: Node, session: Session, kind: Kind, names: list[bytes]) -> None:
-    session.resume()
-    node.pubsub.cancel_leaving(session, kind, names)  # the command may be paused or refused now
 
 
 def _needs_barrier(node: Node, session: Session, argv: Argv) -> bool:

@@ -18,6 +18,7 @@ from respkv.node.replicated.cross_slot import CrossSlotCounts
 from respkv.node.replicated.failover import ManualFailover
 from respkv.node.replicated.sentinel.promotion import PromotionNotice
 from respkv.node.replicated.write_hold import WriteHold
+from respkv.node.waiting.inbox import Wait
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.semantics import CLIENT_ADVICE_SEMANTICS
@@ -163,11 +164,14 @@ class ReplicatedMode(MemberMode):
     def handle_broadcast(self, sender: int, argv: Argv, answered: Answered) -> None:
         self._broadcaster.handle_rpc(sender, argv, answered)
 
-    def intercept_command(self, client: Session, command: Command, argv: Argv, sent: Argv) -> bool:
-        return self._broadcaster.intercept(client, command, argv, sent)
+    def intercept_command(self, client: Session, command: Command, argv: Argv) -> bool:
+        return self._broadcaster.intercept(client, command, argv)
 
-    def asks_peers(self, command: Command, argv: Argv) -> bool:
-        return self._broadcaster.asks_peers(command, argv)
+    def is_broadcast(self, command: Command) -> bool:
+        return self._broadcaster.is_broadcast(command)
+
+    def ask_peers(self, client: Session, calls: list[tuple[Command, Argv, Argv]]) -> Wait | None:
+        return self._broadcaster.ask_peers(client, calls)
 
     def fail_over(self) -> bool:
         self._failover.start()

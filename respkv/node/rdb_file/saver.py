@@ -14,14 +14,14 @@ from respkv.node.process_service import SaveStatus
 from respkv.node.rdb_file.record import has_record
 from respkv.node.rdb_file.replacement import UNFINISHED, NotReplaceable, Replacement
 from respkv.node.rdb_transfer import write_current_rdb
+from respkv.node.waiting.drain import DONE
 
 logger = logging.getLogger("respkv")
 _T = TypeVar("_T")
 
 SAVE_FAILED: Final = "save_failed"
-LAST_WRITES_SECONDS: Final = 5  # how long SHUTDOWN SAVE waits for the writes in flight
+LAST_WRITES_MS: Final = 60_000  # for the writes in flight at SHUTDOWN SAVE
 PAUSE_MS: Final = 7 * 24 * 3600 * 1000  # longer than any save
-POLL_SECONDS: Final = 0.002
 _IN_CLUSTER_MODE: Final = (
     "in cluster mode a save cannot write an RDB file, because no node has all keys: use respkv "
     "export or respkv backup, and set save-rdb-file no"
@@ -108,27 +108,30 @@ class RdbSaver:
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
         async with self._turn:
-            if is_last:
-                await self._pause_writes()
-            status.last_ok = await self._save()
+            status.last_ok = (not is_last or await self._pause_writes()) and await self._save()
         now = time.time()
         status.last_seconds, status.began = max(int(now - status.began), 0), now
         self._requests -= 1
         status.running = self._requests > 0
-        if is_last and not status.last_ok:
-            self._node.pause.end()
+        if is_last and not status.last_ok and not self._node.stop_pause.remaining()[1]:
+            self._node.stop_pause.end()  # unless a signal is stopping the node
         if then is not None:
             then(status.last_ok)
 
-    async def _pause_writes(self) -> None:
+    async def _pause_writes(self) -> bool:
         """A write that was acknowledged after the last save would be missing from the file."""
-        node, deadline = self._node, time.monotonic() + LAST_WRITES_SECONDS
-        node.pause.begin(node.runtime.now_ms() + PAUSE_MS, everything=False)
-        while time.monotonic() < deadline and (
-            not node.runtime.log_writer.idle
-            or any([replica.proposals.pending_cost() for replica in node.replicas()])
-        ):
-            await asyncio.sleep(POLL_SECONDS)
+        node = self._node
+        node.stop_pause.begin(node.runtime.monotonic_ms() + PAUSE_MS, everything=False)
+        drain = node.drain(LAST_WRITES_MS)
+        for seconds in drain.waits():
+            await asyncio.sleep(seconds)
+        if drain.state != DONE:
+            logger.error(
+                "the save failed, because earlier writes have not finished in %d s. Try again, or "
+                "send SHUTDOWN NOSAVE, which keeps all acknowledged writes in the log",
+                LAST_WRITES_MS // 1000,
+            )
+        return drain.state == DONE
 
     async def _save(self) -> bool:
         replacement = Replacement(self._config, self._name_at_start)

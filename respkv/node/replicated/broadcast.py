@@ -6,22 +6,24 @@ not reply in time is left out. The same RPCs carry subscriber counts and the CLI
 
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from respkv.acl.visibility import stats_shown_to
-from respkv.commands.table import SCRIPT, Command, resolve
+from respkv.commands.table import DIVIDES, SCRIPT, Command, resolve
 from respkv.errors import CommandError
+from respkv.node.clients.internal_client import InternalClient
+from respkv.node.clients.pause import BROADCAST_DRAIN_MS, NOT_PAUSED
 from respkv.node.clients.session import Session
-from respkv.node.frontend.dispatch import LATER
 from respkv.node.multiraft.node_rpc import ANSWER_SECONDS, NodeRpc
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
 from respkv.node.pubsub.remote_subscribers import RemoteSubscribers
-from respkv.node.replicated.pause_barrier import PauseBarrier, confirm_as_leader
 from respkv.node.replicated.remote_session import RemoteSession
 from respkv.node.replicated.subscriber_gossip import Report, SubscriberGossip
+from respkv.node.waiting import reasons
+from respkv.node.waiting.inbox import Wait
 from respkv.replica.apply.transaction import execute
-from respkv.scripts.cache import is_evalsha
 from respkv.semantics import GAP_SEMANTICS
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
@@ -38,10 +40,6 @@ SUBSCRIBERS: Final = b"SUBSCRIBERS"
 SUBSCRIBERS_TO_ACKNOWLEDGE: Final = b"SUBSCRIBERS-TO-ACKNOWLEDGE"
 SUBSCRIBERS_RECEIVED: Final = b"SUBSCRIBERS-RECEIVED"
 SUBSCRIBERS_WANTED: Final = b"SUBSCRIBERS-WANTED"
-
-NOT_PAUSED: Final = (
-    b"TRYAGAIN no leader has confirmed the pause, so earlier writes may still be applied"
-)
 
 UNBLOCK_TIMED_OUT: Final = (
     b"TRYAGAIN a node did not reply in time; the client may or may not be unblocked"
@@ -119,6 +117,11 @@ BROADCAST_COMMANDS: Final[dict[bytes, Combine]] = {
 SENT_TO_SILENT_NODES: Final = frozenset((b"CLIENT|KILL", b"SCRIPT|FLUSH"))
 
 
+def _merged(client: Session, command: Command, replies: list[Reply]) -> Reply:
+    reply = BROADCAST_COMMANDS[command.name](replies)
+    return stats_shown_to(client.permissions, reply) if command.name == b"FUNCTION|STATS" else reply
+
+
 class Broadcaster:
     """Broadcasts CLIENT, SCRIPT and FUNCTION commands, and merges the replies."""
 
@@ -129,7 +132,6 @@ class Broadcaster:
         self._partitions = partitions
         self._calls = calls
         self._call = calls.call
-        self._missing_script = b""  # the SHA-1 of a script that no node has
         self._ticks = 0
         self._reachable: set[int] = set()
         self._pause_changed_ms = 0  # when CLIENT PAUSE or UNPAUSE last ran
@@ -145,29 +147,62 @@ class Broadcaster:
 
     # --- commands of clients -----------------------------------------------------------------
 
-    def asks_peers(self, command: Command, argv: Argv) -> bool:
-        """Return whether `intercept` takes a command. CLIENT PAUSE awaits earlier ones too."""
-        if command.flags & SCRIPT:
-            return is_evalsha(command) and len(argv) > 1 and not self._node.scripts.knows(argv[1])
-        return command.name in BROADCAST_COMMANDS and command.name != b"CLIENT|PAUSE"
+    def is_broadcast(self, command: Command) -> bool:
+        """See `Mode.is_broadcast`."""
+        return command.name in BROADCAST_COMMANDS and not command.flags & DIVIDES
 
-    def intercept(self, client: Session, command: Command, argv: Argv, sent: Argv) -> bool:
-        """Intercept a command that is broadcast or needs a peer's script; return whether it was."""
-        if command.flags & SCRIPT:
-            return is_evalsha(command) and self._fetch_script(client, command, argv, sent)
-        combine = BROADCAST_COMMANDS.get(command.name)
-        if combine is None or client.transaction is not None:
+    def ask_peers(self, client: Session, calls: list[tuple[Command, Argv, Argv]]) -> Wait:
+        """See `Mode.ask_peers`. A call has its command, its arguments, and those as they were sent."""
+        known = client.details.peer_replies = client.details.peer_replies or {}
+        requests: dict[bytes | int, Argv] = {}  # by a script's name, or like `known`
+        for command, argv, sent in calls:
+            known[id(sent)] = []
+            if command.flags & SCRIPT:
+                requests[argv[1].lower()] = [GET_SCRIPT, argv[1].lower(), WITH_PIN]
+            else:
+                requests[id(sent)] = argv
+                self._notify_silent(command, argv)
+        wait = client.inbox.begin_wait(reasons.PEERS)
+
+        def answered(key: bytes | int, replies: dict[int, Reply]) -> None:
+            if isinstance(key, int):
+                known[key] = list(replies.values())
+            else:
+                self._load_sources(list(replies.values()))
+            del requests[key]
+            if not requests:
+                wait.end()
+
+        for key, argv in list(requests.items()):
+            self._call(self._view.reachable_peers(), argv, partial(answered, key))
+        return wait
+
+    def _load_sources(self, sources: list[Reply]) -> None:
+        for source in sources:
+            if isinstance(source, bytes):
+                self._node.scripts.load_if_valid(source)
+            elif isinstance(source, list) and isinstance(source[0], bytes):
+                with suppress(CommandError):
+                    self._node.scripts.load(source[0])
+
+    def _notify_silent(self, command: Command, argv: Argv) -> None:
+        if command.name in SENT_TO_SILENT_NODES:
+            for node in sorted(self._partitions.detector.silent):
+                self._calls.notify(node, argv)
+
+    def intercept(self, client: Session, command: Command, argv: Argv) -> bool:
+        """Take over a command that is broadcast; return False for any other."""
+        if command.name not in BROADCAST_COMMANDS or client.transaction is not None:
             return False
-        client.last_command = command.display_name
-        others = len(self._view.reachable_peers())
+        known = (client.details.peer_replies or {}).pop(id(argv), None)
+        if known is not None:
+            replies = [execute(command.handler, client, argv), *known]
+            self._node.router.answer(client, _merged(client, command, replies))
+            return True
+        others, wait = len(self._view.reachable_peers()), client.inbox.begin_wait(reasons.PEERS)
 
         def answer(replies: list[Reply]) -> None:
-            if not client.closing:
-                reply = combine(replies)
-                if command.name == b"FUNCTION|STATS":
-                    reply = stats_shown_to(client.permissions, reply)
-                self._node.router.answer(client, reply)
-                self._node.call_soon(client.resume)
+            client.finish(wait, _merged(client, command, replies))
 
         def answer_all(replies: dict[int, Reply]) -> None:
             own = replies.pop(self._view.own_number)
@@ -179,9 +214,7 @@ class Broadcaster:
             """Run CLIENT KILL locally last, because it may close the calling client."""
             answer([execute(command.handler, client, argv), *replies.values()])
 
-        if command.name in SENT_TO_SILENT_NODES:
-            for node in sorted(self._partitions.detector.silent):
-                self._calls.notify(node, argv)
+        self._notify_silent(command, argv)
         if command.name == b"CLIENT|PAUSE":
             self._pause(argv, self._node.runtime.monotonic_ms(), answer)
         elif command.name == b"CLIENT|LIST":
@@ -195,7 +228,6 @@ class Broadcaster:
             self._call(self._view.reachable_peers(), argv, kill_locally)
         else:
             self._call([self._view.own_number, *self._view.reachable_peers()], argv, answer_all)
-        client.wait_with([])  # which counts as a delay of the writes behind this command
         return True
 
     def _pause(self, argv: Argv, began_ms: int, answer: Callable[[list[Reply]], None]) -> None:
@@ -224,29 +256,6 @@ class Broadcaster:
 
         self._call([self._view.own_number, *self._view.reachable_peers()], argv, paused)
 
-    def _fetch_script(self, client: Session, command: Command, argv: Argv, sent: Argv) -> bool:
-        """Fetch a script that is missing locally from peers; return whether the client waits."""
-        name = argv[1].lower()
-        scripts = self._node.scripts
-        if scripts.knows(name) or name == self._missing_script:
-            return False
-
-        def fetched(sources: dict[int, Reply]) -> None:
-            for source in sources.values():
-                if isinstance(source, bytes):
-                    scripts.load_if_valid(source)
-                elif isinstance(source, list) and isinstance(source[0], bytes):
-                    with suppress(CommandError):
-                        scripts.load(source[0])
-            self._missing_script = b"" if scripts.knows(name) else name
-            client.resume()
-            self._missing_script = b""
-
-        self._node.command_stats.retract(command.display_name)
-        client.wait_with([sent])
-        self._call(self._view.reachable_peers(), [GET_SCRIPT, name, WITH_PIN], fetched)
-        return True
-
     # --- RPC handlers ------------------------------------------------------------------------
 
     def handle_rpc(self, node: int, argv: Argv, answered: Callable[[Reply], None]) -> None:
@@ -264,7 +273,7 @@ class Broadcaster:
             self.gossip.send_all(node)
         elif name == PAUSED_NODES:
             self._partitions.hold_all_but({int(word) for word in argv[1:]})
-            confirm_as_leader(self._node, lambda has_led: answered(int(has_led)))
+            self._confirm_as_leader(answered)
         elif name == STATE:
             self._handle_state(node, *[int(word) for word in argv[1:]])
         else:
@@ -280,17 +289,29 @@ class Broadcaster:
             self._partitions.release_held()  # the batches held by a pause that has just ended
         session = RemoteSession(self._node, answered)
         reply = execute(command.handler, session, argv)
-        if reply is LATER:
-            return
         if command.name in (b"CLIENT|PAUSE", b"CLIENT|UNPAUSE"):
             self._pause_changed_ms = max(self._node.runtime.now_ms(), self._pause_changed_ms + 1)
-        if command.name == b"CLIENT|PAUSE" and reply is OK:
-            PauseBarrier(
-                self._node,
-                lambda are_applied: answered(OK if are_applied else CommandError(NOT_PAUSED)),
-            )
-        else:
+        if not isinstance(reply, Wait):
             self._node.router.answer(session, reply)
+
+    def _confirm_as_leader(self, answered: Callable[[Reply], None]) -> None:
+        """Answer 1 once all accepted writes are applied, if this node has led throughout."""
+        replica = self._node.replica
+        term = replica.leading_term
+
+        def confirmed(reply: Reply) -> None:
+            answered(int(replica.leading_term == replica.raft.term == term and reply == OK))
+
+        def drained(is_done: bool) -> None:
+            if is_done:  # another node may already lead
+                replica.submit_empty_read(InternalClient(0, confirmed, lambda: answered(0)))
+            else:
+                answered(0)
+
+        if term:
+            self._node.drain(BROADCAST_DRAIN_MS).then(drained)
+        else:
+            answered(0)
 
     # --- one-way messages --------------------------------------------------------------------
 

@@ -1,6 +1,6 @@
 """Moves a node from replicated mode to cluster mode: its options, and its connected clients."""
 
-from respkv.node.frontend.connection import Connection
+from respkv.node.frontend.client_session import sessions_of
 from respkv.node.frontend.multi import fits_one_slot
 from respkv.node.node import Node
 from respkv.node.routing.router import ClusterRouter
@@ -16,12 +16,11 @@ def configure_cluster_mode(node: Node) -> None:
 
 def route_clients(node: Node, router: ClusterRouter) -> None:
     """Hand the clients to the router. The replica must have answered or closed all of them."""
-    connections = [each for each in node.clients.values() if isinstance(each, Connection)]
+    connections = sessions_of(node)
     for each in connections:
         each.send_replies()  # a SELECT inside MULTI takes effect with its reply
         each.multi.settle(each)
-        # A barrier remains only if a pipeline waits for the peers. None of it has been submitted.
-        if each.barriers or each.db or any([db for db, _ in each.watched_keys()]):
+        if each.db or any([db for db, _ in each.watched_keys()]):
             each.close_now()
     node.router = router
     for each in connections:

@@ -8,6 +8,7 @@ from collections.abc import Callable
 
 from respkv.node.clients.session import Session
 from respkv.node.node import Node
+from respkv.node.waiting.inbox import Wait
 from respkv.wire.reply import Reply
 
 
@@ -15,15 +16,14 @@ class RemoteSession(Session):
     """A session without a connection: it runs one command and passes the reply to `answered`."""
 
     def __init__(self, node: Node, answered: Callable[[Reply], None]) -> None:
-        super().__init__(0, node.turn_time)
+        super().__init__(0, node.turn_time, node.ready)
         self.node = node
         self._answered = answered
 
-    def wait(self) -> None:
-        """Do nothing: there are no further requests to suspend."""
-
-    def resume(self) -> None:
-        """Do nothing: there are no further requests to resume."""
+    def finish(self, wait: Wait, reply: Reply) -> None:
+        """Pass on the reply of a command that has taken time."""
+        wait.end()
+        self._answered(reply)
 
     def reply(self, reply: Reply) -> None:
         """Pass the reply to the callback."""

@@ -12,6 +12,7 @@ from typing import Final
 
 from respkv.node.clients.session import Session
 from respkv.node.node import Node
+from respkv.node.waiting.drain import DONE, Drain
 from respkv.replica.replica import Replica
 from respkv.steps import Waits
 
@@ -71,9 +72,11 @@ class WriteHold:
         began_ms = node.runtime.monotonic_ms()
         yield 0  # leave Raft's call first
         if node.clients:
-            writes = _WritesInFlight(replica, list(node.clients.values()))
-            yield from self._waiting(DRAIN_MS, lambda: writes.are_answered() or not replica.leads)
-            if replica.leads and not writes.are_answered():
+            is_answered = partial(
+                self._is_answered, node.drain(DRAIN_MS), list(node.clients.values())
+            )
+            yield from self._waiting(DRAIN_MS, lambda: is_answered() or not replica.leads)
+            if replica.leads and not is_answered():
                 logger.warning(
                     "transferring the leadership although some replies are still outstanding: "
                     "a client that resends its commands may apply them twice"
@@ -91,6 +94,13 @@ class WriteHold:
             yield self._closing_ms() / 1000
             yield from self._dropping_closed()
             yield from self._holding_pollers(began_ms + POLLING_HOLD_MS)
+
+    def _is_answered(self, drain: Drain, clients: list[Session]) -> bool:
+        """Return whether all replies are sent, and no blocked call can be served any more."""
+        if not self._replica.suspend_blocked() or drain.poll() != DONE:
+            return False
+        clients[:] = filter(_has_unsent_replies, clients)  # the others may go on reading
+        return not clients
 
     def _dropping_closed(self) -> Waits:
         yield POLL_MS / 1000  # after a stall, timers run before the sockets are read
@@ -134,35 +144,9 @@ class WriteHold:
 
 
 def _is_unnamed_client_of(hosts: set[str], client: Session) -> bool:
-    return not client.library and client.host in hosts
+    return not client.details.library and client.host in hosts
 
 
-class _WritesInFlight:
-    """What clients have submitted so far. They need not become idle, as they may go on reading."""
-
-    def __init__(self, replica: Replica, clients: list[Session]) -> None:
-        self._replica = replica
-        self._clients = clients
-        self._last_serials: dict[Session, int] = {}  # known once a client's writes are in batches
-        for client in clients:
-            if client.barriers:
-                client.hold(partial(self._note_batch, client))
-            else:
-                self._note_batch(client)
-
-    def are_answered(self) -> bool:
-        """Return whether all replies are sent, and no blocked call can be served any more."""
-        self._clients = [each for each in self._clients if not self._is_answered(each)]
-        return self._replica.suspend_blocked() and not self._clients
-
-    def _note_batch(self, client: Session) -> None:
-        self._last_serials[client] = client.batch_serial
-
-    def _is_answered(self, client: Session) -> bool:
-        serial = self._last_serials.get(client)
-        return client.closing or (
-            serial is not None
-            and serial <= self._replica.proposals.done_serial
-            and not client.awaited_message
-            and not (client.written_index and client.output_bytes())
-        )
+def _has_unsent_replies(client: Session) -> bool:
+    has_unsent = client.awaited_message or (client.written_index and client.output_bytes())
+    return bool(has_unsent) and not client.closing

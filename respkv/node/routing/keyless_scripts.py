@@ -8,6 +8,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import NodeEnvironment
 from respkv.node.clients.session import Session
 from respkv.node.runtime.loop import Loop
+from respkv.node.waiting import reasons
 from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.apply.transaction import DeferredReply, execute
 from respkv.replica.cluster_time import ClusterTime
@@ -78,7 +79,8 @@ class KeylessScripts:
             self._answer(client, _reply_of(task))
             return True
         self.running.append(task)
-        client.wait_with(following)
+        client.inbox.put_back(following)
+        wait = client.inbox.wait or client.inbox.begin_wait(reasons.KEYLESS_SCRIPT)
 
         def run_to_completion() -> Steps[None]:
             while True:
@@ -86,8 +88,7 @@ class KeylessScripts:
                 began_ms[0] = runtime.monotonic_ms()
                 if task.resume():
                     self.running.remove(task)
-                    self._answer(client, _reply_of(task))
-                    self._loop.call_soon(client.resume)
+                    client.finish(wait, _reply_of(task))
                     return
 
         runtime.run_steps(run_to_completion())

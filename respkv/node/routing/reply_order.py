@@ -8,12 +8,12 @@ from respkv.commands.common.blocking import unblock_reply
 from respkv.errors import CommandError, SlotMoved, Unblocked
 from respkv.keyspace.keyspace import Watched
 from respkv.node.clients.session import Session
+from respkv.node.waiting import reasons
 from respkv.replica.client import BlockedCallHandle, Client
 from respkv.replica.core.blocked_call import BlockedClientCall
 from respkv.replica.pipeline import Pipeline
 from respkv.replica.runtime import Runtime
 from respkv.wire.reply import OK, OK_RESP, Reply, is_error
-from respkv.wire.run import encode_command
 from respkv.wire.streamed_reply import Encoded, encode_or_begin
 
 SEARCHED_MAX: Final = 128  # items of `ReplyOrder.awaited`; see `_last_given`
@@ -45,7 +45,7 @@ class PartitionClient(Client):
     def may_be_blocking(self) -> bool:
         """Whether the connection may be suspended in a blocking command of this partition."""
         has_blocked = self.waits_for_slot != 0 or self.submitted_call is not None
-        return has_blocked and self.connection.is_waiting
+        return has_blocked and self.connection.inbox.pending(reasons.BLOCKED) is not None
 
     def holds_message(self, publish: Callable[[], None]) -> bool:
         """Return whether the running command's message must wait; if so, `publish` runs later."""
@@ -100,8 +100,8 @@ class PartitionClient(Client):
 
         XREAD runs again with its resolved ids: a client that repeated `$` would miss entries.
         """
-        call, waiting = self.connection.blocked, self.connection.requests_waiting()
-        if not isinstance(call, BlockedClientCall) or waiting is None:
+        call = self.connection.blocked
+        if not isinstance(call, BlockedClientCall) or not self.connection.is_waiting:
             return False
         if call.reason:
             self.reply(unblock_reply(call.reason))
@@ -110,7 +110,7 @@ class PartitionClient(Client):
             return False
         left_ms = max(call.deadline_ms - self._runtime.monotonic_ms(), 1) if call.timeout_ms else 0
         argv = [b"XREAD", b"BLOCK", b"%d" % left_ms, *call.argv[1:]]
-        waiting.insert(0, ([argv], encode_command(argv)))
+        self.connection.inbox.put_back([argv])
         self._reply_order.forget_last()
         return True
 
@@ -272,7 +272,7 @@ Awaited = tuple[PartitionClient | None, int, Encoded | OrderedCall]
 
 
 class ReplyOrder:
-    """The router's state for one client: reply order, slot map, held commands and watched slots."""
+    """The router's state for one client: reply order, slot map and watched slots."""
 
     def __init__(self, masters: frozenset[int], log_order: LogOrder) -> None:
         self.log_order = log_order  # shared by all clients
@@ -283,8 +283,6 @@ class ReplyOrder:
         self.partition_clients: dict[int, PartitionClient] = {}
         self.awaited: list[Awaited] = []
         self.in_fan_out = False
-        self.held_since_ms = 0  # when a command began to wait for a leader; 0 if none waits
-        self.has_waited = False  # the hold has timed out: reply now, with or without a leader
         self.watches: list[Watched] = []  # the WATCH list that `watched_slots` belongs to
         self.watched_slots: set[int] = set()
         self.written_partitions: list[int] = []  # by the pipeline that is being dispatched

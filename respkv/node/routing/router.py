@@ -40,6 +40,8 @@ from respkv.node.routing.reply_order import LogOrder, OrderedCall, PartitionClie
 from respkv.node.routing.scan import KeyShares
 from respkv.node.routing.slot_maps import REFRESH_ON_ERROR, ClientKey, SlotMaps
 from respkv.node.runtime.loop import Loop
+from respkv.node.waiting import reasons
+from respkv.node.waiting.inbox import Wait
 from respkv.replica.apply.transaction import Transaction, execute
 from respkv.replica.apply.watch import WatchList
 from respkv.replica.client import Client
@@ -94,7 +96,7 @@ class ClusterRouter:
         self.redirections = 0  # MOVED replies sent
         self._reply_orders: dict[int, ReplyOrder] = {}
         self._log_order = LogOrder(loop.call_soon)
-        self._held: list[Session] = []
+        self._held: list[Wait] = []  # for a leader
 
     # --- what connections call ---------------------------------------------------------------
 
@@ -286,6 +288,11 @@ class ClusterRouter:
             return True
         raise error
 
+    def has_watch_in_flight(self, connection: Session) -> bool:
+        """Return whether a WATCH of the client is unanswered."""
+        sources = self._reply_order(connection).partition_clients.values()
+        return any(source.watches_in_flight > 0 for source in sources)
+
     def is_busy_for(self, command: Command, argv: Argv) -> bool:
         """Return whether a long script holds the command's partition."""
         slot = slot_of_command(command, argv) if is_routed(command) else UNROUTED
@@ -351,10 +358,8 @@ class ClusterRouter:
         if reply_order is not None:
             reply_order.close()
             lacks_master = not reply_order.masters.issuperset(self.view.preferred)
-            if reply_order.has_map and connection.library and lacks_master:
+            if reply_order.has_map and connection.details.library and lacks_master:
                 self._slot_maps.add_incomplete(_client_key(connection), reply_order.masters)
-        if connection in self._held:
-            self._held.remove(connection)
 
     # --- commands to partitions --------------------------------------------------------------
 
@@ -435,7 +440,8 @@ class ClusterRouter:
         """Run the first of `argvs` as `KeylessScripts.run` does; the others wait if it must."""
         if self.replicas or not uses_libraries:
             return self._keyless.run(connection, handler, argvs[0], argvs[1:])
-        connection.wait_with(argvs[1:])
+        connection.inbox.put_back(argvs[1:])
+        connection.inbox.begin_wait(reasons.KEYLESS_SCRIPT)
         self._remote_libraries.fetch(partial(self._run_with, connection, handler, argvs[0]))
         return False
 
@@ -449,7 +455,7 @@ class ClusterRouter:
         if libraries is None:
             self.answer(connection, LeadersChanged())
         if libraries is None or self._keyless.run(connection, handler, argv, [], libraries):
-            connection.resume()
+            connection.inbox.end_wait(reasons.KEYLESS_SCRIPT)
 
     def _submit_shares(
         self, command: Command, shares: dict[PartitionClient, list[Argv]], raw: bytes, logged: bool
@@ -601,37 +607,30 @@ class ClusterRouter:
         self.answer(connection, error)
 
     def _defer(self, connection: Session, argvs: list[Argv]) -> None:
-        """Suspend the client; `resume` dispatches and counts these calls again."""
+        """Return calls to the inbox; they are counted again when they run."""
         self._uncount(connection, len(argvs))
-        connection.wait_with(argvs)
+        connection.inbox.put_back(argvs)
 
     # --- commands that wait for a leader ------------------------------------------------------
 
     def _hold(self, connection: Session, argvs: list[Argv]) -> bool:
         """Hold commands until their slot has a leader; return False if the hold has timed out."""
-        reply_order = self._reply_order(connection)
-        if reply_order.has_waited:
-            return False
-        if not reply_order.held_since_ms:
-            reply_order.held_since_ms = self._runtime.monotonic_ms()
+        earlier, now_ms = connection.inbox.resumed, self._runtime.monotonic_ms()
+        began_ms = now_ms
+        if earlier is not None and earlier.reason is reasons.LEADER:  # a pipeline waits only once
+            began_ms = earlier.began_ms
+            if now_ms - began_ms >= self._config["cluster-hold-ms"]:
+                return False
         self._defer(connection, argvs)
-        if connection not in self._held:
-            self._held.append(connection)
+        self._held.append(connection.inbox.begin_wait(reasons.LEADER))
+        self._held[-1].began_ms = began_ms
         return True
 
     def retry_held(self) -> None:
         """Retry held commands: a leader may have been elected, or the hold may have timed out."""
         held, self._held = self._held, []
-        for connection in held:
-            if connection.id not in self._reply_orders:
-                continue  # closed while an earlier connection was resumed
-            reply_order = self._reply_orders[connection.id]
-            waited_ms = self._runtime.monotonic_ms() - reply_order.held_since_ms
-            reply_order.has_waited = waited_ms >= self._config["cluster-hold-ms"]
-            connection.resume()
-            reply_order.has_waited = False
-            if connection not in self._held:
-                reply_order.held_since_ms = 0
+        for wait in held:
+            wait.end()
 
     # --- fan-out -----------------------------------------------------------------------------
 
@@ -666,7 +665,9 @@ class ClusterRouter:
         masters = self.view.key_reporters()
         maps = self._slot_maps.clients.get(_client_key(connection))
         if maps is None:  # its map is from another node
-            if not reply_order.has_map and not connection.library.startswith(REFRESH_ON_ERROR):
+            if not reply_order.has_map and not connection.details.library.startswith(
+                REFRESH_ON_ERROR
+            ):
                 return False
         elif reply_order.has_map:
             maps.is_pooled = True
@@ -712,7 +713,7 @@ class ClusterRouter:
         """Run a command on all partitions that it covers; the client's later commands wait."""
         if not self.is_idle(connection):
             self._defer(connection, argvs)
-            connection.call_when_answered(lambda: None)
+            connection.await_replies(reasons.FAN_OUT)
             return
         writer = connection if command.flags & WRITE else None
         if writer is not None and is_late_anywhere(self._runtime, self.replicas.values(), writer):
@@ -744,6 +745,7 @@ class ClusterRouter:
             return
         reply_order.in_fan_out = True
         self._defer(connection, argvs[1:])
+        connection.inbox.begin_wait(reasons.FAN_OUT)
         fan_out: FanOut = FanOut(
             self.view,
             self.replicas,
@@ -779,7 +781,7 @@ class ClusterRouter:
                     connection, reply_order, number
                 ).written_index = part.written_index
         self.answer(connection, reply)
-        self._loop.call_soon(connection.resume)
+        connection.inbox.end_wait(reasons.FAN_OUT)
 
     # --- replies -----------------------------------------------------------------------------
 
@@ -815,7 +817,7 @@ def _needs_slot_map(command: Command, argv: Argv) -> bool:
 
 
 def _client_key(connection: Session) -> ClientKey:
-    return connection.host, connection.library
+    return connection.host, connection.details.library
 
 
 def _uses_libraries(argv: Argv) -> bool:

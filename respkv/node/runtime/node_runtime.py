@@ -1,5 +1,6 @@
 """A node's turns, the flushing of its replies, and its failure, on any event loop."""
 
+import logging
 from collections.abc import Callable
 from functools import partial
 from typing import Final
@@ -79,6 +80,10 @@ class NodeRuntime(Runtime):
         if not self.has_failed:
             self.has_failed = self.is_closed = True
             self._exit(error)
+
+    def report_bug(self, message: str) -> None:
+        """Log a broken rule that endangers no data. The simulator fails instead."""
+        logging.getLogger("respkv").error("%s. Please report this bug", message)
 
     def _exit(self, error: BaseException) -> None:
         """Begin to end the process with this error."""

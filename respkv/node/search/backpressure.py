@@ -8,6 +8,8 @@ from respkv.errors import CommandError
 from respkv.node.clients.session import Session
 from respkv.node.frontend.once import PIPELINE
 from respkv.node.node import Node
+from respkv.node.waiting import reasons
+from respkv.node.waiting.inbox import Wait
 from respkv.search.indexer import Indexer
 
 BACKLOG_MAX: Final = 1_000  # keys
@@ -23,7 +25,7 @@ class Backpressure:
         self.active_ms = -math.inf  # when it last began or ended
         self._node = node
         self._prefixes: tuple[bytes, ...] = ()
-        self._held: list[Session] = []
+        self._held: list[Wait] = []
         self._began_ms = 0
         self._is_ending = False
 
@@ -43,25 +45,26 @@ class Backpressure:
             slack_ms = min(now_ms - self._began_ms, HOLD_MS_MAX) * SLACK if node.cluster else 0
             node.call_later(slack_ms / 1000, self._end)
 
-    def holds(self, client: Session, command: Command, argv: Argv) -> bool:
-        """Hold a client if its write names an indexed key; return whether it does."""
+    def hold(self, client: Session, command: Command, argv: Argv) -> Wait | None:
+        """Hold a client if its write names an indexed key."""
         if command is PIPELINE:
             is_indexed = any([b"\n" + prefix in argv[1] for prefix in self._prefixes])
         else:
             try:
                 is_indexed = any([key.startswith(self._prefixes) for key in keys_of(command, argv)])
             except CommandError:  # its handler words the error
-                return False
-        if is_indexed:
-            self._held.append(client)
-        return is_indexed
+                return None
+        if not is_indexed:
+            return None
+        self._held.append(client.inbox.begin_wait(reasons.INDEX_BACKLOG))
+        return self._held[-1]
 
     def _end(self) -> None:
         held, self._held, self._is_ending = self._held, [], False
         self._set(False)
-        for client in held:
-            client.resume()
-        self._node.search.tick()
+        for wait in held:
+            wait.end()
+        self._node.call_soon(self._node.search.tick)  # once they have run
 
     def _set(self, is_on: bool) -> None:
         self._node.throttles_indexed = is_on

@@ -21,6 +21,8 @@ from respkv.node.search.drop import SteppedDrop
 from respkv.node.search.indexing import Indexing
 from respkv.node.search.progress import BuildLog, describe_builds
 from respkv.node.search.saved_indexes import SavedIndexes
+from respkv.node.waiting import reasons
+from respkv.node.waiting.inbox import IDLE, Wait
 from respkv.search.definitions import (
     DROP_STEP_KEYS,
     IN_CLUSTER_MODE,
@@ -28,7 +30,6 @@ from respkv.search.definitions import (
     index_denial,
     index_name,
 )
-from respkv.wire.reply import Reply
 
 INLINE_KEYS: Final = 16  # the backlog that is left to the command
 INLINE_EXPIRIES: Final = 2_000  # likewise, of documents that expire until it runs
@@ -53,9 +54,7 @@ class SearchScheduler:
         self._has_been_ready = False
         # By command, index and whether the index from before FT.ALTER suffices: the clients, and
         # since when the first has waited for the backlog.
-        self._waiting: dict[tuple[Command, bytes, bool], tuple[list[Session], int]] = {}
-        self._released: Session | None = None  # whose next command is not held again
-        self._is_overdue = False  # nor retried
+        self._waiting: dict[tuple[Command, bytes, bool], tuple[list[Wait], int]] = {}
 
     def tick(self) -> None:
         if self.indexing.indexer and self.indexing.indexer.follows(self._node.replica.keyspace):
@@ -87,7 +86,7 @@ class SearchScheduler:
         return describe_builds(self.indexing.indexer and self.indexing.update())
 
     def for_client(self, client: Session, command: Command) -> Command:
-        is_glide = client.resp == 3 and client.library.lower().startswith(b"glide")
+        is_glide = client.resp == 3 and client.details.library.lower().startswith(b"glide")
         return with_array_replies(command) if is_glide and not command.flags & WRITE else command
 
     def indexer_of(self, keyspace: Keyspace) -> object:
@@ -100,20 +99,21 @@ class SearchScheduler:
         unlisted = sum([max(each.total - each.visited, 0) for each in indexer.walks()])
         return unlisted + sum([local.pending_keys() for local in indexer.by_name.values()])
 
-    def holds_write(self, client: Session, command: Command, argv: Argv) -> bool:
-        return self._backpressure.holds(client, command, argv)
+    def hold_write(self, client: Session, command: Command, argv: Argv) -> Wait | None:
+        return self._backpressure.hold(client, command, argv)
 
     def intercept(self, client: Session, command: Command, argv: Argv, sent: Argv) -> bool:
         node = self._node
-        client.last_search = argv if sent is argv and client.transaction is None else None
-        if client is self._released:
-            self._released = None
-            if self._is_overdue:
-                client.last_search = None
+        client.details.last_search = argv if sent is argv and client.transaction is None else None
+        if (waited := client.inbox.take_resumed(reasons.SEARCH)) is not None:
+            if waited.has_timed_out:
+                client.details.last_search = None
             return False
         if client.permissions and (denial := self.denial(client.permissions, argv)):
             context = b"toplevel" if client.transaction is None else b"multi"
-            node.users.log_denial(client, denial.kind, context, denial.target, client.user_name)
+            node.users.log_denial(
+                client, denial.kind, context, denial.target, client.login.user_name
+            )
             return False  # the command refuses it, by the ACL at its log position
         if node.in_cluster_mode:
             if client.transaction is None:
@@ -124,15 +124,14 @@ class SearchScheduler:
                 client, command, argv, sent
             )
         replica, name = node.replica, index_name(argv)
-        if client.held or client.batch_serial > replica.proposals.done_serial:
-            self._defer(client, command, sent)  # its own writes may add to the backlog
-            client.call_when_answered(lambda: None)
+        if client.batch_serial > replica.proposals.done_serial:
+            self._put_back(client, command, sent)  # its own writes may add to the backlog
+            client.await_replies(reasons.REPLIES)
         elif name not in replica.keyspace.indexes.by_name and not replica.is_current():
-            self._defer(client, command, sent)  # perhaps it was just created on another node
-            node.confirm_users(lambda _: node.call_soon(partial(self._wait, client, command, argv)))
+            wait = self._defer(client, command, sent)  # another node may just have created it
+            node.confirm_users(lambda _: node.call_soon(partial(self._wait, wait, command, argv)))
         elif not self._is_ready(command, name, self._previous_suffices(argv)):
-            self._defer(client, command, sent)
-            self._wait(client, command, argv)
+            self._wait(self._defer(client, command, sent), command, argv)
         else:
             return False
         return True
@@ -143,26 +142,30 @@ class SearchScheduler:
         It must be the client's last command, since no later one may overtake it.
         """
         command = resolve(argv)
-        if argv is not client.last_search or client.last_command != command.display_name:
+        if argv is not client.details.last_search or client.last_command != command.display_name:
             return False
-        if client.barriers != 1 or client.held or client.is_waiting or client.closing:
+        if client.inbox.state != IDLE:
             return False
-        self._defer(client, command, argv)
-        self._node.call_soon(partial(self._wait, client, command, argv))
+        wait = self._defer(client, command, argv)
+        self._node.call_soon(partial(self._wait, wait, command, argv))
         return True
 
     def denial(self, user: User, argv: Argv) -> Denial | None:
         node = self._node
         return None if node.in_cluster_mode else index_denial(node.replica.keyspace, user, argv)
 
-    def _defer(self, client: Session, command: Command, sent: Argv) -> None:
-        self._node.command_stats.retract(command.display_name)
-        client.wait_with([sent])
+    def _defer(self, client: Session, command: Command, sent: Argv) -> Wait:
+        self._put_back(client, command, sent)
+        return client.inbox.begin_wait(reasons.SEARCH)
 
-    def _wait(self, client: Session, command: Command, argv: Argv) -> None:
+    def _put_back(self, client: Session, command: Command, sent: Argv) -> None:
+        self._node.command_stats.retract(command.display_name)
+        client.inbox.put_back([sent])
+
+    def _wait(self, wait: Wait, command: Command, argv: Argv) -> None:
         now_ms = self._node.runtime.monotonic_ms()
         call = command, index_name(argv), self._previous_suffices(argv)
-        self._waiting.setdefault(call, ([], now_ms))[0].append(client)
+        self._waiting.setdefault(call, ([], now_ms))[0].append(wait)
         self._stepped()
         self.indexing.start()
 
@@ -192,15 +195,16 @@ class SearchScheduler:
     def _stepped(self) -> None:
         """Resume the clients that need not wait any more: first those that search."""
         node, now_ms = self._node, self._node.runtime.monotonic_ms()
-        for call, (clients, since_ms) in list(self._waiting.items()):
+        for call, (waits, since_ms) in list(self._waiting.items()):
             is_ready, indexer = self._is_ready(*call), self.indexing.indexer
             local = indexer.by_name.get(call[1]) if indexer and not call[2] else None
             wait_ms = BUILD_WAIT_MS_MAX if local and local.is_in_long_build() else WAIT_MS_MAX
             if not is_ready and indexer is None:  # the libraries are being imported
-                self._waiting[call] = [each for each in clients if not each.closing], now_ms
+                self._waiting[call] = [each for each in waits if each.is_pending], now_ms
             elif is_ready or now_ms - since_ms > wait_ms:
-                for client in self._waiting.pop(call)[0]:
-                    node.call_soon(partial(self._resume, client, not is_ready))
+                for wait in self._waiting.pop(call)[0]:
+                    wait.has_timed_out = not is_ready
+                    wait.end()
         self._backpressure.update(self.indexing.indexer)
         if not self._is_polling and now_ms - self._backpressure.active_ms < POLLING_MS:
             self._is_polling = True
@@ -210,29 +214,19 @@ class SearchScheduler:
         self._is_polling = False
         self.tick()
 
-    def _resume(self, client: Session, is_overdue: bool) -> None:
-        self._released, self._is_overdue = client, is_overdue
-        client.resume()
-        self._released = None
-
     def _drops_in_steps(self, client: Session, command: Command, argv: Argv, sent: Argv) -> bool:
         node = self._node
         if client.transaction is not None or not deletes_documents(argv):
             return False
         if not node.router.is_idle(client):
-            self._defer(client, command, sent)
-            client.call_when_answered(lambda: None)
+            self._put_back(client, command, sent)
+            client.await_replies(reasons.REPLIES)
             return True
         if node.replica.keyspace.databases[0].size() <= DROP_STEP_KEYS:
             return False
         arguments = [argv[1]]
         if sent is not argv:
             arguments += [record_name(client, sent[1]), sent[2], b"%d" % checksum_of(argv)]
-
-        def done(reply: Reply) -> None:
-            node.router.answer(client, reply)
-            client.resume()
-
-        client.wait()
+        done = partial(client.finish, client.inbox.begin_wait(reasons.LONG_WRITE))
         SteppedDrop(node.replica, node.loop, client, arguments, done).next_step()
         return True

@@ -7,10 +7,9 @@ from respkv.cluster.topology import Topology
 from respkv.keyspace.halves import Halves
 from respkv.keyspace.slots import Layout
 from respkv.keyspace.snapshots.split import split_obstacle
-from respkv.node.clients.internal_client import RoutedClient
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
-from respkv.node.routing.reply_order import PartitionClient
+from respkv.node.waiting.drain import DONE, TIMED_OUT, Drain
 from respkv.replica.core.base import internal_command
 from respkv.replica.prefetch import PrefetchWait
 from respkv.replica.replica import Replica
@@ -28,7 +27,7 @@ REST_MS_MAX: Final = 20  # after a step, clients get as much time as it took, up
 DISK_PER_LIVE_BYTE: Final = 2  # the halves, and the log that cannot be truncated meanwhile
 FREE_SHARE_OF_LOG: Final = 4  # a running split needs this fraction of the log's size free
 ROOM_TICKS: Final = 10  # between checks of the disk space, while no split is planned
-_HAVE_KEYS: Final = (PartitionClient, RoutedClient)
+DRAIN_MS: Final = 10_000  # after which the drain begins again
 
 
 class SplitLeader:
@@ -37,6 +36,7 @@ class SplitLeader:
     def __init__(self, node: Node, partitions: Partitions) -> None:
         self.obstacle = ""  # why the next split, which this node would lead, cannot run
         self._node = node
+        self._drain: Drain | None = None  # of the parent, before the last step
         self._partitions = partitions
         self._command = internal_command(b"RESPKV.SPLIT")
         self._wait = PrefetchWait(node.runtime)
@@ -125,13 +125,16 @@ class SplitLeader:
             return
         if halves is None or halves.keys_left() or not self._may_finish(replica, halves):
             if replica.is_draining:
-                replica.draining_term = 0
+                replica.draining_term, self._drain = 0, None
                 self._node.call_soon(self._partitions.retry_held)
             if halves is not None and halves.keys_left():
                 self._copy(replica, halves)
             return
-        replica.draining_term = replica.leading_term
-        if not any([isinstance(each, _HAVE_KEYS) for each in replica.waiting_clients()]):
+        if self._drain is None or not replica.is_draining or self._drain.state == TIMED_OUT:
+            replica.draining_term = replica.leading_term
+            self._drain = Drain(self._node.runtime, [replica], [], DRAIN_MS)
+        if self._drain.poll() == DONE and not replica.is_reblocking():
+            self._drain = None
             self._log(replica, b"FINISH", replica.leading_term, *replica.raft.voters)
 
     def _copy(self, replica: Replica, halves: Halves) -> None:

@@ -178,8 +178,8 @@ class SlowCommandRecorder:
             if isinstance(reply, BlockedReply | DeferredReply):
                 continue
             if is_long(reply):
-                del session.streamed_commands[:-STREAMED_COMMANDS_MAX]
-                session.streamed_commands.append(argv)
+                del session.details.streamed_commands[:-STREAMED_COMMANDS_MAX]
+                session.details.streamed_commands.append(argv)
                 continue
             parts: list[bytes] = []
             encode_into(reply, session.resp, parts)
@@ -187,8 +187,8 @@ class SlowCommandRecorder:
 
     def record_streamed(self, client: Session, size: int) -> None:
         """Log a streamed reply if it was large; its size is known only once it has been sent."""
-        if client.streamed_commands:
-            self._add(LARGE_REPLY, size, client.streamed_commands.pop(0), client)
+        if client.details.streamed_commands:
+            self._add(LARGE_REPLY, size, client.details.streamed_commands.pop(0), client)
 
     def _add(self, kind: bytes, amount: int, argv: Argv, client: Session | None) -> None:
         """Log a command that reaches the log's threshold. `client` is None on another node."""

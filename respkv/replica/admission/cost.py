@@ -37,6 +37,12 @@ def has_all_keys(keyspace: Keyspace, db: int, command: Command, argv: Argv) -> b
     return bool(keys) and all([held_bytes(keyspace, db, key) for key in keys])
 
 
+def written_bytes(command: Command, argv: Argv, size: int) -> int:
+    """Return what a request of this size may add to its first key; 0 if that is too little to count."""
+    has_key = len(argv) > command.inner_at + 1
+    return UNPACKED_FACTOR * size if size > RECORDED_WRITE_BYTES and has_key else 0
+
+
 class CostEstimator:
     """Estimates result sizes, including what commands in flight will add to the keys read."""
 
@@ -45,14 +51,24 @@ class CostEstimator:
         self._last_serial = 0  # the last batch with a command in `_result_bytes`
 
     def estimate(
-        self, keyspace: Keyspace, db: int, command: Command, argv: Argv
+        self,
+        keyspace: Keyspace,
+        db: int,
+        command: Command,
+        argv: Argv,
+        planned: dict[tuple[int, bytes], int],
     ) -> tuple[int, bytes]:
-        """Return the estimated size of a command's result in bytes, and its destination key."""
+        """Return the estimated size of a command's result in bytes, and its destination key.
+
+        `planned` has the results of earlier commands that are not submitted yet.
+        """
         database = keyspace.databases[db]
         renamed = renamed_key(command, argv)
         if renamed is not None:
             return database.rewrite_bytes(renamed), renamed
-        return estimate_cost(command, argv, lambda key: self._size_of(keyspace, db, key))
+        return estimate_cost(
+            command, argv, lambda key: self._size_of(keyspace, db, key) + planned.get((db, key), 0)
+        )
 
     def _size_of(self, keyspace: Keyspace, db: int, key: bytes) -> int:
         return held_bytes(keyspace, db, key) + self._result_bytes.get((db, key), 0)

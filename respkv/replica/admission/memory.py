@@ -26,6 +26,17 @@ def may_need_much(command: Command, argvs: list[Argv]) -> bool:
     return False
 
 
+def add_calls(need: Need, calls: list[Call]) -> None:
+    """Add one write, or all calls of a transaction."""
+    for db, command, argv in calls:
+        inner = command.inner or command
+        call = argv[command.inner_at :] if command.inner_at else argv
+        rule = rule_for(inner, call, len(calls) > FEW)
+        if rule is not None:
+            need.sizes.db = db
+            need.add(rule, inner, call)
+
+
 class MemoryEstimator:
     """Remembers the large values that the writes in flight will create or rename."""
 
@@ -47,13 +58,7 @@ class MemoryEstimator:
         sizes = Sizes(keyspace, 0, self._expected)
         sizes.may_be_swapped = self._swap_serial > done_serial
         need = Need(sizes, LOGGED_COPIES if copies_replies else 0)
-        for db, command, argv in calls:
-            inner = command.inner or command
-            call = argv[command.inner_at :] if command.inner_at else argv
-            rule = rule_for(inner, call, len(calls) > FEW)
-            if rule is not None:
-                sizes.db = db
-                need.add(rule, inner, call)
+        add_calls(need, calls)
         return need
 
     def record(self, need: Need, serial: int) -> None:

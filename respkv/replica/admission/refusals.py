@@ -85,13 +85,13 @@ class Refusals:
         """Return whether a command whose keys all exist is accepted, and no other that grows."""
         return self.allows_updates and self.flags == DENYOOM
 
-    def error_line_for(self, flags: int, otherwise: bytes) -> bytes:
-        """Return the error line for a command with these flags, or `otherwise` if none applies."""
+    def error_line_for(self, flags: int) -> bytes:
+        """Return the error line for a command with these flags, if any applies."""
         if self.busy:
             return self.busy
         if self.growth and flags & DENYOOM:
             return self.growth
-        return self.all_writes or otherwise
+        return self.all_writes
 
     def _update_flags(self) -> None:
         writes = WRITE if self.all_writes or self.busy else 0

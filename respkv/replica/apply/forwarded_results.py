@@ -21,14 +21,8 @@ from respkv.replica.apply.client_handlers import Publication, Track, TrackedRead
 from respkv.replica.apply.effects_log import encode_watched, read_watched
 from respkv.replica.apply.speculation import Outcome
 from respkv.replica.apply.transaction import TICKET_COMMAND, DeferredReply, Transaction
-from respkv.replica.batch import (
-    LOCAL,
-    Batch,
-    Handler,
-    Item,
-    select_in_transaction,
-    time_in_pipeline,
-)
+from respkv.replica.batch import LOCAL, Batch, Handler, select_in_transaction, time_in_pipeline
+from respkv.replica.client import Item
 from respkv.replica.principal import NODE, read_principal
 from respkv.scripts.as_user import AsUser
 from respkv.semantics import SCRIPT_READS_SEMANTICS
@@ -83,7 +77,9 @@ def encode_items(
     """
     parts: list[bytes] = []
     previous: object = None
-    for client, handler, argvs, db, kind, principal in items:
+    for item in items:
+        client, handler, argvs = item.client, item.handler, item.argvs
+        db, kind, principal = item.db, item.kind, item.principal
         if kind == LOCAL:
             continue
         resp = 2 if client is None else client.resp
@@ -155,7 +151,7 @@ def read_items(payload: bytes, batch: Batch, sources: list[bytes] | None) -> Non
                 transaction = Transaction() if name == _TRANSACTION else None
                 handler: Handler | None = transaction
                 called = [[b"EXEC"]] if transaction else []
-                items.append((None, handler or _unknown, called, db, kind, principal))
+                items.append(Item(None, handler or _unknown, called, db, kind, principal))
             elif transaction is not None and name == b"RESPKV.WATCHED":
                 transaction.watches.append(read_watched(argv))
             elif transaction is not None and name == TICKET_COMMAND:
@@ -164,10 +160,10 @@ def read_items(payload: bytes, batch: Batch, sources: list[bytes] | None) -> Non
                 handler = _handler(argv, principal.name, is_tracking)
                 transaction.commands.append((handler, argv, False))
             else:
-                _, _, called, db, kind, _ = items[-1]
+                called, db, kind = items[-1].argvs, items[-1].db, items[-1].kind
                 called.append(argv)
                 handler = _handler(argv, principal.name, is_tracking)
-                items[-1] = None, handler, called, db, kind, principal
+                items[-1] = Item(None, handler, called, db, kind, principal)
 
 
 def _unknown(_: object, argv: Argv) -> Reply:
@@ -196,10 +192,10 @@ def _handler(argv: Argv, user: bytes, is_tracking: bool) -> Handler:
 
 def _calls_of(item: Item) -> list[tuple[Handler, Argv]]:
     """Return the commands of an item that the leader runs."""
-    handler = item[1]
+    handler = item.handler
     if isinstance(handler, Transaction):
         return [(each, argv) for each, argv, local in handler.commands if not local]
-    return [(handler, argv) for argv in item[2]]
+    return [(handler, argv) for argv in item.argvs]
 
 
 def tracked_reads(items: list[Item]) -> list[Track]:
@@ -207,7 +203,7 @@ def tracked_reads(items: list[Item]) -> list[Track]:
     found = [
         tracking_of(handler, argv)
         for item in items
-        if item[0] is not None and item[0].is_tracking
+        if item.client is not None and item.client.is_tracking
         for handler, argv in _calls_of(item)
     ]
     return [track for track in found if track is not None]
@@ -240,7 +236,7 @@ def encode_results(outcomes: list[Outcome], batch: Batch, semantics: int) -> byt
     for outcome, resp in zip(outcomes, batch.versions, strict=False):
         if batch.reports_changes:
             parts.append(_encode_changes(outcome, semantics))
-        handler = outcome.item[1]
+        handler = outcome.item.handler
         replies = outcome.replies
         if outcome.blocked is not None:
             position, blocked = outcome.blocked
@@ -303,7 +299,7 @@ class Results:
 
     def pop(self, item: Item) -> tuple[list[Reply], tuple[int, BlockedReply] | None]:
         """Return the next item's replies, and the position of its last call if that blocked."""
-        handler = item[1]
+        handler = item.handler
         kind, count, timeout_ms, db = _RESULT.unpack_from(self._payload, self._at)
         self._at += _RESULT.size
         if kind == BLOCKED:
@@ -313,7 +309,7 @@ class Results:
             handler.is_repeat = timeout_ms != 0
             return [handler.finish_with(replies, db)], None
         if isinstance(handler, Publication) and not isinstance(replies[0], CommandError):
-            return [handler.reply(item[2][0])], None
+            return [handler.reply(item.argvs[0])], None
         return replies, None
 
     def _reply(self) -> Reply:

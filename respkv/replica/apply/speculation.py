@@ -18,7 +18,8 @@ from respkv.keyspace.local import Change
 from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.apply.transaction import Transaction, checked, error_reply
 from respkv.replica.apply.unblock import serve_ready
-from respkv.replica.batch import COMPOSED, LOCAL, LOGGED, Argv, Batch, Item
+from respkv.replica.batch import COMPOSED, LOCAL, LOGGED, Argv, Batch
+from respkv.replica.client import Item
 from respkv.replica.pipeline import COMMANDS_MAX
 from respkv.scripts.preemption import Task
 from respkv.semantics import LOG_TIME_SEMANTICS
@@ -103,10 +104,10 @@ class Speculation:
     def abandon(self) -> None:
         """Disconnect the batch's clients: this node cannot know whether the entry will commit."""
         for outcome in self.outcomes:
-            client = outcome.item[0]
+            client = outcome.item.client
             if client is not None:
                 client.close_unknown()
-                outcome.item = None, *outcome.item[1:]
+                outcome.item = outcome.item.without_client()
 
     def _run_items(self) -> None:
         keyspace = self._keyspace
@@ -116,13 +117,13 @@ class Speculation:
             extra_items = 0
             for position, item in enumerate(self.batch.items):
                 # RESPKV.CALLER must be in the same entry as the blocking command before it.
-                if self._entry_bytes() >= self._entry_bytes_max and item[1] is not caller:
+                if self._entry_bytes() >= self._entry_bytes_max and item.handler is not caller:
                     extra_items += 1
                     if extra_items >= COMMANDS_MAX or not self._completes_pipeline(position):
                         break
                 self._outcome = Outcome(item)
                 self.outcomes.append(self._outcome)
-                if item[4] != LOCAL:  # LOCAL items run when their reply is due
+                if item.kind != LOCAL:  # LOCAL items run when their reply is due
                     self._run_item(item)
                     if keyspace.context.logs_replies:
                         self._encode_replies(self.batch.versions[position])
@@ -138,7 +139,7 @@ class Speculation:
     def _encode_replies(self, resp: int) -> None:
         """Count a forwarded item's replies, so that they cannot crowd out those of later items."""
         self._keyspace.context.applying = False
-        handler, replies = self._outcome.item[1], self._outcome.replies
+        handler, replies = self._outcome.item.handler, self._outcome.replies
         if isinstance(handler, Transaction):
             replies = handler.replies
         for position, reply in enumerate(replies):
@@ -153,9 +154,9 @@ class Speculation:
         """Leave all but the first `count` calls of the running item to the next entry."""
         at = len(self.outcomes) - 1
         item, outcome = self.batch.items[at], self._outcome
-        self.batch.items[at] = _with_calls(item, item[2][:count])
-        self.batch.items.insert(at + 1, _with_calls(item, item[2][count:]))
-        outcome.item = _with_calls(outcome.item, item[2][:count])
+        self.batch.items[at] = _with_calls(item, item.argvs[:count])
+        self.batch.items.insert(at + 1, _with_calls(item, item.argvs[count:]))
+        outcome.item = _with_calls(outcome.item, item.argvs[:count])
 
     def _has_room(self) -> bool:
         return self.effects.bytes < self._entry_bytes_max + OVERFLOW_BYTES_MAX
@@ -165,7 +166,8 @@ class Speculation:
         return self._has_room() and self.batch.continues_client(position)
 
     def _run_item(self, item: Item) -> None:
-        client, handler, argvs, db, kind, principal = item
+        client, handler, argvs = item.client, item.handler, item.argvs
+        db, kind, principal = item.db, item.kind, item.principal
         keyspace, effects, outcome = self._keyspace, self.effects, self._outcome
         if keyspace.db_index != db:
             keyspace.select(db)
@@ -178,7 +180,7 @@ class Speculation:
         began = keyspace.node.command_stats.clock()
         call = handler if is_plain else checked(handler, principal, keyspace)
         may_divide = kind == COMPOSED and not self.is_logged and self.batch.origin is None
-        for count, argv in enumerate(item[2]):
+        for count, argv in enumerate(item.argvs):
             if count and may_divide and not self._has_room():
                 self._divide_run(count)
                 argvs = argvs[:count]
@@ -235,4 +237,4 @@ class Speculation:
 
 
 def _with_calls(item: Item, argvs: list[Argv]) -> Item:
-    return item[0], item[1], argvs, item[3], item[4], item[5]
+    return Item(item.client, item.handler, argvs, item.db, item.kind, item.principal)

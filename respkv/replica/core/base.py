@@ -14,17 +14,17 @@ from respkv.errors import CommandError, InvariantViolation
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.admission.refusals import Refusals
 from respkv.replica.batch import (
-    AWAITED_READ,
     COMPOSED,
     LOGGED,
     READ,
+    WATCH,
     Argv,
     Batch,
     Handler,
     is_plain_read,
     is_script,
 )
-from respkv.replica.client import Client
+from respkv.replica.client import Client, Item
 from respkv.replica.core.keyspace_state import COMMITTED, KeyspaceState
 from respkv.replica.core.log_clock import LogClock
 from respkv.replica.core.proposal_queue import ProposalQueue
@@ -156,7 +156,7 @@ class ReplicaBase(LogClient):
     def is_idle(self, client: Client) -> bool:
         """Return whether every command of the client has been answered."""
         return (
-            not client.barriers
+            client.first_read is None
             and client.batch_serial <= self.proposals.done_serial
             and not client.is_blocked
         )
@@ -202,26 +202,6 @@ class ReplicaBase(LogClient):
             self.keyspace.local.changed = []
             self.runtime.notifier.keys_changed(client, changed)
 
-    def release_barrier(self, client: Client) -> None:
-        """Remove one of the client's `barriers`; after the last, submit its held commands."""
-        client.barriers -= 1
-        while client.held and not client.barriers:
-            held, client.held = client.held, []
-            selected_db, current, latest_ms = client.db, client.pipeline, client.arrived_ms
-            for position, (db, pipeline, arrived_ms, submit) in enumerate(held):
-                client.db, client.pipeline, client.arrived_ms = db, pipeline, arrived_ms
-                submit()
-                client.db, client.pipeline, client.arrived_ms = selected_db, current, latest_ms
-                # The reads of one pipeline share a round.
-                if client.barriers and (
-                    client.held
-                    or position + 1 == len(held)
-                    or not self.read_queue.ends_with(held[position + 1][1])
-                ):
-                    # Submissions that this one deferred are in `client.held`; the rest follows.
-                    client.held.extend(held[position + 1 :])
-                    break
-
     # --- batching ----------------------------------------------------------------------------
 
     def join_batch(
@@ -229,17 +209,17 @@ class ReplicaBase(LogClient):
     ) -> None:
         """Add an item to the current batch; `db` defaults to the client's database."""
         batch = self.proposals.current
-        if kind in (READ, AWAITED_READ) and argvs[0]:
+        if kind in (READ, WATCH) and argvs[0]:
             batch = self._batch_for_read(None if client is None else client.pipeline, argvs)
         if client is not None:
             is_replayed = kind in (LOGGED, COMPOSED) and not batch.is_speculative
             principal = batch.principal if is_replayed else client.principal
             batch.items.append(
-                (client, handler, argvs, client.db if db < 0 else db, kind, principal)
+                Item(client, handler, argvs, client.db if db < 0 else db, kind, principal)
             )
             client.batch_serial = batch.serial
         else:
-            batch.items.append((None, handler, argvs, 0, kind, batch.principal))
+            batch.items.append(Item(None, handler, argvs, 0, kind, batch.principal))
         if len(batch.items) == 1:
             self._date(batch)
         self.log_writer.touch(self)

@@ -208,7 +208,8 @@ class BlockedClients:
 
         That may be the same leader in the same term, where the calls are still blocked.
         """
-        for _, handler, argvs, *_ in batch.items if batch.origin is None else ():
+        for item in batch.items if batch.origin is None else ():
+            handler, argvs = item.handler, item.argvs
             for command in (self._unblock_command, self._cancel_command):
                 if handler is command.handler:
                     self._unlogged_unblocks.append((command, argvs[0]))
@@ -283,7 +284,8 @@ class BlockedClients:
 
     def withdraw_cancelled(self, replica: ReplicaBase, batch: Batch) -> None:
         """Withdraw the cancelled calls of a batch whose entry or forwarded copy was lost."""
-        for client, *_ in batch.items:
+        for item in batch.items:
+            client = item.client
             call = None if client is None else client.submitted_call
             if client is not None and call is not None and call.cancelled_for:
                 self._withdraw(replica, batch, client, call)

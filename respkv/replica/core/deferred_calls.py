@@ -121,7 +121,8 @@ def _only_waits(replica: ReplicaBase, batch: Batch) -> bool:
     if batch.is_speculative:
         return False
     while batch.idle_items < len(batch.items):
-        _, _, argvs, db, kind, _ = batch.items[batch.idle_items]
+        item = batch.items[batch.idle_items]
+        argvs, db, kind = item.argvs, item.db, item.kind
         if kind == COMPOSED or (
             kind == LOGGED
             and argvs[0][0] not in _SERVING_NO_CALL

@@ -23,24 +23,22 @@ from respkv.replica.apply.transaction import (
 )
 from respkv.replica.apply.unblock import serve_ready
 from respkv.replica.batch import (
-    AWAITED_READ,
     COMPOSED,
     LOCAL,
     LOGGED,
     QUEUED,
     RUNNING,
+    WATCH,
     Argv,
     Batch,
-    Handler,
-    Item,
 )
-from respkv.replica.client import Client
+from respkv.replica.client import Client, Item
 from respkv.replica.core.base import ReplicaBase
 from respkv.replica.core.blocking import BlockedClients
 from respkv.replica.core.forwarding import announce_end, announce_run
 from respkv.replica.core.message_forwarding import add_to_outcomes, drop_aborted, track_transactions
+from respkv.replica.core.reads import ENTRY_BYTES_MAX
 from respkv.replica.core.wake_notices import await_served
-from respkv.replica.core.writes import ENTRY_BYTES_MAX
 from respkv.replica.protocol.forward import Origin, with_origin
 from respkv.replica.runtime import Runtime
 from respkv.steps import Steps
@@ -76,7 +74,9 @@ class Executor:
         ready = keyspace.blocked.ready
         keyspace.context.publish = self._publish
         keyspace.context.in_batch = True
-        for client, handler, argvs, db, kind, principal in items:
+        for item in items:
+            client, handler, argvs = item.client, item.handler, item.argvs
+            db, kind, principal = item.db, item.kind, item.principal
             self.items_begun += 1
             if kind == LOCAL:
                 if client is not None:
@@ -117,8 +117,8 @@ class Executor:
                 if client.is_blocked and replies:
                     self._blocked.finish_reblocking(client, replies[0])
                 replica.reply_all(client, replies)
-                if kind == AWAITED_READ:
-                    replica.release_barrier(client)
+                if kind == WATCH:
+                    client.watches_in_flight -= 1
             if keyspace.local.changed:
                 if keyspace.blocked.answered:
                     self._blocked.answer_unblocked(replica)
@@ -291,35 +291,32 @@ class Executor:
     def refuse_waiting(self, replica: ReplicaBase) -> None:
         """Answer the waiting reads and the current batch with BUSY."""
         # A client with a command in the running batch gets its other replies after that one.
-        behind = {id(item[0]) for batch in replica.proposals.sealed for item in batch.items}
+        behind = {id(item.client) for batch in replica.proposals.sealed for item in batch.items}
         for read in replica.read_queue.pop_all():
-            if id(read[0]) in behind:
+            reader = read.client
+            if id(reader) in behind:
                 replica.read_queue.add(read, replica.proposals.current.serial - 1)
-            else:
-                self._refuse_as_busy(replica, read[0], read[1], read[2], read[4])
-                replica.release_barrier(read[0])
+                continue
+            while reader is not None and (waiting := reader.pop_read()) is not None:
+                self._refuse_as_busy(replica, reader, waiting)
         batch = replica.proposals.current
         items, batch.items, batch.is_speculative = (
             batch.items,
             [],
             True,
         )  # the payload still has them
-        awaiting: list[Client] = []  # their held commands come after all their items
         for item in items:
-            client, handler, argvs, _, kind, _ = item
+            client = item.client
             if client is None or id(client) in behind:
                 batch.items.append(item)
-                continue
-            self._refuse_as_busy(replica, client, handler, argvs, kind)
-            client.batch_serial = 0
-            if kind == AWAITED_READ:
-                awaiting.append(client)
-        for client in awaiting:
-            replica.release_barrier(client)
+            else:
+                self._refuse_as_busy(replica, client, item)
+                client.batch_serial = 0
 
-    def _refuse_as_busy(
-        self, replica: ReplicaBase, client: Client, handler: Handler, argvs: list[Argv], kind: int
-    ) -> None:
+    def _refuse_as_busy(self, replica: ReplicaBase, client: Client, item: Item) -> None:
+        handler, argvs, kind = item.handler, item.argvs, item.kind
+        if kind == WATCH:
+            client.watches_in_flight -= 1
         if kind == LOCAL:
             replica.reply_all(client, [execute(handler, client, argv) for argv in argvs])
         else:
@@ -332,7 +329,7 @@ class Executor:
         notifier = self._runtime.notifier
         speculation.release()
         for outcome in speculation.outcomes:
-            client = outcome.item[0]
+            client = outcome.item.client
             for channel, message, to_shard in outcome.messages:
                 publish = partial(notifier.publish, channel, message, to_shard)
                 if client is None or not client.holds_message(publish):
@@ -345,7 +342,7 @@ class Executor:
                 client.publish_held()
 
     def _answer(self, replica: ReplicaBase, client: Client, outcome: Outcome, index: int) -> None:
-        kind = outcome.item[4]
+        kind = outcome.item.kind
         if kind == LOCAL:
             self.run_items(replica, [outcome.item])
             return
@@ -359,8 +356,8 @@ class Executor:
             replica.reply_all(client, replies)
         if outcome.blocked is not None:
             self._blocked.block(replica, client, *outcome.blocked)
-        if kind == AWAITED_READ:
-            replica.release_barrier(client)
+        if kind == WATCH:
+            client.watches_in_flight -= 1
 
     def deliver_forwarded(
         self, replica: ReplicaBase, batch: Batch, origin: Origin, index: int
@@ -380,7 +377,7 @@ class Executor:
             replayed.extend(reads)
         done = 0
         for item in items:
-            client, _, _, _, kind, _ = item
+            client, kind = item.client, item.kind
             if kind == LOCAL:
                 self.run_items(replica, [item])
             elif results:
@@ -393,8 +390,8 @@ class Executor:
                     elif replies:
                         self._blocked.finish_reblocking(client, replies[0])
                         replica.reply_all(client, replies)
-                    if kind == AWAITED_READ:
-                        replica.release_barrier(client)
+                    if kind == WATCH:
+                        client.watches_in_flight -= 1
                 if changes:
                     self._runtime.notifier.keys_changed(client, changes)
             else:
@@ -414,16 +411,17 @@ def _writes_later(items: list[Item], argvs: list[Argv]) -> bool:
     """Return whether a write of the same client follows the item with these commands."""
     client: Client | None = None
     for item in items:
-        if item[2] is argvs:
-            client = item[0]
-        elif client is not None and item[0] is client and item[4] in (LOGGED, COMPOSED):
+        if item.argvs is argvs:
+            client = item.client
+        elif client is not None and item.client is client and item.kind in (LOGGED, COMPOSED):
             return True
     return False
 
 
 def may_run_ahead(batch: Batch) -> bool:
     """Return whether a proposed batch can run before its commit, without a client noticing."""
-    for client, handler, _, _, _, _ in batch.items:
+    for item in batch.items:
+        client, handler = item.client, item.handler
         # A replayed transaction acts on its connection at once: it publishes, and tracks keys.
         if isinstance(handler, Transaction) and (
             any([each[2] for each in handler.commands])

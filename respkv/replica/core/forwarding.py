@@ -12,8 +12,8 @@ from respkv.entry import FORWARDED, Entry
 from respkv.replica.admission.refusals import only_frees
 from respkv.replica.apply.forwarded_results import encode_items, read_items
 from respkv.replica.apply.transaction import Transaction
-from respkv.replica.batch import COMPOSED, LOCAL, QUEUED, SENT, Batch, Item, is_script
-from respkv.replica.client import Client
+from respkv.replica.batch import COMPOSED, LOCAL, QUEUED, SENT, Batch, is_script
+from respkv.replica.client import Client, Item
 from respkv.replica.core.base import ReplicaBase
 from respkv.replica.core.blocking import BlockedClients
 from respkv.replica.core.late_writes import drop_late_writes
@@ -243,7 +243,7 @@ class Forwarder:
             return
         if self._accepts(replica, message):
             if replica.refusals.flags & WRITE and not _is_exempt(replica, message):
-                self.window.refuse(message, replica.refusals.error_line_for(WRITE, b""))
+                self.window.refuse(message, replica.refusals.error_line_for(WRITE))
             else:
                 self.arrived.append(message)
                 if not replica.state.wave:  # otherwise the batch waits for the wave's commit
@@ -391,13 +391,15 @@ def refuse_lost_scripts(proposals: ProposalQueue, batch: Batch) -> None:
     batch.may_have_crashed_leader, batch.has_lost_leader = False, True
     if not batch.is_speculative:
         return
-    clients = {item[0] for item in batch.items if item[0] is not None and _is_speculative(item)}
+    clients = {
+        item.client for item in batch.items if item.client is not None and _is_speculative(item)
+    }
     refused = batch.new_part()
     kept: list[Item] = []
     items = kept
     for item in batch.items:
-        if item[1] is not caller:  # RESPKV.CALLER stays with the blocking command before it
-            items = refused.items if item[0] in clients or _is_speculative(item) else kept
+        if item.handler is not caller:  # RESPKV.CALLER stays with the blocking command before it
+            items = refused.items if item.client in clients or _is_speculative(item) else kept
         items.append(item)
     batch.items = kept  # a speculative batch's entry is made from its items
     refused.refuse(LOST_WITH_SCRIPT)
@@ -406,7 +408,7 @@ def refuse_lost_scripts(proposals: ProposalQueue, batch: Batch) -> None:
 
 def _is_speculative(item: Item) -> bool:
     """Return whether an item has a script, or another command that only the leader runs."""
-    _, handler, argvs, _, kind, _ = item
+    handler, argvs, kind = item.handler, item.argvs, item.kind
     if kind == LOCAL:
         return False
     if isinstance(handler, Transaction):

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from respkv.errors import CommandError
 from respkv.replica.apply.transaction import PUBLISHES
 from respkv.replica.batch import COLLECTING, COMPOSED, LOCAL, LOGGED, QUEUED, READ, Batch, replying
-from respkv.replica.client import Client
+from respkv.replica.client import Client, Item
 from respkv.replica.core.base import ReplicaBase
 from respkv.replica.outages import BYTES_PER_MS, TOO_LATE
 from respkv.replica.principal import PRINCIPAL_COMMAND
@@ -17,7 +17,7 @@ def is_late(replica: ReplicaBase, client: Client, arrived_ms: int) -> bool:
     """Return whether a write must be refused. If so, the client's later commands must be too."""
     if arrived_ms >= replica.outages.last_ms or replica.is_sole_voter:
         return client.is_late
-    transfer_ms = replica.proposals.peak_bytes // BYTES_PER_MS
+    transfer_ms = replica.proposals.pending_bytes // BYTES_PER_MS
     delay_ms = replica.outages.longest_since(arrived_ms)
     return exceeds_limits(replica.runtime, client, delay_ms, transfer_ms)
 
@@ -53,7 +53,8 @@ def _drop_from(replica: ReplicaBase, batch: Batch) -> bool:
         return False
     refused: set[Client] = set()
     are_kept: list[bool] = []  # for each write
-    for position, (client, _, argvs, db, kind, principal) in enumerate(batch.items):
+    for position, item in enumerate(batch.items):
+        client, argvs, kind = item.client, item.argvs, item.kind
         if kind in (LOGGED, COMPOSED):
             # A blocked call that is logged again has its own timeout and cancellation.
             if (
@@ -69,7 +70,9 @@ def _drop_from(replica: ReplicaBase, batch: Batch) -> bool:
         is_message = kind == LOCAL and len(argvs[0]) > 0 and argvs[0][0].upper() in PUBLISHES
         if client in refused and (is_message or kind in (LOGGED, COMPOSED, READ)):
             error = replying(CommandError(TOO_LATE))
-            batch.items[position] = (client, error, [[] for _ in argvs], db, LOCAL, principal)
+            batch.items[position] = Item(
+                client, error, [[] for _ in argvs], item.db, LOCAL, item.principal
+            )
     if not refused:
         return False
     if batch.state != COLLECTING and not batch.needs_entry():

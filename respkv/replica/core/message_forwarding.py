@@ -4,13 +4,13 @@ Each node applies its own batches at its own pace. If it published their message
 different nodes would reach the leader in any order. `node/DESIGN.md` has the rules.
 """
 
-from typing import Final, cast
+from typing import Final
 
 from respkv.replica.apply.replay import EntryReplay
 from respkv.replica.apply.speculation import Outcome
 from respkv.replica.apply.transaction import PUBLISHES, Transaction
-from respkv.replica.batch import COMPOSED, LOCAL, SENT, Argv, Batch, Item, UncheckedItem
-from respkv.replica.client import Client
+from respkv.replica.batch import COMPOSED, LOCAL, SENT, Argv, Batch
+from respkv.replica.client import Client, Item
 from respkv.replica.core.base import ReplicaBase
 from respkv.replica.protocol.forwarded_messages import ForwardedMessage, SentMessages
 
@@ -26,7 +26,7 @@ def collect_messages(batch: Batch) -> SentMessages | None:
     sent: SentMessages | None = None
     position = 0
     for item in batch.items:
-        client, kind = item[0], item[4]
+        client, kind = item.client, item.kind
         is_counted = kind != LOCAL if batch.is_speculative else kind == COMPOSED
         if is_counted:
             position += 1
@@ -49,28 +49,28 @@ def collect_messages(batch: Batch) -> SentMessages | None:
 
 
 def _has_publisher(batch: Batch) -> bool:
-    for item in cast("list[UncheckedItem]", batch.items):
-        client: Client | None = item[0]
+    for item in batch.items:
+        client = item.client
         if client is not None and client.has_held_message:
             return True
     return False
 
 
 def _messages_of(item: Item) -> list[Argv]:
-    handler = item[1]
+    handler = item.handler
     if isinstance(handler, Transaction):
         return [argv for _, _, argv in handler.queued_messages()]
-    argvs = item[2]
-    is_message = item[4] == LOCAL and len(argvs[0]) == 3 and argvs[0][0].upper() in PUBLISHES
+    argvs = item.argvs
+    is_message = item.kind == LOCAL and len(argvs[0]) == 3 and argvs[0][0].upper() in PUBLISHES
     return argvs if is_message else []
 
 
 def _depends_on_follower(item: Item, runs_on_leader: bool) -> bool:
     """Return whether an item is a transaction that subscribes, or that only this node may abort."""
-    handler = item[1]
+    handler = item.handler
     if not isinstance(handler, Transaction):
         return False
-    if not runs_on_leader and (handler.watches or item[5].is_conditional):
+    if not runs_on_leader and (handler.watches or item.principal.is_conditional):
         return True
     return any([each[2] and each[1][0].upper().endswith(b"SUBSCRIBE") for each in handler.commands])
 
@@ -85,7 +85,9 @@ def would_overtake(sealed: list[Batch], batch: Batch, clients: set[Client]) -> b
             break
         sent = earlier.sent_messages
         if earlier.state != SENT:
-            if any([item[0] in clients and len(_messages_of(item)) > 0 for item in earlier.items]):
+            if any(
+                [item.client in clients and len(_messages_of(item)) > 0 for item in earlier.items]
+            ):
                 return True
         elif sent is not None and sent.excluded and not clients.isdisjoint(sent.excluded):
             return True
@@ -109,7 +111,7 @@ def add_to_outcomes(batch: Batch, outcomes: list[Outcome]) -> list[ForwardedMess
             leading += 1
         else:
             outcome = outcomes[each.position - 1]
-            handler = outcome.item[1]
+            handler = outcome.item.handler
             if not each.is_conditional or (isinstance(handler, Transaction) and handler.publishes):
                 outcome.messages.append(message)
     batch.messages = None

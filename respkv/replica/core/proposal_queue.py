@@ -1,6 +1,7 @@
 """The proposal queue: a replica's batches, from the one being collected to the oldest unanswered."""
 
-from respkv.replica.batch import COLLECTING, QUEUED, REFUSED, RUNNING, Batch, Item
+from respkv.replica.batch import COLLECTING, QUEUED, REFUSED, RUNNING, Batch
+from respkv.replica.client import Item
 
 
 class ProposalQueue:
@@ -27,7 +28,7 @@ class ProposalQueue:
         self.sealed: list[Batch] = []  # short; compiled, a deque is much slower
         self.done_serial = 0  # all batches up to this serial are answered
         self.pending_bytes = 0
-        self.peak_bytes = 0  # `pending_bytes` at the last tick; under backpressure, its maximum
+        self.postponed_serial = 0  # of the last batch that took over items of earlier ones
         self.has_unproposed = False
         self.has_older_term = False
 
@@ -71,9 +72,9 @@ class ProposalQueue:
         Input that is suspended, as behind BRPOP, resumes only if the client is idle at a reply.
         """
         parts = [batch for batch in self.sealed if batch.serial <= serial]
-        waiting = {id(item[0]) for part in parts for item in part.items}
+        waiting = {id(item.client) for part in parts for item in part.items}
         for item in answered:
-            client = item[0]
+            client = item.client
             if client is not None and client.batch_serial == serial and id(client) not in waiting:
                 client.batch_serial = 0
 
@@ -120,18 +121,22 @@ class ProposalQueue:
     def postpone_behind_running(self) -> None:
         """Move the queued items of the running batch's clients back to the current batch."""
         running = [batch for batch in self.sealed if batch.state == RUNNING]
-        clients = {item[0] for batch in running for item in batch.items if item[0] is not None}
+        clients = {
+            item.client for batch in running for item in batch.items if item.client is not None
+        }
         current = self.current
         for batch in reversed(self.sealed):
-            moved = [item for item in batch.items if item[0] in clients]
+            moved = [item for item in batch.items if item.client in clients]
             if batch.state != QUEUED:
-                clients -= {item[0] for item in moved}  # their earlier items must stay ahead
+                clients -= {item.client for item in moved}  # their earlier items must stay ahead
             elif moved:
-                batch.items = [item for item in batch.items if item[0] not in clients]
+                batch.items = [item for item in batch.items if item.client not in clients]
+                self.postponed_serial = current.serial
                 current.items = moved + current.items
                 current.is_speculative = True  # its payload lacks them
                 current.since, current.began_ms = batch.since, batch.began_ms
-        for client, *_ in current.items:
+        for item in current.items:
+            client = item.client
             if client is not None:
                 client.batch_serial = current.serial
 
@@ -150,15 +155,15 @@ class ProposalQueue:
             if not (batch.is_in_flight or batch.needs_entry()):
                 part = Batch(batch.serial, batch.state)
                 part.refusal = batch.refusal
-                part.items = [item for item in batch.items if id(item[0]) not in waiting]
-                batch.items = [item for item in batch.items if id(item[0]) in waiting]
+                part.items = [item for item in batch.items if id(item.client) not in waiting]
+                batch.items = [item for item in batch.items if id(item.client) in waiting]
                 taken.append(part)
                 batch.payload = []
                 self.resize(batch, 0)
                 # One empty batch completes the serials of those before it, so they cannot pile up.
                 if kept and _is_empty(kept[-1]) and _is_empty(batch) and not batch.is_part:
                     kept.pop()
-            waiting.update([id(item[0]) for item in batch.items if item[0] is not None])
+            waiting.update([id(item.client) for item in batch.items if item.client is not None])
             kept.append(batch)
         self.sealed.clear()
         self.sealed.extend(kept)
@@ -166,10 +171,12 @@ class ProposalQueue:
 
     def release(self, taken: list[Batch]) -> None:
         """Mark the clients of answered `take_refused` items as idle, unless they have others."""
-        waiting = {id(item[0]) for batch in [*self.sealed, self.current] for item in batch.items}
+        waiting = {
+            id(item.client) for batch in [*self.sealed, self.current] for item in batch.items
+        }
         for batch in taken:
             for item in batch.items:
-                client = item[0]
+                client = item.client
                 if client is not None and id(client) not in waiting:
                     client.batch_serial = 0
 

@@ -2,21 +2,16 @@
 
 from typing import Final
 
-from respkv.replica.batch import AWAITED_READ, LOCAL, Argv, Handler
-from respkv.replica.client import Client
-from respkv.replica.pipeline import Pipeline
+from respkv.replica.client import Item
 
 LATE_TICKS: Final = 3  # after this, a ReadIndex request or its response is presumed lost
-
-# (client, handler, commands, database, kind, pipeline). LOCAL items wait among a pipeline's reads.
-WaitingRead = tuple[Client, Handler, list[Argv], int, int, Pipeline | None]
 
 
 class ReadRound:
     """The reads that share one ReadIndex confirmation."""
 
     def __init__(
-        self, number: int, inputs: int, items: list[WaitingRead], batch_serial: int, since: float
+        self, number: int, inputs: int, items: list[Item], batch_serial: int, since: float
     ) -> None:
         self.number = number
         self.inputs = inputs  # `Runtime.inputs` when the round began
@@ -27,15 +22,18 @@ class ReadRound:
 
     def count_reads(self) -> int:
         """Return the number of commands that read the keyspace."""
-        return sum([len(item[2]) for item in self.items if item[4] != LOCAL])
+        return sum([len(item.argvs) for item in self.items if item.awaits_round])
 
 
 class ReadIndexQueue:
-    """A FIFO of reads in three stages: no round yet, round open, round confirmed."""
+    """A FIFO of reads in three stages: no round yet, round open, round confirmed.
+
+    A read that has moved into a batch stays in its round, where it is skipped.
+    """
 
     def __init__(self) -> None:
         self.since = 0.0  # arrival of the first read that has no round yet
-        self._unassigned: list[WaitingRead] = []
+        self._unassigned: list[Item] = []
         self._unassigned_after_serial = 0
         self._open: list[ReadRound] = []
         self._ticks = 0  # since a round was last confirmed, while any is open
@@ -43,29 +41,19 @@ class ReadIndexQueue:
         self._served_inputs = 0  # of the last round that was served
         self._served_index = 0
 
-    def add(self, item: WaitingRead, after_serial: int) -> None:
+    def add(self, item: Item, after_serial: int) -> None:
         """Queue an item for the next round; it also waits for its client's last batch."""
         self._unassigned.append(item)
         if after_serial > self._unassigned_after_serial:
             self._unassigned_after_serial = after_serial
 
-    def pop_latest(self, client: Client) -> list[WaitingRead]:
-        """Remove and return the last reads without a round, if they are all the client's barriers."""
-        first = len(self._unassigned) - client.barriers
-        items = self._unassigned[first:]
-        if first < 0 or not all(item[0] is client and item[4] != AWAITED_READ for item in items):
-            return []
-        del self._unassigned[first:]
-        if first == 0:
+    def drop_moved(self) -> None:
+        """Forget the last reads without a round if they have moved, so that none starts for them."""
+        unassigned = self._unassigned
+        while unassigned and not unassigned[-1].awaits_round:
+            unassigned.pop()
+        if not unassigned:
             self._unassigned_after_serial = 0
-        return items
-
-    def ends_with(self, pipeline: Pipeline | None) -> bool:
-        """Return whether the next round's last item is of this pipeline, and is not awaited."""
-        if pipeline is None or not self._unassigned:
-            return False
-        last = self._unassigned[-1]
-        return last[5] is pipeline and last[4] != AWAITED_READ
 
     def has_unassigned(self) -> bool:
         """Return whether there are reads that no round was started for."""
@@ -117,12 +105,12 @@ class ReadIndexQueue:
         self._served_inputs, self._served_index = first.inputs, first.read_index
         return self._confirmed.pop(0)
 
-    def items(self) -> list[WaitingRead]:
+    def items(self) -> list[Item]:
         """Return all reads, oldest rounds first."""
-        rounds = self._confirmed + self._open
-        return [item for round_ in rounds for item in round_.items] + self._unassigned
+        items = [item for round_ in self._confirmed + self._open for item in round_.items]
+        return [item for item in items + self._unassigned if item.awaits_round]
 
-    def pop_all(self) -> list[WaitingRead]:
+    def pop_all(self) -> list[Item]:
         """Remove and return all `items`."""
         items = self.items()
         self._confirmed.clear()

@@ -1,6 +1,5 @@
 """The read path: linearizable reads on a sole voter, under a lease, by ReadIndex or in a batch."""
 
-from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from typing import Final
@@ -11,6 +10,7 @@ from respkv.consensus.election_timer import PROMISE_TICKS, TICK_MS
 from respkv.errors import (
     CommandError,
     DataDamaged,
+    InvariantViolation,
     LogTimeBehind,
     NotLeader,
     NotReady,
@@ -20,8 +20,8 @@ from respkv.errors import (
 from respkv.replica.admission.refusals import refusal_of
 from respkv.replica.apply.transaction import Transaction, checked, execute
 from respkv.replica.apply.watch import Watch, WatchList
-from respkv.replica.batch import AWAITED_READ, LOCAL, READ, Argv, Handler, is_plain_read, replying
-from respkv.replica.client import Client
+from respkv.replica.batch import LOCAL, READ, WATCH, Argv, Handler, is_plain_read, replying
+from respkv.replica.client import Client, Item
 from respkv.replica.core.base import ReplicaBase, ReplicaParts
 from respkv.replica.core.expiry import Expirer
 from respkv.replica.pipeline import AnsweredRead, Pipeline
@@ -30,6 +30,7 @@ from respkv.semantics import PAIR_ROUNDS_SEMANTICS
 from respkv.storage.damage import RecordDamaged
 from respkv.wire.reply import EncodedReply, Reply
 
+ENTRY_BYTES_MAX: Final = 1 << 20  # a batch is sealed here; a larger command is sent alone
 LONG_ON_FOLLOWER: Final = b"ERR long-running scripts run only on the leader; send READWRITE"
 # A voter counts its promise not to vote in ticks, and the first tick may come at once. Its clock
 # may also run an eighth faster than the leader's.
@@ -74,7 +75,7 @@ class ReadPath(ReplicaBase):
             return
         if (
             not self.state.reads_without_quorum
-            or client.barriers
+            or client.first_read is not None
             or client.batch_serial > self.proposals.done_serial
         ):
             if not (self.raft.offers_lease and self._read_in_lease(client, handler, argvs)):
@@ -158,15 +159,9 @@ class ReadPath(ReplicaBase):
 
     def submit_stale_read(self, client: Client, handler: Handler, argvs: list[Argv]) -> None:
         """Answer from the locally applied state, which may be stale; expiry follows log time."""
-        if client.barriers:
-            client.hold(lambda: self.submit_stale_read(client, handler, argvs))
-            return
         read = partial(self._read_stale, handler, client.db, client.principal)
-        # The client's writes from when this replica was the leader come first.
-        if client.batch_serial > self.proposals.done_serial:
-            self.join_batch(client, read, argvs, LOCAL)
-        else:
-            self.reply_all(client, [read(None, argv) for argv in argvs])
+        # The client's commands from when this replica was the leader come first.
+        self._submit_local(client, read, argvs)
 
     def _read_stale(
         self, handler: Handler, db: int, principal: Principal, _: object, argv: Argv
@@ -184,8 +179,8 @@ class ReadPath(ReplicaBase):
             return DataDamaged()
 
     def submit_watch(self, client: Client, watches: WatchList, argv: Argv) -> None:
-        """Answer WATCH; later commands of the client wait until `watches` has its keys."""
-        self._submit_read(client, Watch(watches, client.db).run, [argv], awaited=True)
+        """Answer WATCH; `watches` has its keys only then."""
+        self._submit_read(client, Watch(watches, client.db).run, [argv], is_watch=True)
 
     def submit_empty_read(self, client: Client) -> None:
         """Answer OK once this replica has applied every write that was acknowledged before."""
@@ -193,7 +188,7 @@ class ReadPath(ReplicaBase):
 
     def answer(self, client: Client, reply: Reply) -> None:
         """Send a reply that is already known, after those to the client's earlier commands."""
-        if client.barriers or client.batch_serial > self.proposals.done_serial:
+        if client.first_read is not None or client.batch_serial > self.proposals.done_serial:
             self.answer_in_order(client, replying(reply), [])
         else:
             if not client.replies:
@@ -202,12 +197,13 @@ class ReadPath(ReplicaBase):
 
     def answer_in_order(self, client: Client, handler: Handler, argv: Argv) -> None:
         """Reply with `handler(client, argv)`, called once the earlier commands are answered."""
-        if not client.barriers:
-            self._run_local(client, handler, [argv])
-        elif not client.held and self.read_queue.ends_with(client.pipeline):
-            self._await_round(client, handler, [argv], LOCAL)  # so the next read joins it too
+        self._submit_local(client, handler, [argv])
+
+    def _submit_local(self, client: Client, handler: Handler, argvs: list[Argv]) -> None:
+        if client.first_read is None:
+            self._run_local(client, handler, argvs)
         else:
-            client.hold(partial(self.answer_in_order, client, handler, argv))
+            client.add_read(Item(client, handler, argvs, client.db, LOCAL, client.principal))
 
     def _run_local(self, client: Client, handler: Handler, argvs: list[Argv]) -> None:
         if client.batch_serial > self.proposals.done_serial:
@@ -222,11 +218,8 @@ class ReadPath(ReplicaBase):
 
     def answer_with_batch(self, client: Client) -> None:
         """Make the client's next reply an item of the current batch, which its next write joins."""
-        if client.pipeline is not None and client.pipeline.refusal:
-            return
-        if client.barriers:
-            client.hold(partial(self.answer_with_batch, client))
-        elif not (self.redirects or self.refusals.flags):
+        if not (self.redirects or self.refusals.flags):
+            self._move_reads(client)
             client.batch_serial = self.proposals.current.serial
 
     def request_replication_progress(self) -> None:
@@ -237,35 +230,37 @@ class ReadPath(ReplicaBase):
                 self.log_writer.touch(self)
 
     def _submit_read(
-        self, client: Client, handler: Handler, argvs: list[Argv], awaited: bool = False
+        self, client: Client, handler: Handler, argvs: list[Argv], is_watch: bool = False
     ) -> None:
-        kind, pipeline = AWAITED_READ if awaited else READ, client.pipeline
-        if client.held:
-            client.hold(partial(self._submit_read, client, handler, argvs, awaited))
-        elif self.refusals.busy:
+        kind, pipeline = WATCH if is_watch else READ, client.pipeline
+        if self.refusals.busy:
             for argv in argvs:
                 self.answer(client, refusal_of(argv, self.refusals.busy))
         elif self.redirects:
             self._redirect_all(client, argvs)
-        elif pipeline is not None and not awaited and self._belongs_in_batch(client, pipeline):
-            self._read_with_writes(client, pipeline, handler, argvs)
+        elif pipeline is not None and not is_watch and self._belongs_in_batch(client, pipeline):
+            self._enter_batch(client, 0)  # the commit of the pipeline's writes confirms the read
+            self.join_batch(client, handler, argvs, READ)
+        elif client.first_read is not None:
+            self._await_round(client, handler, argvs, kind)
         elif (
-            client.reads_followers and self.routing.forwards_writes and self.follows and not awaited
+            client.reads_followers
+            and self.routing.forwards_writes
+            and self.follows
+            and not is_watch
         ):
             self.submit_stale_read(client, handler, argvs)
-        elif client.barriers:
-            self._await_round(client, handler, argvs, kind)
         elif client.batch_serial == self.proposals.current.serial:
             # The client has a write in this batch: the read runs after it, and is not logged.
-            self._read_in_batch(client, handler, argvs, client.db, awaited)
+            self._read_in_batch(client, handler, argvs, client.db, is_watch)
         elif (
             client.batch_serial <= self.proposals.done_serial
             and self._is_confirmed(client)
             and not self.is_ahead
         ):
-            self._read_now(client, handler, argvs, client.db, awaited)
+            self._read_now(client, handler, argvs, client.db, is_watch)
         elif pipeline is not None and pipeline.answered is not None:  # the lease has ended midway
-            self._read_in_batch(client, handler, argvs, client.db, awaited)
+            self._read_in_batch(client, handler, argvs, client.db, is_watch)
         else:
             self._await_round(client, handler, argvs, kind)
 
@@ -279,39 +274,35 @@ class ReadPath(ReplicaBase):
 
     def _belongs_in_batch(self, client: Client, pipeline: Pipeline) -> bool:
         """Return whether the current batch has, or will have, other commands of this pipeline."""
-        if pipeline.reads_before_write:
-            if self._may_join_write():
-                return True
-            pipeline.refusal = self.refusals.all_writes
-        serial = self.proposals.current.serial
-        return pipeline.batch_serial == serial == client.batch_serial and not client.barriers
+        if pipeline.reads_before_write and self._may_join_write():
+            return True
+        return pipeline.batch_serial == self.proposals.current.serial == client.batch_serial
 
-    def _read_with_writes(
-        self, client: Client, pipeline: Pipeline, handler: Handler, argvs: list[Argv]
-    ) -> None:
-        """Add a read to the batch of its pipeline's writes, whose commit confirms it."""
-        if client.barriers and not self._batch_waiting_reads(client):
-            client.hold(partial(self._submit_read, client, handler, argvs))
-        elif pipeline.is_short and not self._make_room(client, pipeline):
-            submit = partial(self._submit_read, client, handler, argvs)
-            self._apply_backpressure(client, pipeline.size, 0, submit)
-        else:
-            self.join_batch(client, handler, argvs, READ)
+    def _enter_batch(self, client: Client, size: int) -> None:
+        """Prepare the current batch for a command of this size, or for all of a short pipeline."""
+        pipeline = client.pipeline
+        if pipeline is not None and pipeline.answered is not None:
+            self._repeat_in_batch(client, pipeline)
+        if client.first_read is not None:
+            self._move_reads(client)
+        batch = self.proposals.current
+        if pipeline is not None and pipeline.is_short:
+            if pipeline.batch_serial == batch.serial:
+                return
+            size = max(size, pipeline.size)  # most of a transaction may have been queued earlier
+        if batch.payload_bytes + size > ENTRY_BYTES_MAX and batch.payload:
+            self._seal_batch()
+        if pipeline is not None and pipeline.is_short:
+            self._admit_pipeline(pipeline)
 
-    def _make_room(self, client: Client, pipeline: Pipeline) -> bool:
-        """Admit all of a short pipeline into the current batch; return False if it must wait."""
-        raise NotImplementedError
-
-    def _apply_backpressure(
-        self,
-        client: Client,
-        size: int,
-        cost: int,
-        submit: Callable[[], None],
-        is_due: Callable[[], bool] | None = None,
-    ) -> None:
-        """Hold a submission, and the client's later ones, until there is room for it."""
-        raise NotImplementedError
+    def _move_reads(self, client: Client) -> None:
+        """Move a client's reads from their rounds into the batch, whose commit confirms them."""
+        current = client.pipeline
+        while (item := client.pop_read()) is not None:
+            client.pipeline = item.pipeline
+            self.join_batch(client, item.handler, item.argvs, item.kind, item.db)
+        client.pipeline = current
+        self.read_queue.drop_moved()
 
     def _repeat_in_batch(self, client: Client, pipeline: Pipeline) -> None:
         """Take back the replies to a pipeline's reads, and add those reads to the batch.
@@ -348,45 +339,30 @@ class ReadPath(ReplicaBase):
             return self.serving
         return self.read_queue.covers(client.input_serial, self.applied_index)
 
-    def _batch_waiting_reads(self, client: Client) -> bool:
-        """Before a write, move the client's latest reads into the batch; return whether all moved.
-
-        The write then need not wait for their round, because its commit confirms them.
-        """
-        if client.held or self.refusals.flags or self.redirects:
-            return False
-        current = client.pipeline
-        for _, handler, argvs, db, kind, pipeline in self.read_queue.pop_latest(client):
-            client.barriers -= 1
-            client.pipeline = pipeline
-            self.join_batch(client, handler, argvs, kind, db)
-        client.pipeline = current
-        return client.barriers == 0
-
     def _read_in_batch(
-        self, client: Client, handler: Handler, argvs: list[Argv], db: int, awaited: bool
+        self, client: Client, handler: Handler, argvs: list[Argv], db: int, is_watch: bool
     ) -> None:
         pipeline = client.pipeline
         if pipeline is not None and pipeline.answered is not None:
             self._repeat_in_batch(client, pipeline)
-        if awaited:
-            client.barriers += 1
-        self.join_batch(client, handler, argvs, AWAITED_READ if awaited else READ, db)
+        if is_watch:
+            client.watches_in_flight += 1
+        self.join_batch(client, handler, argvs, WATCH if is_watch else READ, db)
         if self.keyspace.local.seen_expired:
             self._remove_seen(client)
 
     def _read_now(
-        self, client: Client, handler: Handler, argvs: list[Argv], db: int, awaited: bool
+        self, client: Client, handler: Handler, argvs: list[Argv], db: int, is_watch: bool
     ) -> None:
         if not self.log_clock.is_usable():  # an entry has the leader's time
-            self._read_in_batch(client, handler, argvs, db, awaited)
+            self._read_in_batch(client, handler, argvs, db, is_watch)
             return
         keyspace = self.keyspace
         keyspace.context.applying = False
         keyspace.context.leader_ms = max(self.log_clock.now_ms(), keyspace.now_ms)
         answered = self._answer_reads(client, handler, argvs, db)
         if answered < len(argvs):
-            self._read_in_batch(client, handler, argvs[answered:], db, awaited)
+            self._read_in_batch(client, handler, argvs[answered:], db, is_watch)
 
     def _read_in_lease(self, client: Client, handler: Handler, argvs: list[Argv]) -> bool:
         """Serve reads under the leader lease; return False if the lease may not be valid."""
@@ -418,10 +394,11 @@ class ReadPath(ReplicaBase):
     def _await_round(self, client: Client, handler: Handler, argvs: list[Argv], kind: int) -> None:
         if not self.read_queue.has_unassigned():
             self.read_queue.since = self.keyspace.node.command_stats.clock()
-        self.read_queue.add(
-            (client, handler, argvs, client.db, kind, client.pipeline), client.batch_serial
-        )
-        client.barriers += 1
+        item = Item(client, handler, argvs, client.db, kind, client.principal)
+        client.add_read(item)
+        self.read_queue.add(item, client.batch_serial)
+        if kind == WATCH:
+            client.watches_in_flight += 1
         self.log_writer.touch(self)
 
     def _start_round(self) -> None:
@@ -451,39 +428,45 @@ class ReadPath(ReplicaBase):
             if round_ is None:
                 return
             self.keyspace.node.command_stats.record_wait("read", round_.count_reads(), round_.since)
-            for client, handler, argvs, db, kind, pipeline in round_.items:
-                awaited, current = kind == AWAITED_READ, client.pipeline
-                client.pipeline = pipeline
-                if kind == LOCAL:
-                    self._run_local(client, handler, argvs)
-                elif client.batch_serial > self.proposals.done_serial or self.state.is_lost:
-                    # An earlier read of this client waits for log time to move: stay behind it.
-                    self._read_in_batch(client, handler, argvs, db, awaited)
-                else:
-                    self._read_now(client, handler, argvs, db, awaited)
-                client.pipeline = current
-                self.release_barrier(client)
+            for item in round_.items:
+                if item.awaits_round and item.client is not None:
+                    self._serve(item.client, item)
+
+    def _serve(self, client: Client, item: Item) -> None:
+        """Answer a client's first waiting read, and the LOCAL items behind it."""
+        if client.pop_read() is not item:
+            raise InvariantViolation("a read is served before an earlier one of its client")
+        is_watch, current = item.kind == WATCH, client.pipeline
+        if is_watch:
+            client.watches_in_flight -= 1
+        client.pipeline = item.pipeline
+        if client.batch_serial > self.proposals.done_serial or self.state.is_lost:
+            # An earlier read of this client waits for log time to move: stay behind it.
+            self._read_in_batch(client, item.handler, item.argvs, item.db, is_watch)
+        else:
+            self._read_now(client, item.handler, item.argvs, item.db, is_watch)
+        while (local := client.first_read) is not None and local.kind == LOCAL:
+            client.pop_read()
+            client.pipeline = local.pipeline
+            self._run_local(client, local.handler, local.argvs)
+        client.pipeline = current
 
     def _move_reads_to_batch(self) -> None:
         """Move all reads that wait for ReadIndex into the batch: a quorum may never confirm them.
 
         Confirmed reads move too, so that no later read of the same client overtakes an earlier one.
         """
-        for client, handler, argvs, db, kind, pipeline in self.read_queue.pop_all():
-            current, client.pipeline = client.pipeline, pipeline
-            if kind == LOCAL:
-                client.barriers -= 1  # never the last: a read of its pipeline precedes it
-            self.join_batch(client, handler, argvs, LOCAL if kind == LOCAL else AWAITED_READ, db)
-            client.pipeline = current
+        for item in self.read_queue.pop_all():
+            if item.client is not None:
+                self._move_reads(item.client)
 
     def _redirect_all(self, client: Client, argvs: list[Argv]) -> None:
         """Redirect the client to the leader, as soon as one is known."""
         if self.raft.leader_id:
             for argv in argvs:
                 self.answer(client, self._redirection(client, argv))
-        elif client.barriers:
-            client.hold(lambda: self._redirect_all(client, argvs))
         else:
+            self._move_reads(client)
             self.join_batch(client, self._redirecting(client), argvs, READ)
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.replica.core import writes
+from respkv.replica.core import reads
 from respkv.wire.streamed_reply import LONG_ITEMS
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
@@ -85,7 +85,7 @@ def test_scripts_behind_one_read_are_invisible_to_the_next_read_of_its_round(
 ) -> None:
     """WATCH releases a script, then a write that seals its entry. Hung disks keep it uncommitted."""
     with SimulatedReplicatedCluster() as nodes:
-        monkeypatch.setattr(writes, "ENTRY_BYTES_MAX", 200)
+        monkeypatch.setattr(reads, "ENTRY_BYTES_MAX", 200)
         leader = nodes.leader()
         with (
             InlineClient(leader) as writer,
@@ -97,13 +97,13 @@ def test_scripts_behind_one_read_are_invisible_to_the_next_read_of_its_round(
                 follower.hang_disk(1)
             leader.pause()  # so that all reads arrive in one turn
             script = "EVAL \"return redis.call('SET', 'x', 'new')\" 0"
-            writer.send_all("WATCH a", script, "SET a 1")
+            writer.send_all("WATCH a", "MULTI", "EXEC", script, "SET a 1")
             nodes.advance(0.01)
-            filler.send_all("WATCH b", f"SET b {'b' * 200}")
+            filler.send_all("WATCH b", "MULTI", "EXEC", f"SET b {'b' * 200}")
             nodes.advance(0.01)
             reader.send_all("GET x")
             nodes.advance(0.01)
             leader.resume()
             assert reader.reply() == b"old"
-            assert [writer.reply() for _ in range(3)] == [b"OK"] * 3
+            assert writer.replies(5) == [b"OK", b"OK", [], b"OK", b"OK"]
             assert [filler.reply() for _ in range(2)] == [b"OK"] * 2

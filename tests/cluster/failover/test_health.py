@@ -192,7 +192,7 @@ def test_a_node_that_is_cut_off_fails_readiness_and_notifies_subscribers_and_cac
     assert verdict(nodes.nodes) == ([], 1)
 
 
-def test_an_election_drops_only_the_subscribers_of_replicated_mode(
+def test_an_election_while_nobody_publishes_drops_no_client(
     nodes: SimulatedCluster,
 ) -> None:
     leader, node, _ = leader_first(nodes)
@@ -201,8 +201,7 @@ def test_an_election_drops_only_the_subscribers_of_replicated_mode(
         for _ in range(40):
             nodes.advance(0.1)
             assert readiness(node) == "ready"
-        is_replicated = isinstance(nodes, SimulatedReplicatedCluster)
-        assert listening.call("PING") == ("closed" if is_replicated else [b"pong", b""])
+        assert listening.call("PING") == [b"pong", b""]
         assert caching.call("PING") == b"PONG"
 
 

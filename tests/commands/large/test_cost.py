@@ -5,15 +5,13 @@ from pathlib import Path
 
 import pytest
 
-from respkv.clock import SeededRng
 from respkv.commands.cost import estimate_cost
 from respkv.commands.table import EXPANDS, resolve
 from respkv.keyspace.type_table.table import estimate_payload_memory
 from respkv.keyspace.types.memory_estimate import unpacked_memory_of
-from respkv.simulation.faulty_disk import FaultyDisk
 from tests.commands.generic.test_dump_restore import VALUES, dumped, fill
 from tests.commands.reference import Argv, Ours, Reference, Served, Server
-from tests.replica.one_voter import OneVoter, RecordingClient
+from tests.harness.simulated import SimulatedServer
 
 MEMBERS = [b"%d" % number for number in range(15_000)]
 LARGE_BYTES = 20_000
@@ -89,15 +87,15 @@ def test_pipeline_of_unions_stops_at_maxmemory(tmp_path: Path) -> None:
 def test_commands_that_rewrite_large_strings_are_spread_over_entries(
     name: bytes, size: int, entries: int
 ) -> None:
-    node, client = OneVoter(FaultyDisk(SeededRng(1))), RecordingClient()
-    for number in range(9):
-        node.write(client, b"SET", b"%d" % number, bytes(size))
-    before = node.replica.applied_index
-    for number in range(8):
-        node.submit(client, name, b"%d" % number, b"new%d" % number)
-    node.turns()
-    assert node.replica.applied_index - before == entries
-    assert node.replica.keyspace.lookup(b"new7") == bytes(size)
+    with SimulatedServer("--cache-memory", "64mb") as server:
+        node = server.leader()
+        for number in range(9):
+            node.call(b"SET", b"%d" % number, bytes(size))
+        before = int(node.info("respkv")["applied_index"])
+        calls = [[name, b"%d" % number, b"new%d" % number] for number in range(8)]
+        node.pipeline(*calls, *["PING"] * 32)  # a short pipeline would stay whole
+        assert int(node.info("respkv")["applied_index"]) - before == entries
+        assert node.call("GET", "new7") == bytes(size)
 
 
 def pipeline(rng: random.Random) -> list[Argv]:

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from respkv.keyspace.slots import slot_of
-from respkv.replica.core import writes
+from respkv.replica.core import reads
 from tests.harness.client import Client, Command
 from tests.node.frontend.placements import PLACEMENTS, Placement, placed
 
@@ -141,7 +141,7 @@ def test_a_pipeline_is_not_divided_by_a_full_entry_or_a_full_queue(
 ) -> None:
     large = ["SET", "{t}large", "x" * 200]
     with placed(name) as place, rivals(place, INCR.split()):
-        monkeypatch.setattr(writes, "ENTRY_BYTES_MAX", 100)
+        monkeypatch.setattr(reads, "ENTRY_BYTES_MAX", 100)
         check_all(place.node.raw_client(), [[GET, large, INCR, large, large, INCR]] * 3)
         place.node.machine.storage.pending_bytes_max = 100
         check_all(place.node.raw_client(), [[GET, large, INCR, large, large, INCR]] * 3)

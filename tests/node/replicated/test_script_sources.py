@@ -44,6 +44,7 @@ def test_every_form_of_call_shares_one_source(group) -> None:
 @pytest.mark.parametrize("fault", ["lost", "late"])
 def test_a_source_arrives_although_its_first_call_is_dropped(group, fault) -> None:
     leader, follower = group.leader(), group.followers()[0]
+    assert follower.call("CONFIG", "SET", "late-write-ms", "250") == b"OK"
     impatient, patient = follower.raw_client(), follower.raw_client()
     group.advance(2)
     if fault == "lost":

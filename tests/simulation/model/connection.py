@@ -8,6 +8,7 @@ import hiredis
 
 import respkv.node.commands  # noqa: F401 - declares them
 from respkv.errors import CommandError
+from respkv.node.frontend.client_session import ClientSession
 from respkv.node.frontend.connection import Connection
 from respkv.replica.client import BlockedCallHandle
 from respkv.simulation.world import MILLISECOND
@@ -23,7 +24,7 @@ if TYPE_CHECKING:
 DROPPED, DELIVERED, EXEC, COLLECTED, LAST_COLLECTED = range(5)  # how a reply is handled
 
 
-class ObservedConnection(Connection):
+class ObservedSession(ClientSession):
     """The server side of a connection, which reports when its client's call blocks."""
 
     def __init__(self, node: "SimulatedNode", on_block: Callable[[bool], None]) -> None:
@@ -126,7 +127,7 @@ class SimulatedConnection:
     def client_id(self) -> int:
         """Return the client id at the node, or 0 if the node has no such session."""
         here = self.node.alive and self.node.incarnation == self._incarnation
-        return self._session.id if self._session is not None and here else 0
+        return self._session.session.id if self._session is not None and here else 0
 
     def reach_socket(self, read: Callable[[], None]) -> None:
         """Let requests reach the node's socket; `read` submits them once the node runs."""
@@ -143,8 +144,9 @@ class SimulatedConnection:
         data = b"".join(self._input)
         self._input.clear()
         if self._session is None:
-            self._session = ObservedConnection(
-                self.node, lambda is_blocked: self.on_block(is_blocked)
+            self._session = Connection(
+                self.node.node,
+                ObservedSession(self.node, lambda is_blocked: self.on_block(is_blocked)),
             )
             self._session.connection_made(self)  # type: ignore[arg-type]
         self._session.data_received(data)

@@ -14,14 +14,14 @@ from respkv.keyspace.watch import recent_changes
 from respkv.node.admission import round_size
 from respkv.node.split import leader
 from respkv.replica.apply import poison_entries
-from respkv.replica.core import execution, writes
+from respkv.replica.core import execution, reads
 from respkv.replica.protocol import snapshot_transfer
 from respkv.replica.snapshots import checkpointer, threshold
 from respkv.scripts import lua_state
 
 APPEND_ENTRIES = raft.APPEND_ENTRIES_MAX
 SNAPSHOT_CHUNK_BYTES = snapshot_transfer.CHUNK_BYTES
-ENTRY_BYTES = writes.ENTRY_BYTES_MAX
+ENTRY_BYTES = reads.ENTRY_BYTES_MAX
 READ_CHECKS = lua_state.READ_CHECKPOINTS_MAX
 ATTACHED_ELEMENTS = value_records.ATTACHED_ELEMENTS
 FREED_AT_ONCE = lazyfree.ELEMENTS_AT_ONCE
@@ -56,7 +56,7 @@ class Limits:
         """Patch the limits in this process, which runs one seed at a time."""
         vars(raft)["APPEND_ENTRIES_MAX"] = self.append_entries
         vars(snapshot_transfer)["CHUNK_BYTES"] = self.snapshot_chunk_bytes
-        for module in (writes, execution):
+        for module in (reads, execution):
             vars(module)["ENTRY_BYTES_MAX"] = self.entry_bytes
         vars(value_records)["ATTACHED_ELEMENTS"] = self.attached_elements
         for module in (cache, value_records, hash_type, zset):

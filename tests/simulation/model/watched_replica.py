@@ -30,7 +30,7 @@ from respkv.replica.replica import Replica
 from respkv.simulation.violation import Violation
 from respkv.wire.run import Run
 from tests.keyspace.forms import change_forms, flatten_some
-from tests.simulation.model.connection import ObservedConnection
+from tests.simulation.model.connection import ObservedSession
 from tests.storage.cache_counters import check_cache_counters
 
 if TYPE_CHECKING:
@@ -228,7 +228,7 @@ class WatchedExecutor(Executor):
 
     def run_items(self, replica: ReplicaBase, items: list[Item]) -> None:
         """Fail if a script that may write runs while its entry is applied."""
-        if any([kind == COMPOSED and is_script(argvs) for _, _, argvs, _, kind, _ in items]):
+        if any([item.kind == COMPOSED and is_script(item.argvs) for item in items]):
             raise Violation(f"node {_host_of(replica).id} runs a script a second time")
         super().run_items(replica, items)
 
@@ -264,7 +264,7 @@ class WatchedBlockedClients(BlockedClients):
                     if isinstance(call.client, PartitionClient)
                     else call.client
                 )
-                if isinstance(client, ObservedConnection):
+                if isinstance(client, ObservedSession):
                     client.lose_queue_position()
         super().answer_unblocked(replica)
 

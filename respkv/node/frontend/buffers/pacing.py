@@ -14,7 +14,7 @@ from respkv.keyspace.types.hash import Hash
 from respkv.node.routing.router import ClusterRouter
 from respkv.replica.pipeline import COMMANDS_MAX
 from respkv.replica.replica import Replica
-from respkv.wire.run import Argv, Run, encode_command
+from respkv.wire.run import Argv, Run
 
 PART_BYTES: Final = 2 << 20  # estimated replies to a client's commands in flight
 UNREAD_BYTES_MAX: Final = 4 << 20  # with more unsent output, further reads wait
@@ -56,7 +56,7 @@ class Pacer:
         self._discount = 1  # divides a value's size where the reply is only a share of it
 
     def sample(self, router: Replica | ClusterRouter, db: int, runs: list[Run]) -> bool:
-        """Return whether these requests must go through `divide`."""
+        """Return whether these requests must go through `first_excess`."""
         if self.is_active:
             return True
         at = self._until_sample
@@ -82,10 +82,10 @@ class Pacer:
             self._discount = 1
         self._expected_bytes, self._written_bytes, self._sent_before = 0, 0, sent_bytes
 
-    def divide(
+    def first_excess(
         self, router: Replica | ClusterRouter, db: int, runs: list[Run], is_full: bool
-    ) -> tuple[list[Run], list[Run]]:
-        """Return the requests that may run now, and the others. A short pipeline stays whole.
+    ) -> int:
+        """Return the position of the first call that must wait, or -1. A short pipeline stays whole.
 
         `is_full`: the client has too much unread output. A request still runs if it takes more
         memory than its reply, so a client that only writes need never read.
@@ -93,21 +93,23 @@ class Pacer:
         is_whole = not self.is_dividing and sum([len(run[0]) for run in runs]) <= COMMANDS_MAX
         before = self._expected_bytes
         self.is_active = False
-        for position, (argvs, raw) in enumerate(runs):
+        position = -1
+        for argvs, raw in runs:
             db, request_bytes = _selected(argvs[-1], db), len(raw) // len(argvs)
             if request_bytes >= LARGE_REPLY_BYTES:
                 self._written_bytes = request_bytes
-            for at, argv in enumerate(argvs):
+            for argv in argvs:
+                position += 1
                 size = self._reply_bytes(router, db, argv)
                 if size <= request_bytes:
                     continue
                 if is_full or (before if is_whole else self._expected_bytes) >= PART_BYTES:
                     self.is_active, self.is_dividing = True, not is_whole
-                    return ([], runs) if is_whole else _split(runs, position, at)
+                    return 0 if is_whole else position
                 self._expected_bytes += size
                 self.is_active |= size >= LARGE_REPLY_BYTES
         self.is_dividing = False
-        return runs, []
+        return -1
 
     def _reply_bytes(self, router: Replica | ClusterRouter, db: int, argv: Argv) -> int:
         command = lookup(argv[0])
@@ -158,15 +160,3 @@ def _database(router: Replica | ClusterRouter, db: int, key: bytes) -> Database 
 def _selected(argv: Argv, db: int) -> int:
     is_number = len(argv) == 2 and len(argv[1]) < 10 and argv[1].isdigit()
     return int(argv[1]) if is_number and argv[0].upper() == b"SELECT" else db
-
-
-def _split(runs: list[Run], position: int, at: int) -> tuple[list[Run], list[Run]]:
-    if not at:
-        return runs[:position], runs[position:]
-    argvs, raw = runs[position]
-    head = b"".join([encode_command(argv) for argv in argvs[:at]])
-    if raw.startswith(head):
-        tail = raw[len(head) :]
-    else:
-        tail = b"".join([encode_command(argv) for argv in argvs[at:]])
-    return [*runs[:position], (argvs[:at], head)], [(argvs[at:], tail), *runs[position + 1 :]]

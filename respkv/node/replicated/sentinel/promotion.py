@@ -45,7 +45,7 @@ class PromotionNotice:
     def _begin(self) -> None:
         self._notified, self._uninformed = set(), {}
         for client in self._node.clients.values():
-            if client.library == LIBRARY:
+            if client.details.library == LIBRARY:
                 self._uninformed.setdefault(client.host, []).append(client.id)
 
     def _notify_subscribers(self) -> None:
