@@ -27,6 +27,7 @@ class Pause:
         self.reason = reason
         self._drains = 0  # that `after_drain` awaits; until then, time does not end the pause
         self.active = False
+        self.is_local = False  # it began inside MULTI, so the peers know nothing of it
         self._all = False
         self._applies_to: Callable[[Session], bool] | None = None  # None: to all clients
         self._ends_ms = 0
@@ -50,7 +51,7 @@ class Pause:
 
     def end(self) -> None:
         """End the pause, and resume the held clients in order of arrival."""
-        self.active = self._all = False
+        self.active = self.is_local = self._all = False
         self._changed()
         if self._timer is not None:
             self._timer.cancel()

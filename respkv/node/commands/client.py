@@ -146,6 +146,7 @@ def _pause_in_transaction(session: ClientSession, argv: Argv) -> Reply:
         else:
             session.close_unknown()
 
+    node.pause.is_local = True
     session.output.hold()
     node.call_soon(lambda: node.pause.after_drain(node.drain(DRAIN_MS), wait_ms, drained))
     return OK

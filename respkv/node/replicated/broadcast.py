@@ -372,5 +372,5 @@ class Broadcaster:
             pause = self._node.pause
             if left_ms:
                 pause.begin(self._node.runtime.now_ms() + left_ms, everything == 1)
-            elif pause.active:
+            elif pause.active and not pause.is_local:
                 pause.end()
