@@ -25,13 +25,10 @@ GROUPS = {
         "retries": "tests.simulation.retries",
         "resending": "tests.simulation.resending.seeds",
         "overload": "tests.simulation.resending.overload",
-        "feed": "tests.feed.simulation",
         "listings": "tests.cluster.routing.listings",
         "waves": "tests.latency.waves",
         "data": "tests.simulation.data",
-        "search": "tests.search.simulation",
         "upgrades": "tests.simulation.upgrades",
-        "revoking": "tests.simulation.revoking",
         "planted-bugs": "tests.planted_bugs.__main__",
     },
     "Real processes": {

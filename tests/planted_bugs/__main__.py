@@ -22,9 +22,9 @@ from pathlib import Path
 from tests.harness.reports import write_report
 from tests.planted_bugs import BUGS
 from tests.planted_bugs.bug import GRAY, ROOT, InvalidBug, PlantedBug
+from tests.simulation.features.combined import cluster_of
 from tests.simulation.gray import scenarios
 from tests.simulation.health import seeds as health_seeds
-from tests.simulation.model.cluster import Cluster
 from tests.simulation.model.faults import profile_of, share_of
 from tests.simulation.resending.scenarios import kind_of
 
@@ -133,8 +133,8 @@ def seeds_tried(bug: PlantedBug, last: int) -> int:
         (not bug.profile or profile_of(seed) == bug.profile)
         and (not bug.share or share_of(seed) == bug.share)
         and (not bug.scenario or scenarios.scenario_of(seed) == bug.scenario)
-        and ("--splits" not in bug.simulation or Cluster(seed).with_splits)
-        and ("--repairs" not in bug.simulation or Cluster(seed).with_repairs)
+        and ("--splits" not in bug.simulation or cluster_of(seed).with_splits)
+        and ("--repairs" not in bug.simulation or cluster_of(seed).with_repairs)
         and bug.simulation.partition("--only ")[2] in kind_of(seed)
         and health_seeds.kind_of(seed).startswith(bug.simulation.partition("--fault ")[2])
         for seed in range(1, last + 1)

@@ -2,7 +2,7 @@
 
 from tests.planted_bugs.bug import PlantedBug
 
-_FEED = "tests feed"
+_FEED = "tests.simulation --with feed scaling"
 
 GAPS = "tests/node/pubsub/test_gaps.py::"
 QUIET = "tests/node/pubsub/test_quiet.py::"

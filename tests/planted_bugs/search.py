@@ -4,7 +4,7 @@ from functools import partial
 
 from tests.planted_bugs.bug import PlantedBug
 
-_simulated = partial(PlantedBug, simulation="tests search")
+_simulated = partial(PlantedBug, simulation="tests.simulation --with search --seconds 40")
 _modelled = partial(PlantedBug, test="tests/search/test_model.py")
 
 BUGS = [

@@ -1,4 +1,4 @@
-"""What the clients of the search simulation send, and how they check the replies."""
+"""What the clients of the simulator's search workload send, and how they check the replies."""
 
 from collections.abc import Callable
 from functools import partial
@@ -61,8 +61,9 @@ def _creation(rng: Random, kind: str, replaces: bool) -> list[list[Any]]:
 class Changes:
     """Changes documents and definitions, and ignores the outcome."""
 
-    def __init__(self, rng: Random) -> None:
+    def __init__(self, rng: Random, may_flush: bool) -> None:
         self._rng = rng
+        self._may_flush = may_flush  # otherwise other workloads have keys too
         self._tickets = count(1)
 
     def burst(self, client: SimulatedClient) -> list[Call]:
@@ -76,7 +77,7 @@ class Changes:
         roll, kind, db = rng.randrange(200), rng.choice(KINDS), int(rng.random() < 0.15)
         once = ["RESPKV.ONCE", "changes", next(self._tickets)]
         wrapper = rng.choice(([], [], [], _IN_SCRIPT, once))
-        if roll < 2:
+        if roll < 2 and self._may_flush:
             return call_of(rng.choice((_SWAP, _SWAP, _FLUSH)))
         if roll < 4:
             return call_of([[*wrapper, "FT.DROPINDEX", kind, *["DD"] * (roll % 2)]])

@@ -54,6 +54,7 @@ SIMULATOR_MODULES = sorted(
     and path.parent.name not in ("gray", "health", "resending")
     and path.stem
     not in (
+        "combined",
         "commands",
         "compiled",
         "data",
@@ -61,6 +62,7 @@ SIMULATOR_MODULES = sorted(
         "growth",
         "replacement",
         "runs",
+        "search",
         "upgrades",
     )
 )

@@ -18,38 +18,18 @@ from tests.simulation.checkers.linearizability import Operation
 from tests.simulation.model.cluster import Cluster
 from tests.simulation.model.connection import SimulatedConnection
 from tests.simulation.runs import run_seeds
-from tests.simulation.workloads.clients import SimulatedClient
+from tests.simulation.workloads.clients import DataClient, SimulatedClient
 from tests.simulation.workloads.keys import Call
 
 CLIENTS: Final = 4
 SLOTS: Final = 3  # hash slots in use
 BURST_MAX: Final = 12
 STRAYS: Final = 100  # per mille: bursts that ignore which node leads the slot
-NOT_RUN: Final = (
-    b"MOVED",
-    b"CLUSTERDOWN",
-    b"TRYAGAIN",
-    b"LOADING",
-    b"MISCONF",
-    b"OOM",
-    b"UNBLOCKED",
-)
 STORE_REPLY_SCRIPT: Final = b"""
     local reply = redis.call(unpack(ARGV))
     redis.call("SET", KEYS[1], cjson.encode({reply}))
     return reply
 """
-
-
-class DataClient(SimulatedClient):
-    """A client that counts a command's own error as a normal reply."""
-
-    def _failed(self, error: CommandError) -> None:
-        if error.text.startswith(NOT_RUN):
-            super()._failed(error)
-            return
-        self.world.count("command errors")
-        self.cluster.outcome(True)
 
 
 class DataWorkload:

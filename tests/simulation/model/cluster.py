@@ -1,6 +1,8 @@
 """The simulated cluster of one seed: nodes, clients, faults and the final checks."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager, ExitStack
+from typing import Any
 
 from respkv.cluster.topology import Topology
 from respkv.consensus.raft import BY_TRANSFER, FOLLOWER
@@ -13,6 +15,7 @@ from respkv.simulation.machines import Machines
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import MILLISECOND, SECOND, World
 from tests.simulation.checkers.linearizability import explain
+from tests.simulation.model.connection import Client
 from tests.simulation.model.faults import Faults, profile_of
 from tests.simulation.model.invariants import Invariants
 from tests.simulation.model.limits import Limits
@@ -31,6 +34,7 @@ from tests.simulation.workloads.scripts import SCRIPT_CLIENTS, Scripts
 
 HEAL_SECONDS = 18  # all faults are healed this long before the end of a run
 QUIET_SECONDS = 6  # clients stop this long before the end of a run
+SHORT_SECONDS = 32  # no run is shortened to less
 
 Shape = tuple[int, int, int]
 
@@ -60,11 +64,16 @@ class Cluster(Machines[SimulatedNode]):
     needs_peers = False  # otherwise some seeds run a standalone server
 
     def __init__(
-        self, seed: int, spares: int = 0, shapes: Sequence[Shape] = (), calm: bool = False
+        self,
+        seed: int,
+        spares: int = 0,
+        shapes: Sequence[Shape] = (),
+        calm: bool = False,
+        with_options: bool = True,
     ) -> None:
         world = World(seed)
         is_shape_free = not (shapes or calm)
-        self.is_standalone = (
+        self.is_standalone = list(shapes) == [STANDALONE] or (
             is_shape_free and not (spares or self.needs_peers) and is_standalone(seed)
         )
         if self.is_standalone:
@@ -87,7 +96,7 @@ class Cluster(Machines[SimulatedNode]):
             self.workload.families *= 2
         self.faults = Faults(self, calm)
         self.options = Options(self)
-        if type(self) is Cluster and not calm:  # the other simulations have their own checkers
+        if type(self) is Cluster and with_options and not calm:  # other checkers need every write
             self.options.draw()
         self.invariants.syncs_before_ack = self.options.syncs_every_write
         self.has_lost_writes = False  # as the options allow; clients' histories then prove nothing
@@ -103,7 +112,7 @@ class Cluster(Machines[SimulatedNode]):
             workloads[-SCRIPT_CLIENTS:] = [self.scripts] * SCRIPT_CLIENTS
         if self.faults.with_wrong_clock:
             workloads += [DeadlineChecks(self.world)] * 2
-        self.clients = [
+        self.clients: list[Client] = [
             SimulatedClient(self, number, workload) for number, workload in enumerate(workloads)
         ]
         self.readmitted: set[str] = set()  # ids of nodes that are allowed to replace lost ones
@@ -111,6 +120,17 @@ class Cluster(Machines[SimulatedNode]):
         self.expected_errors: set[bytes] = {LONG_ON_FOLLOWER}  # refusals that begin with ERR
         self.current: SimulatedNode | None = None  # the node whose code is running
         self.served: set[int] = set()  # partitions in which an operation succeeded recently
+        self.is_shortened = False  # to about half, because it has twice the clients
+        self.end = 0  # of the run, once it has begun
+        # What the workloads of `tests/simulation/features` add to a run.
+        self.contexts: list[AbstractContextManager[None]] = []
+        self.on_join: list[Callable[[SimulatedNode], None]] = []
+        self.healed_checks: list[Callable[[], None]] = []  # while all nodes still run
+        self.final_checks: list[Callable[[], None]] = []
+
+    def add_client(self, source: CallSource) -> None:
+        """Add a client before the run begins."""
+        self.clients.append(SimulatedClient(self, len(self.clients), source))
 
     def set_layout(self, layout: Layout) -> None:
         """Record the partitions that exist by the committed entries."""
@@ -146,6 +166,12 @@ class Cluster(Machines[SimulatedNode]):
         """Return a partition's replicas that serve as leader: exactly one after healing."""
         return [replica for replica in self.replicas(partition) if replica.serving]
 
+    def node_joined(self, node: Any) -> None:
+        """Connect a node that has started, and show it to the workloads."""
+        super().node_joined(node)
+        for call in self.on_join:
+            call(node)
+
     def node_died(self, node: SimulatedNode, power_loss: bool) -> None:
         """Break every connection to a crashed node, and schedule its restart."""
         for client in self.clients:
@@ -172,8 +198,16 @@ class Cluster(Machines[SimulatedNode]):
         Raises:
             Violation: an invariant broke, a history is not linearizable, or recovery failed.
         """
+        if self.is_shortened:
+            seconds = min(seconds, max(SHORT_SECONDS, seconds // 2))
+        self.end = seconds * SECOND
+        with ExitStack() as stack:
+            for context in self.contexts:
+                stack.enter_context(context)
+            self._run_until(self.end)
+
+    def _run_until(self, end: int) -> None:
         self._start()
-        end = seconds * SECOND
         healing = end - HEAL_SECONDS * SECOND
         self.poison_entries.until = min(self.poison_entries.until, healing)
         self.world.run_until(healing)
@@ -205,6 +239,8 @@ class Cluster(Machines[SimulatedNode]):
         if self.with_repairs:
             self.repairs.check_ended()
         self._check_healed()
+        for check in self.healed_checks:
+            check()
         self._check_files()
         self.invariants.check_durability()
         self._check_fresh_writes()
@@ -214,6 +250,8 @@ class Cluster(Machines[SimulatedNode]):
         Limits().apply()  # the checkers' own scripts must not be interrupted
         if not self.has_lost_writes:
             self._check_histories()
+        for check in self.final_checks:
+            check()
 
     def _check_checkpoints(self) -> None:
         limits = Limits()

@@ -2,7 +2,7 @@
 
 from collections import deque
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 import hiredis
 
@@ -18,10 +18,26 @@ from tests.simulation.checkers.aborts import Abort
 from tests.simulation.checkers.observed import Observed
 
 if TYPE_CHECKING:
+    from tests.simulation.model.cluster import Cluster
     from tests.simulation.model.node import SimulatedNode
-    from tests.simulation.workloads.clients import SimulatedClient
 
 DROPPED, DELIVERED, EXEC, COLLECTED, LAST_COLLECTED = range(5)  # how a reply is handled
+
+
+class Client(Protocol):
+    """What the cluster, the faults and a connection need of a `SimulatedClient` or a `Sender`."""
+
+    cluster: "Cluster"
+    connection: "SimulatedConnection | None"
+    stopped: bool
+
+    @property
+    def waits(self) -> bool: ...
+    def start(self) -> None: ...
+    def hurry(self, node: "SimulatedNode") -> None: ...
+    def write_then_read(self, node: "SimulatedNode", after_ms: int) -> None: ...
+    def handle_replies(self, connection: "SimulatedConnection", values: list[Any]) -> None: ...
+    def lost(self, connection: "SimulatedConnection") -> None: ...
 
 
 class ObservedSession(ClientSession):
@@ -47,7 +63,7 @@ class SimulatedConnection:
     The connection breaks when the node crashes, the client times out, or an outcome is unknown.
     """
 
-    def __init__(self, client: "SimulatedClient", node: "SimulatedNode") -> None:
+    def __init__(self, client: Client, node: "SimulatedNode") -> None:
         self.client = client
         self.node = node
         self.open = True

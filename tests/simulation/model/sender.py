@@ -41,7 +41,7 @@ class Sender:
             if not node.booted:
                 self.soon()
                 return
-            connection = self.connection = SimulatedConnection(self, node)  # type: ignore[arg-type]
+            connection = self.connection = SimulatedConnection(self, node)
             self.opened()
         self.waits = True
         self._sent = sent = self._sent + 1

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from respkv.errors import CommandError
 from respkv.simulation.world import MILLISECOND, World
@@ -72,7 +72,9 @@ def call_of(
             connection.on_block = on_block
             if world.happens(DISCONNECTS):
                 longest = (3, waits_ms)[world.rng.below(2)]
-                give_up = partial(connection.client.give_up, connection, observed)
+                give_up = partial(
+                    cast("SimulatedClient", connection.client).give_up, connection, observed
+                )
                 world.after(world.between(0, longest * MILLISECOND), give_up)
         if len(commands) == 1:
             connection.command(db, *commands[0])

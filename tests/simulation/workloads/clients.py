@@ -23,6 +23,7 @@ HARMLESS = {
     KILLED: "script-killed errors received",
     b"BUSY": "calls refused with BUSY",
 }
+NOT_RUN = (b"MOVED", b"CLUSTERDOWN", b"TRYAGAIN", b"LOADING", b"MISCONF", b"OOM", b"UNBLOCKED")
 MOVES = 250  # per mille: bursts that switch to a random known leader
 
 
@@ -256,3 +257,14 @@ class SimulatedClient:
         self.swap = None
         self._node_id = self._any_node()
         self._next_soon()
+
+
+class DataClient(SimulatedClient):
+    """A client that counts a command's own error as a normal reply."""
+
+    def _failed(self, error: CommandError) -> None:
+        if error.text.startswith(NOT_RUN):
+            super()._failed(error)
+            return
+        self.world.count("command errors")
+        self.cluster.outcome(True)

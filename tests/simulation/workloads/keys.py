@@ -78,6 +78,7 @@ class Workload:
         self.by_scripts = 0  # per mille: values that a script sets
         self.shares_counters = False  # all these keys have the same modification counter
         self.exact_watch_from = 0  # an EXEC whose keys were watched earlier may abort needlessly
+        self.pauses_writes = False  # CLIENT PAUSE WRITE divides a pipeline before its first write
         self.aborts: list[Abort] = []
         self.unrecorded_keys: set[bytes] = set()  # another workload may write them at any time
         self.appends = Appends(world)
@@ -300,7 +301,7 @@ class Workload:
         return self._pipeline(self.appends.transaction(slot, steps_min=2))
 
     def _pipeline(self, transaction: Transaction) -> Call:
-        pipeline = AppendPipeline(self._world, transaction, self.by_scripts > 0)
+        pipeline = AppendPipeline(self._world, transaction, self.by_scripts > 0, self.pauses_writes)
         call = Call("pipeline", transaction.steps[0].key, None, pipeline.submit, pipeline.done)
         call.is_pipeline = True
         return call

@@ -28,10 +28,13 @@ IN_SCRIPTS = 300  # per mille: steps that a script runs, in a run with scripts
 class AppendPipeline:
     """The commands of one transaction's steps, with others between them."""
 
-    def __init__(self, world: World, transaction: Transaction, with_scripts: bool) -> None:
+    def __init__(
+        self, world: World, transaction: Transaction, with_scripts: bool, with_pauses: bool
+    ) -> None:
         self._world = world
         self._transaction, transaction.is_pipeline = transaction, True
-        self._commands: list[list[bytes]] = []
+        # A pause holds PUBLISH like a write, and so all the steps behind it.
+        self._commands: list[list[bytes]] = [[b"PUBLISH", CHANNEL, b"x"]] if with_pauses else []
         self._positions: list[int] = []  # of the steps among the commands
         for step in transaction.steps:
             if world.happens(INTERRUPTIONS):

@@ -3,8 +3,6 @@
 No command may run as a user if it was sent after the user's deletion was acknowledged. No call may
 run a function after its replacement was acknowledged. At the end, all partitions must have the same
 users and functions.
-
-python -m tests revoking [--seed N | --seeds A..B] [--seconds 60]
 """
 
 from typing import Any
@@ -14,7 +12,6 @@ from respkv.simulation.violation import Violation
 from respkv.simulation.world import MILLISECOND, SECOND
 from tests.simulation.model.cluster import HEAL_SECONDS, Cluster
 from tests.simulation.model.sender import Sender
-from tests.simulation.runs import run_seeds
 
 WRITERS = 2
 READERS = 4  # never delayed or redirected by a write, so they stay at an isolated node
@@ -23,10 +20,6 @@ CUTS_PER_MILLE = 200  # of deletions, until the other faults are healed
 CUT_MS = 5_000
 LAST_CUT_SECONDS = HEAL_SECONDS - 3  # before the end, so one cut occurs without other faults
 LIBRARY = b"#!lua name=changing\nredis.register_function('version', function() return %d end)"
-SHOWN = (
-    *("deletions", "ACL user writes", "ACL user errors"),
-    *("functions replaced", "functions called", "leaders", "restarts"),
-)
 
 
 class Admin(Sender):
@@ -39,7 +32,6 @@ class Admin(Sender):
         self.logged_in_at: set[int] = set()  # nodes at which readers are logged in as that user
         self._exists = False
         self._until = 0
-        self.cuts_until = 0
 
     def request(self) -> list[bytes]:
         """Create a user, wait while it works, or delete it."""
@@ -55,7 +47,7 @@ class Admin(Sender):
         """Sometimes make a node miss the deletion; other faults rarely last long enough."""
         cluster, world = self.cluster, self.world
         others = self.logged_in_at - {self.connection.node.id if self.connection else 0}
-        is_calm = world.now < self.cuts_until and not cluster.network.cut
+        is_calm = world.now < cluster.end - LAST_CUT_SECONDS * SECOND and not cluster.network.cut
         if others and is_calm and (cluster.faults.over or world.happens(CUTS_PER_MILLE)):
             links = cluster.network.isolate(min(others))
             world.after(CUT_MS * MILLISECOND, lambda: cluster.network.heal(links))
@@ -162,34 +154,20 @@ class Caller(Sender):
             raise Violation("a function that was loaded is missing")
 
 
-class RevocationCluster(Cluster):
-    """A cluster with these clients in addition to the usual ones."""
+def add_users(cluster: Cluster) -> None:
+    """Add the clients, and a check of the users, functions and keys of all partitions."""
+    admin, loader = Admin(cluster), FunctionLoader(cluster)
+    revoked = [RevokedClient(cluster, admin, at < WRITERS) for at in range(WRITERS + READERS)]
+    cluster.clients += [admin, loader, *revoked, *[Caller(cluster, loader) for _ in range(CALLERS)]]
 
-    needs_peers = True
-
-    def __init__(self, seed: int) -> None:
-        super().__init__(seed)
-        admin, loader = Admin(self), FunctionLoader(self)
-        self._admin = admin
-        self._revoked_clients = [
-            RevokedClient(self, admin, number < WRITERS) for number in range(WRITERS + READERS)
-        ]
-        callers = [Caller(self, loader) for _ in range(CALLERS)]
-        self.clients += [admin, loader, *self._revoked_clients, *callers]  # type: ignore[list-item]
-
-    def run(self, seconds: int) -> None:
-        """Run the simulation, then check the users, functions and keys of all partitions."""
-        self._admin.cuts_until = (seconds - LAST_CUT_SECONDS) * SECOND
-        super().run(seconds)
-        keyspaces = [self.leading(partition)[0].keyspace for partition in range(self.partitions)]
+    def check() -> None:
+        keyspaces = [cluster.leading(at)[0].keyspace for at in range(cluster.partitions)]
         if len({(each.users.dump(), each.libraries.dump()) for each in keyspaces}) > 1:
             raise Violation("the partitions differ in their users or functions")
-        for key in [key for client in self._revoked_clients for key in client.forbidden]:
-            keyspace = keyspaces[self.partition_of(key)]
+        for key in [key for client in revoked for key in client.forbidden]:
+            keyspace = keyspaces[cluster.partition_of(key)]
             keyspace.select(0)
             if keyspace.contains(key):
                 raise Violation(f"{key!r} was sent when its user did not exist")
 
-
-def main() -> int:
-    return run_seeds("tests revoking", RevocationCluster, 60, SHOWN)
+    cluster.final_checks.append(check)

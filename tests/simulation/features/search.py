@@ -1,12 +1,11 @@
-"""Simulates searches at any node under all faults, while documents and indexes change and expire.
-
-python -m tests search [--seed N | --seeds A..B] [--seconds 40]
+"""Searches at any node, while documents and indexes change and expire.
 
 Each search must equal a full scan, reflect every acknowledged write and no uncommitted one, or be
 refused. After healing, every node must answer. In one seed of five, a node lacks the extra.
 """
 
-from contextlib import ExitStack
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from random import Random
 from types import SimpleNamespace
 from typing import Any
@@ -21,27 +20,12 @@ from respkv.simulation.world import MILLISECOND, SECOND
 from tests.harness.long_threshold import lowered_threshold
 from tests.search.model.changes import KINDS
 from tests.search.workloads import NO_EXTRA, WATCHED, Changes, Counter, Scans
-from tests.simulation.data import DataClient
 from tests.simulation.model.cluster import HEAL_SECONDS, Cluster
 from tests.simulation.model.node import SimulatedNode
-from tests.simulation.runs import run_seeds
-from tests.simulation.workloads.clients import SimulatedClient
+from tests.simulation.workloads.clients import DataClient, SimulatedClient
 from tests.simulation.workloads.keys import Call
 
 HEALED = "searches after healing"
-SHOWN = (
-    "searches in transactions",
-    "searches between equal scans",
-    "searches for the last write",
-    HEALED,
-    "searches refused",
-    "documents found",
-    "keys evicted",
-    "evicted values read",
-    "leaders",
-    "truncations",
-    "snapshots installed",
-)
 SHAPES = ((3, 1, 2), (3, 1, 2), (3, 1, 2), (5, 1, 2))
 # Each applies to half of the seeds, so that a dozen keys take the paths of a large database.
 SMALL_LIMITS = (
@@ -58,47 +42,49 @@ SMALL_LIMITS = (
 )
 
 
-class SearchingCluster(Cluster):
-    """Nodes in replicated mode, all of whose clients change or search documents."""
+class Searches:
+    """The clients that change or search documents, and the faults that matter to them."""
 
-    def __init__(self, seed: int) -> None:
-        super().__init__(seed, shapes=SHAPES)
-        self._rng = rng = Random(seed)
-        self._without_extra = self.nodes[2] if rng.random() < 0.2 else None
-        self.expected_errors.add(NO_EXTRA.encode())
-        self.faults.cuts_after_runs = rng.choice((0, 5))
-        self.faults.late_confirmations = rng.choice((0, 20))
-        self.faults.saves = rng.choice((0, 200))  # followers that lag then need a snapshot
-        self.faults.shortages *= 4
-        self.workload.late_chunks = 20
-        self.workload.unrecorded_keys.update(WATCHED)
-        self._changes, self._scans = Changes(rng), Scans(self.world, rng)
-        readers = [self._scans, Counter(self.world, rng)] * 2
-        self.clients = [SimulatedClient(self, *each) for each in enumerate(readers)]
-        self.clients.append(DataClient(self, len(readers), self._changes))
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster, self.world = cluster, cluster.world
+        self._rng = rng = Random(self.world.seed)
+        self._without_extra = cluster.nodes.get(2) if rng.random() < 0.2 else None
+        cluster.expected_errors.add(NO_EXTRA.encode())
+        cluster.faults.cuts_after_runs = rng.choice((0, 5))
+        cluster.faults.late_confirmations = rng.choice((0, 20))
+        cluster.faults.saves = rng.choice((0, 200))  # followers that lag then need a snapshot
+        cluster.faults.shortages *= 4
+        cluster.workload.late_chunks = 20
+        cluster.workload.unrecorded_keys.update(WATCHED)
+        is_alone = not cluster.clients
+        self._changes, self._scans = Changes(rng, may_flush=is_alone), Scans(self.world, rng)
+        readers = [self._scans, Counter(self.world, rng)] * (2 if is_alone else 1)
+        self._clients = [SimulatedClient(cluster, *each) for each in enumerate(readers)]
+        self._clients.append(DataClient(cluster, len(readers), self._changes))
+        cluster.clients += self._clients
 
     def node_joined(self, node: Any) -> None:
-        super().node_joined(node)
         if node is self._without_extra:
             node.node.search.indexing.index_class = NO_EXTRA.encode()
 
-    def run(self, seconds: int) -> None:
-        self.world.after((seconds - HEAL_SECONDS + 2) * SECOND, self._stop_clients)
+    @contextmanager
+    def running(self) -> Iterator[None]:
+        self.world.after(self._cluster.end - (HEAL_SECONDS - 2) * SECOND, self._stop_clients)
         with ExitStack() as stack:
-            stack.enter_context(lowered_threshold(self._rng.random() < 0.5))
-            for name, value, modules in SMALL_LIMITS:
-                for module in modules if self._rng.random() < 0.5 else ():
-                    stack.enter_context(patch.object(module, name, value))
-            super().run(seconds)
+            if key_walk.__file__.endswith(".py"):  # compiled code has inlined these limits
+                stack.enter_context(lowered_threshold(self._rng.random() < 0.5))
+                for name, value, modules in SMALL_LIMITS:
+                    for module in modules if self._rng.random() < 0.5 else ():
+                        stack.enter_context(patch.object(module, name, value))
+            yield
 
     def _stop_clients(self) -> None:
-        for client in self.clients:
+        for client in self._clients:
             client.stopped = True
 
-    def _check_healed(self) -> None:
-        super()._check_healed()
-        self.workload.late_chunks = 0
-        for node in self.nodes.values():
+    def check_healed(self) -> None:
+        self._cluster.workload.late_chunks = 0
+        for node in self._cluster.nodes.values():
             if node.booted and node is not self._without_extra:
                 for kind in KINDS:
                     self._check_answers(node, kind)
@@ -111,11 +97,15 @@ class SearchingCluster(Cluster):
             self._send(node, [self._changes.create(kind), *self._scans.between_scans(kind, HEALED)])
 
     def _send(self, node: SimulatedNode, calls: list[Call]) -> None:
-        client = SimulatedClient(self, 0, SimpleNamespace(burst=lambda _: calls))
+        client = SimulatedClient(self._cluster, 0, SimpleNamespace(burst=lambda _: calls))
         client.hurry(node)
         client.stopped = True
         self.world.run_until(self.world.now + 300 * MILLISECOND)
 
 
-def main() -> int:
-    return run_seeds("tests search", SearchingCluster, 40, SHOWN)
+def add_search(cluster: Cluster) -> None:
+    """Add the clients and their checks. The cluster must not be in cluster mode."""
+    searches = Searches(cluster)
+    cluster.on_join.append(searches.node_joined)
+    cluster.contexts.append(searches.running())
+    cluster.healed_checks.append(searches.check_healed)

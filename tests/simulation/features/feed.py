@@ -1,9 +1,4 @@
-"""Simulates readers of the change feed, under faults and while replicas move and split.
-
-python -m tests feed [--seed N | --seeds A..B] [--seconds 60]
-
-The length of a list must equal the one computed from its events.
-"""
+"""Readers of the change feed: the length of a list must equal the one computed from its events."""
 
 from typing import Any
 
@@ -13,20 +8,10 @@ from respkv.keyspace.snapshots.feed_streams import stream_name
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import World
 from tests.simulation.checkers.linearizability import Operation
-from tests.simulation.model.scaling import ScalingCluster
-from tests.simulation.runs import run_seeds
+from tests.simulation.model.cluster import Cluster
 from tests.simulation.workloads.clients import SimulatedClient
 from tests.simulation.workloads.keys import Call
 
-SHOWN = (
-    "feed events",
-    "feed checks",
-    "feed splits",
-    "unknown",
-    "leaders",
-    "snapshots installed",
-    "replicas moved",
-)
 READERS = 3
 SCRIPT = b"return redis.call('RPUSH', KEYS[1], 'x')"
 _GROWTH = {b"rpush": 1, b"lpop": -1}
@@ -113,15 +98,7 @@ class ListReader:
             raise Violation(f"the feed lacks the events of {list(self._lengths)}")
 
 
-class FeedCluster(ScalingCluster):
-    """A scaling cluster in which some of the clients read the feed."""
-
-    def __init__(self, seed: int) -> None:
-        super().__init__(seed)
-        for number in range(READERS):
-            reader = ListReader(self.world, number, self.layout)
-            self.clients[number] = SimulatedClient(self, number, reader)
-
-
-def main() -> int:
-    return run_seeds("tests feed", FeedCluster, 60, SHOWN)
+def add_feed(cluster: Cluster) -> None:
+    """Add the readers."""
+    for number in range(READERS):
+        cluster.add_client(ListReader(cluster.world, number, cluster.layout))
