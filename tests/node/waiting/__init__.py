@@ -1,0 +1,1 @@
+"""Tests of the reasons for which commands wait, and of drains."""
