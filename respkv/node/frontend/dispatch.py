@@ -431,8 +431,6 @@ class Dispatcher:
         elif name == b"PING" and is_idle and (busy := node.script_control.busy_error()):
             node.router.answer(session, busy)  # health checks rely on it
         else:
-            if flags & AFTER_REPLIES or name in PUBLISHES or name == b"CLIENT|REPLY":
-                session.keep_replies()  # a repeated read would be encoded differently
             reply = _run_timed(command.handler, session, argv)
             if reply is not NO_REPLY and not isinstance(reply, Wait):
                 node.router.answer(session, reply)

@@ -147,6 +147,12 @@ def test_a_pipeline_is_not_divided_by_a_full_entry_or_a_full_queue(
         check_all(place.node.raw_client(), [[GET, large, INCR, large, large, INCR]] * 3)
 
 
+@pytest.mark.parametrize("name", )
+def test_reads_see_one_state_although_a_message_precedes_a_slow_script(name: str) -> None:
+    with placed(name) as place, rivals(place, INCR):
+        check_all(place.node.raw_client(), [[GET, between, SLOW_GET] for between in MESSAGES])
+
+
 def test_a_pipeline_is_not_divided_by_fetching_a_script_from_another_node() -> None:
     with placed("follower") as place, rivals(place, INCR.split()):
         for number in range(3):
