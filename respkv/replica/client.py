@@ -134,6 +134,10 @@ class Client:
     def mark_late(self) -> None:
         """Handle the refusal of a late write. A connection sets `is_late`, and then closes."""
 
+    def has_more_input(self) -> bool:
+        """Return whether requests have arrived that are not submitted yet."""
+        return False
+
     def keep_replies(self) -> None:
         """Make the replies so far final, so that no read of the current pipeline runs again."""
         pipeline = self.pipeline

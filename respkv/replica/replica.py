@@ -33,7 +33,9 @@ from respkv.replica.admission.refusals import refusal_of
 from respkv.replica.apply.replay import EntryReplay, parse_entry
 from respkv.replica.apply.transaction import Transaction, execute
 from respkv.replica.batch import (
+    COMPOSED,
     LOCAL,
+    LOGGED,
     REFUSED,
     SENT,
     WATCH,
@@ -845,12 +847,15 @@ class Replica(ProposalPath):
 
     def _refuse_batch(self, batch: Batch) -> None:
         """Answer the clients of a batch that will never be applied."""
+        lacks_leader = self.routing.forwards_writes and batch.state != REFUSED
         self._blocked.save_unblock_commands(batch)
         for item in batch.items:
             client, handler, argvs = item.client, item.handler, item.argvs
             kind = item.kind
             if client is None:
                 continue
+            if lacks_leader and kind in (LOGGED, COMPOSED) and client.has_more_input():
+                client.mark_late()  # the rest of its pipeline might find a leader
             for argv in argvs:
                 if kind == LOCAL:
                     reply = execute(handler, client, argv)

@@ -150,6 +150,9 @@ class ClientSession(Session):
         self.is_late = True
         self.inbox.end_input()  # the server cannot tell where the pipeline ends
 
+    def has_more_input(self) -> bool:
+        return self.inbox.has_requests or self.inbox.unparsed_bytes() > 0 or self.socket.poll()[0]
+
     def stop_requests(self) -> None:
         """Run no further request."""
         self.socket.advance(CLOSING)

@@ -170,6 +170,21 @@ def test_nothing_runs_behind_a_late_write(fault):
         assert node.call("EXISTS", "list") == 0
 
 
+def test_the_rest_of_a_pipeline_does_not_run_after_its_start_has_found_no_leader():
+    with SimulatedReplicatedCluster() as group:
+        node = group.followers()[0]
+        client, single = connect(node), connect(node)
+        group.cut(node)
+        group.advance(3)
+        client.send_bytes(b"RPUSH list 1\r\nRPUSH li")
+        for reply in client.reply(), single.call("INCR", "n"):
+            assert str(reply).startswith("MASTERDOWN")
+        group.heal()
+        client.send_bytes(b"st 2\r\n")
+        assert is_refusal(client.reply())
+        assert single.call("EXISTS", "list") == 0
+
+
 def test_a_long_pipeline_that_advances_runs_after_its_client_has_closed():
     with SimulatedReplicatedCluster() as group:
         leader, node = group.leader(), group.followers()[0]
