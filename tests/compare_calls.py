@@ -21,7 +21,7 @@ from typing import Final
 
 import hiredis
 
-import respkv.node.commands  # noqa: F401  (declares the commands of connections as well)
+import respkv.server.commands  # noqa: F401  (declares the commands of connections as well)
 from respkv.commands.table import INTERNAL, TABLE, resolve
 from respkv.errors import CommandError
 from tests.commands.cases import command_cases, session_scripts

@@ -14,7 +14,7 @@ from pkgutil import resolve_name
 
 import pytest
 
-from respkv.node.frontend.connection import Connection
+from respkv.frontend.connection import Connection
 from tests.__main__ import RUNS, describe
 from tests.harness.simulated import SimulatedServer
 from tests.planted_bugs import BUGS
@@ -29,13 +29,14 @@ ROWS = {
     "file_names": 0, "groups": 0,
     "log": 1, "storage": 2, "client": 3, "wire": 3, "keyspace": 3,
     "commands": 4, "consensus": 4, "cluster": 4,
-    "acl": 5, "json": 6.2, "scripts": 6, "search": 6.5, "replica": 7, "network": 8, "node": 9, "remote": 9, "admin": 10,
+    "acl": 5, "json": 6.2, "scripts": 6, "search": 6.5, "replica": 7, "network": 8,
+    "runtime": 8.3, "pubsub": 8.6, "node": 8.7, "frontend": 8.8, "member": 8.9, "server": 9, "remote": 9, "admin": 10,
     "http": 11, "backup": 11, "migration": 12, "cli": 13, "embedded": 14, "simulation": 14,
     "testing": 15,
 }  # fmt: skip
 # With their base classes. These numbers may only fall.
 FIELDS = {
-    "respkv.node.frontend.connection.Connection": 9,
+    "respkv.frontend.connection.Connection": 9,
     "respkv.replica.replica.Replica": 0,
     "respkv.node.node.Node": 0,
     "respkv.consensus.raft.Raft": 0,
@@ -248,8 +249,8 @@ def test_the_server_decodes_respkv_once_only_at_its_boundaries() -> None:
         and re.search(r"\b(unwrapped\(|ONCE_WORDS)", path.read_text())
     }
     assert decoders <= {
-        "commands/generic/once.py", "keyspace/positions/requests.py", "node/frontend/once.py",
-        "node/frontend/dispatch.py", "keyspace/command_stats.py", "replica/principal.py",
+        "commands/generic/once.py", "keyspace/positions/requests.py", "frontend/once.py",
+        "frontend/dispatch.py", "keyspace/command_stats.py", "replica/principal.py",
         "replica/apply/forwarded_results.py",
     }  # fmt: skip
 

@@ -25,6 +25,7 @@ from respkv.log.damage import ForeignDirectory, LogDamaged, UnknownFormat
 from respkv.log.directory import holds_data
 from respkv.log.files import DirectoryLocked
 from respkv.log.filesystem import RealFileSystem
+from respkv.member.multiraft.cluster_file import FILE as MEMBERSHIP_FILE
 from respkv.migration.errors import MigrationError
 from respkv.migration.first_start.phases import preparation
 from respkv.network.listener import check_can_listen
@@ -39,10 +40,9 @@ from respkv.node.host.option_warnings import (
     warn_of_no_password,
 )
 from respkv.node.host.preloading import CannotPreload
-from respkv.node.multiraft.cluster_file import FILE as MEMBERSHIP_FILE
-from respkv.node.serve import Serve
-from respkv.node.serve import serve as serve_node
 from respkv.node.shared_settings import has_stored_password
+from respkv.server.serve import Serve
+from respkv.server.serve import serve as serve_node
 from respkv.storage.damage import NO_DESCRIPTOR_ERRNOS
 from respkv.system import system
 

@@ -25,9 +25,9 @@ from respkv.log.files import DirectoryLocked, FileSystem
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.salvage import describe_segment, needed_states, plan_salvage, salvage
 from respkv.log.segment import segment_names
+from respkv.member.membership.rollback_guard import is_marked_rolled_back
+from respkv.member.multiraft.cluster_file import is_member, stored_membership
 from respkv.node.host.foreign_files import is_foreign, refuse_irregular_segments
-from respkv.node.member.rollback_guard import is_marked_rolled_back
-from respkv.node.multiraft.cluster_file import is_member, stored_membership
 from respkv.replica.legacy.script_salvage import ScriptLoss, drop_script, find_script
 from respkv.storage.volume import RECORDS
 

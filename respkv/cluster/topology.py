@@ -1,6 +1,6 @@
 """The cluster topology: the members, and each partition's current and target replicas.
 
-The metadata group replicates the topology (`node/cluster/metadata_group.py`). Every node acts on
+The metadata group replicates the topology (`member/coordination/metadata_group.py`). Every node acts on
 the newest version that it has received: a partition's leader moves the replicas to their targets,
 and reports the resulting Raft configuration.
 """

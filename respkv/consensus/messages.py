@@ -46,7 +46,7 @@ class Message:
       (`hint_index`, `hint_term`) is the last entry that could match.
     - HEARTBEAT: `context` is the read round; `index` is 1 if that round may extend the lease;
       `hint_index` is an entry that the leader refuses to apply; `log_term` is the index of one
-      that it wants witnessed (`node/multiraft/witnesses.py`).
+      that it wants witnessed (`member/multiraft/witnesses.py`).
     - HEARTBEAT_REPLY: `context` is the acknowledged round; `hint_index` is an entry that the
       follower refuses to apply (`replica/apply/poison_entries.py`); `index` is its last entry,
       if that is not synced yet. `hint_term` is its consent to skipping that entry, and `reject`

@@ -36,8 +36,8 @@ from respkv.keyspace.slots import slot_of
 from respkv.log.filesystem import RealFileSystem
 from respkv.node.clients.internal_client import InternalClient
 from respkv.node.node import Node
-from respkv.node.serve import serve
 from respkv.replica.replica import Replica
+from respkv.server.serve import serve
 from respkv.wire.reply import OK
 from respkv.wire.run import encode_command
 

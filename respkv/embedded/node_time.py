@@ -13,12 +13,12 @@ from respkv.commands.streams.idle_claims import claimable_keys
 from respkv.embedded.time_shift import TimeShift
 from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.node.clients.session import Session
-from respkv.node.life_cycle import LifeCycle
 from respkv.node.node import Node
-from respkv.node.runtime.loop import Timer
 from respkv.replica.core.base import internal_command
 from respkv.replica.core.blocked_call import BlockedClientCall
 from respkv.replica.replica import Replica
+from respkv.runtime.loop import Timer
+from respkv.server.life_cycle import LifeCycle
 
 CACHED_SECONDS: Final = 0.002  # the runtime reuses a reading of the wall clock for 1 ms
 IN_FLIGHT_SECONDS: Final = 1.0  # without a quorum, commands in flight never finish

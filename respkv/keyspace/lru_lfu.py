@@ -1,7 +1,7 @@
 """Access tracking for LRU and LFU eviction, OBJECT IDLETIME and OBJECT FREQ.
 
 The data is node-local and not replicated. Every replica sees the writes, and learns of the other
-nodes' reads from `node/multiraft/read_reports.py`. Tracking is off, and costs nothing, until a policy
+nodes' reads from `member/multiraft/read_reports.py`. Tracking is off, and costs nothing, until a policy
 or a client needs it. Per key, a database stores a time (LRU), or a minute and a counter (LFU).
 """
 

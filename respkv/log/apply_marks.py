@@ -31,7 +31,7 @@ POISON_INDEX: Final = 3  # the entry during which a process last crashed
 CRASHES: Final = 4  # how many processes have crashed while applying that entry
 DIVERGED: Final = 5  # 1: this replica's state has diverged from that of most voters
 LOG_TIME_ORIGIN: Final = 6  # log time minus the machine's monotonic clock; 0: unknown
-COMMITTED: Final = 7  # the last entry known to be committed (`node/member/rollback_guard.py`)
+COMMITTED: Final = 7  # the last entry known to be committed (`member/membership/rollback_guard.py`)
 
 UNBOUNDED: Final = 1 << 60  # PASSED, while nothing shows how far earlier processes got
 

@@ -16,8 +16,8 @@ from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.keyspace import Keyspace
 from respkv.network.peer.protocol import PeerCounters
 from respkv.node.clients.session import Session
-from respkv.node.pubsub.broker import Relay
 from respkv.node.waiting.inbox import Wait
+from respkv.pubsub.broker import Relay
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.wire.reply import Reply

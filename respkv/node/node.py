@@ -45,15 +45,9 @@ from respkv.node.host.certificates import Certificates
 from respkv.node.host.loading_progress import LoadingProgress
 from respkv.node.host.memory_limit import MemoryLimit
 from respkv.node.process_service import ProcessService
-from respkv.node.pubsub.broker import Notifier, PubSub
-from respkv.node.pubsub.keyspace_notifications import Notifications
 from respkv.node.routing.keyless_scripts import KeylessScripts
 from respkv.node.routing.reply_order import PartitionClient
 from respkv.node.routing.router import ClusterRouter
-from respkv.node.runtime.alarms import Alarms
-from respkv.node.runtime.checkpoint_scheduler import CheckpointScheduler
-from respkv.node.runtime.loop import Loop, Timer
-from respkv.node.runtime.node_runtime import NodeRuntime
 from respkv.node.script_control import ScriptControl
 from respkv.node.search_service import SearchService
 from respkv.node.shared_settings import SharedSettings
@@ -64,6 +58,8 @@ from respkv.node.stats.slowlog import SlowCommandRecorder
 from respkv.node.waiting import reasons
 from respkv.node.waiting.drain import Drain
 from respkv.node.waiting.inbox import ReadyList
+from respkv.pubsub.broker import Notifier, PubSub
+from respkv.pubsub.keyspace_notifications import Notifications
 from respkv.replica.client import Client
 from respkv.replica.cluster_time import ClusterTime
 from respkv.replica.core.base import internal_command
@@ -71,6 +67,10 @@ from respkv.replica.maxmemory import MemoryGuard
 from respkv.replica.outages import LATE_MS
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.manager import SnapshotManager
+from respkv.runtime.alarms import Alarms
+from respkv.runtime.checkpoint_scheduler import CheckpointScheduler
+from respkv.runtime.loop import Loop, Timer
+from respkv.runtime.node_runtime import NodeRuntime
 from respkv.scripts.cache import ScriptCache
 from respkv.semantics import SEMANTICS
 from respkv.wire.reply import OK, Reply

@@ -1,4 +1,4 @@
-"""The interface through which the node uses `node/search`, which imports the node itself."""
+"""The interface through which the node uses `server/search`, which imports the node itself."""
 
 from typing import Protocol
 

@@ -8,7 +8,7 @@ SKEW_MAX_MS: Final = 1_000  # clocks within this skew are considered to agree
 
 
 class ClusterTime:
-    """One node's view of cluster time; `respkv.node.cluster.clock_monitor` updates it.
+    """One node's view of cluster time; `respkv.member.coordination.clock_monitor` updates it.
 
     In standalone mode it is the wall clock. With several nodes it is the wall clock while a
     majority confirms that clock; otherwise it advances from the last agreed time by the monotonic

@@ -30,7 +30,7 @@ class NodeStorage:
         self.waits_for_silent = False
         self.waits_for_lagging = False
         self.is_low = False  # on disk space
-        self.is_full = False  # only the reserve is left; see `node/disk_space.py`
+        self.is_full = False  # only the reserve is left; see `server/disk_space.py`
         self.room_bytes = AMPLE  # that writes may add to the disk until it is next measured
         self.claimed_bytes = 0  # of that room
         self.measurements = 0

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from functools import partial
 
 from respkv.clock import SeededRng
-from respkv.node.runtime.node_runtime import NodeRuntime
+from respkv.runtime.node_runtime import NodeRuntime
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import MILLISECOND, SECOND, World

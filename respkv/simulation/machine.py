@@ -12,16 +12,16 @@ from respkv.config import Config
 from respkv.errors import CommandError
 from respkv.keyspace.cache.cache import PAGE_BYTES
 from respkv.keyspace.cache.value_records import ATTACHED_ELEMENTS
-from respkv.node.cluster.coordinator import ClusterCoordinator
+from respkv.member.coordination.coordinator import ClusterCoordinator
+from respkv.member.membership.discovery import Discovery
+from respkv.member.membership.gossip import Gossip, GossipOwner
+from respkv.member.membership.member import ClusterMember
 from respkv.node.host.memory_limit import HostMemory
-from respkv.node.life_cycle import Environment, LifeCycle
-from respkv.node.member.discovery import Discovery
-from respkv.node.member.gossip import Gossip, GossipOwner
-from respkv.node.member.member import ClusterMember
 from respkv.node.node import Node
 from respkv.replica.protocol.codec import PeerMessage
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.manager import SnapshotManager
+from respkv.server.life_cycle import Environment, LifeCycle
 from respkv.simulation.host import DIRECTORY, PORT_BASE, Host
 from respkv.simulation.peers import Frame, SimulatedPeers
 from respkv.simulation.world import MILLISECOND, SECOND, Network, World

@@ -6,8 +6,8 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any
 
-import respkv.node.commands  # noqa: F401 - registers the commands
-from respkv.node.frontend.connection import Connection
+import respkv.server.commands  # noqa: F401 - registers the commands
+from respkv.frontend.connection import Connection
 from respkv.simulation.host import PORT_BASE
 from respkv.simulation.machine import Machine
 from respkv.simulation.world import MILLISECOND, World

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-import respkv.node.commands  # noqa: F401 - importing it declares the commands
+import respkv.server.commands  # noqa: F401 - importing it declares the commands
 from respkv.acl.without_quorum import needs_current_acl
 from respkv.commands.table import resolve
 from respkv.log.filesystem import RealFileSystem

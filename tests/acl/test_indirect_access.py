@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-import respkv.node.commands  # noqa: F401 - declares all commands
+import respkv.server.commands  # noqa: F401 - declares all commands
 from respkv.cli.probe import probe
 from respkv.commands.table import ADMIN, CONNECTION, INTERNAL, TABLE
 from tests.harness.client import InlineClient

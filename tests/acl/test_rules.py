@@ -6,7 +6,7 @@ from pathlib import Path
 import hiredis
 import pytest
 
-import respkv.node.commands  # noqa: F401 - importing it declares the commands
+import respkv.server.commands  # noqa: F401 - importing it declares the commands
 from respkv.acl.denial import CHANNEL, COMMAND, KEY
 from respkv.acl.selector import BadRule, all_names, categories
 from respkv.acl.user import Unmatched, User, joined_selectors, user_of

@@ -20,7 +20,7 @@ from respkv.cli.server import parse_arguments
 from respkv.config import Config, ConfigError
 from respkv.log.damage import ForeignDirectory
 from respkv.log.filesystem import RealFileSystem
-from respkv.node.multiraft.cluster_file import Membership
+from respkv.member.multiraft.cluster_file import Membership
 from tests.cluster.membership.topologies import topology_of
 from tests.harness.dev_cluster import environment, free_ports, is_alive, respkv
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until

@@ -16,7 +16,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.network.peer.protocol import PeerCounters
 from respkv.node.cluster_service import Follower, Link, PublishCounters
 from respkv.node.node import Node
-from respkv.node.serve import serve
+from respkv.server.serve import serve
 
 
 def read_view(path: Path) -> ClusterView:

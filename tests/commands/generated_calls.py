@@ -7,7 +7,7 @@ from functools import cache
 from itertools import pairwise
 from typing import Final
 
-import respkv.node.commands  # noqa: F401  (declares all commands)
+import respkv.server.commands  # noqa: F401  (declares all commands)
 from respkv.clock import Rng
 from respkv.commands.introspection.describe import commands, text_of
 from respkv.commands.introspection.syntax import Argument, parse_syntax

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-import respkv.node.commands  # noqa: F401  (declares all commands)
+import respkv.server.commands  # noqa: F401  (declares all commands)
 from respkv.acl.file import parse_acl_file
 from respkv.acl.user import hash_of
 from respkv.config import Config, read_config

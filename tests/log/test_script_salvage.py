@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-import respkv.node.commands  # noqa: F401 - that scripts may ask for
+import respkv.server.commands  # noqa: F401 - that scripts may ask for
 from respkv.cli.wal import wal as run
 from respkv.clock import SeededRng
 from respkv.cluster.initial_cluster import InitialCluster, Member
@@ -15,7 +15,7 @@ from respkv.log.filesystem import RealFileSystem
 from respkv.log.recovery import recover
 from respkv.log.script_mark import IN_SERVER, ScriptMark, read_mark
 from respkv.log.wal import Wal
-from respkv.node.multiraft.cluster_file import Membership
+from respkv.member.multiraft.cluster_file import Membership
 from respkv.replica.apply.replay import apply_entry
 from respkv.replica.legacy.script_marks import ScriptMarks
 from respkv.replica.legacy.script_salvage import drop_script, find_script, harmless_command

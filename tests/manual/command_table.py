@@ -14,7 +14,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Final
 
-import respkv.node.commands  # noqa: F401  (declares the commands of connections as well)
+import respkv.server.commands  # noqa: F401  (declares the commands of connections as well)
 from respkv.commands.table import lookup
 from tests.commands.comparison import parse
 from tests.commands.reference import REDIS_7, REDIS_8, VALKEY, Reference

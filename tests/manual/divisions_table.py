@@ -2,7 +2,7 @@
 
 import sys
 
-import respkv.node.commands  # noqa: F401 - declares the node's commands
+import respkv.server.commands  # noqa: F401 - declares the node's commands
 from respkv.commands.table import AFTER_REPLIES, BLOCKING, DIVIDES, INDEXED, INTERNAL, TABLE
 from respkv.node.waiting.reasons import REASONS
 from tests.manual.generated import ROOT, print_or_write

@@ -2,7 +2,7 @@
 
 import pytest
 
-import respkv.node.commands  # noqa: F401 - ACL rules name them
+import respkv.server.commands  # noqa: F401 - ACL rules name them
 from respkv.acl.user import user_of
 from respkv.commands.table import resolve
 from respkv.entry import Entry

@@ -13,11 +13,11 @@ import uvloop
 from respkv.cluster.bootstrap import Bootstrapper
 from respkv.config import Config
 from respkv.log.filesystem import RealFileSystem
+from respkv.member.membership.bootstrap import run_bootstrap
+from respkv.member.multiraft.cluster_file import Membership
 from respkv.network.peer.tls import PeerTls
-from respkv.node.member.bootstrap import run_bootstrap
-from respkv.node.multiraft.cluster_file import Membership
-from respkv.node.runtime.alarms import Alarms
 from respkv.node.stats.readiness import Readiness
+from respkv.runtime.alarms import Alarms
 from tests.harness.http_server import HttpServer
 from tests.harness.local_cluster import reset
 from tests.harness.ports import listening_port

@@ -7,7 +7,7 @@ import hiredis
 import pytest
 import redis
 
-import respkv.node.commands  # noqa: F401  (declares all commands)
+import respkv.server.commands  # noqa: F401  (declares all commands)
 from respkv.commands.introspection.describe import find
 from tests.commands.newer.versions import is_changed
 from tests.commands.prose import without_prose

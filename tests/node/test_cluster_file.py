@@ -9,7 +9,7 @@ from respkv.cluster.initial_cluster import InitialCluster, Member
 from respkv.cluster.replacements import Replacement
 from respkv.log.damage import LogDamaged
 from respkv.log.filesystem import RealFileSystem
-from respkv.node.multiraft.cluster_file import Membership, is_member
+from respkv.member.multiraft.cluster_file import Membership, is_member
 from tests.harness.process import ServerProcess
 
 INITIAL_CLUSTER = InitialCluster(

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import redis
 
-import respkv.node.commands  # noqa: F401 - declares MIGRATE
+import respkv.server.commands  # noqa: F401 - declares MIGRATE
 from respkv.commands.introspection import describe
 from respkv.errors import CommandError
 from respkv.wire.reply import encode

@@ -5,7 +5,7 @@ from tests.planted_bugs.bug import PlantedBug
 BUGS = [
     PlantedBug(
         "blocked calls of a dead node are kept",
-        "node/multiraft/partitions.py",
+        "member/multiraft/partitions.py",
         [("            replica.node_changed(number, up)\n", "            pass\n")],
         scenario="crashed-consumer",
     ),
@@ -48,7 +48,7 @@ BUGS = [
     ),
     PlantedBug(
         "CLIENT KILL replies before the cancellation",
-        "node/commands/client_list.py",
+        "server/commands/client_list.py",
         [("node.replica.answer_after_batch(caller)", "pass")],
         scenario="killed-consumer",
     ),
@@ -95,7 +95,7 @@ BUGS = [
     ),
     PlantedBug(
         "held blocking call counts as answered",
-        "node/frontend/dispatch.py",
+        "frontend/dispatch.py",
         [("if not (session.is_waiting or session.closing):", "if True:")],
         share="waiting",
     ),

@@ -7,7 +7,7 @@ _TIME = "tests/commands/replicated/test_time.py::"
 BUGS = [
     PlantedBug(
         "clock: node trusts its own without a quorum",
-        "node/cluster/clock_monitor.py",
+        "member/coordination/clock_monitor.py",
         [("not_ahead - behind >= quorum", "not_ahead - behind >= 1")],
         profile="clocks",
     ),

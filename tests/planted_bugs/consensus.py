@@ -39,7 +39,7 @@ BUGS = [
     ),
     PlantedBug(
         "everysec: the metadata group is not synced",
-        "node/multiraft/partitions.py",
+        "member/multiraft/partitions.py",
         [("is_always_synced = partition == METADATA", "is_always_synced = False")],
         profile="clocks",
     ),
@@ -56,7 +56,7 @@ BUGS = [
     ),
     PlantedBug(
         "everysec: a witness forgets its promise at a restart",
-        "node/member/member.py",
+        "member/membership/member.py",
         [("        self.witnesses.restore(replica)\n", "")],
         test="tests/cluster/failover/test_unsynced_writes.py",
     ),

@@ -30,13 +30,13 @@ BUGS = [
     ),
     PlantedBug(
         "an automatic split overlooks a new feed",
-        "node/split/leader.py",
+        "member/split/leader.py",
         [("self._is_automatic and replica.keyspace.has_feed", "False")],
         test="tests/feed/test_split.py::test_turning_it_on_stops_an_automatic_split_that_has_begun",
     ),
     PlantedBug(
         "a missing message number goes unnoticed",
-        "node/pubsub/peer_streams.py",
+        "pubsub/peer_streams.py",
         [
             (
                 "            stream.number = number\n            self._on_gap()\n",
@@ -47,37 +47,37 @@ BUGS = [
     ),
     PlantedBug(
         "the subscribers of a failed leader stay connected",
-        "node/replicated/term_changes.py",
+        "member/pubsub/term_changes.py",
         [("if not was_quiet:", "if False:")],
         test=GAPS + "test_a_failed_leader_disconnects_only_the_subscribers_of_messages",
     ),
     PlantedBug(
         "a restarted leader vouches for its earlier process",
-        "node/replicated/term_changes.py",
+        "member/pubsub/term_changes.py",
         [("self._restarted.setdefault(node, self._streams.peers[node].number)", "pass")],
         test=GAPS + "test_a_leader_that_restarts_at_once_has_failed",
     ),
     PlantedBug(
         "a new term does not wait for the previous leader",
-        "node/replicated/term_changes.py",
+        "member/pubsub/term_changes.py",
         [("WAIT_TICKS_MAX if may_come.issuperset(missing) else 1", "0")],
         test=GAPS + "test_requested_failovers_and_stops_disconnect_nobody",
     ),
     PlantedBug(
         "a follower fails silently between a write and its message",
-        "node/replicated/peer_relay.py",
+        "member/pubsub/peer_relay.py",
         [("OWES_MESSAGES if self._publishers else 0", "0")],
         test=GAPS + "test_a_follower_that_fails_between_a_write_and_its_message_is_a_gap",
     ),
     PlantedBug(
         "quiet: a follower ignores the witnesses",
-        "node/replicated/quiet.py",
+        "member/pubsub/quiet.py",
         [("if not all(check.answers.values()):", "if False:")],
         test=QUIET + "test_a_message_that_only_the_other_follower_has_is_a_gap",
     ),
     PlantedBug(
         "quiet: an entry with messages leaves unannounced",
-        "node/multiraft/partitions.py",
+        "member/multiraft/partitions.py",
         [("self.before_entries()", "pass")],
         test=QUIET + "test_a_leader_that_fails_during_its_first_message_loses_none_silently",
     ),
@@ -101,13 +101,13 @@ BUGS = [
     ),
     PlantedBug(
         "a subscription is confirmed before the peers count it",
-        "node/replicated/subscriber_gossip.py",
+        "member/pubsub/subscriber_gossip.py",
         [("client.awaited_report = self._last_number + 1", "pass")],
         test=COUNTS + "test_a_confirmation_waits_until_all_nodes_count",
     ),
     PlantedBug(
         "invalidations wait for a heartbeat",
-        "node/replicated/peer_relay.py",
+        "member/pubsub/peer_relay.py",
         [("awaiting.add(sender)", "pass")],
         test=ORDER + "test_a_follower_does_not_wait_for_a_heartbeat",
     ),

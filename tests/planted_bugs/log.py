@@ -23,7 +23,7 @@ BUGS = [
     ),
     PlantedBug(
         "fsync process without the directory lock",
-        "node/runtime/fsync_process.py",
+        "runtime/fsync_process.py",
         [
             (
                 "fds = [file.fd] if self.lock_descriptor < 0 else [file.fd, self.lock_descriptor]",

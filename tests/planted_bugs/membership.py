@@ -49,7 +49,7 @@ BUGS = [
     ),
     PlantedBug(
         "replica deleted although it is needed again",
-        "node/member/rebalancer.py",
+        "member/membership/rebalancer.py",
         [(" >= config_epoch_of(raft.log.last_term, raft.configuration_index)", "")],
         elsewhere=(
             "cluster/placement/partition.py",

@@ -47,7 +47,7 @@ BUGS = [
     ),
     PlantedBug(
         "read round confirmed for a follower's earlier process",
-        "node/multiraft/partitions.py",
+        "member/multiraft/partitions.py",
         [("self._starts << 40", "0")],
         test="tests/cluster/routing/test_read_rounds.py::"
         "test_a_restarted_follower_ignores_the_read_index_of_its_last_process",
@@ -101,7 +101,7 @@ BUGS = [
     ),
     PlantedBug(
         "streamed reply reads a discarded keyspace",
-        "node/frontend/output.py",
+        "frontend/output.py",
         [("            long.end_with(TryAgain())\n", "            pass\n")],
         scenario="discarded-keyspace",
     ),
@@ -153,7 +153,7 @@ BUGS = [
     ),
     PlantedBug(
         "pipeline: PUBLISH suspends its connection",
-        "node/frontend/dispatch.py",
+        "frontend/dispatch.py",
         [("if flags & AFTER_REPLIES and not", "if flags & (AFTER_REPLIES | IN_ORDER) and not")],
     ),
     PlantedBug(
@@ -176,7 +176,7 @@ BUGS = [
     ),
     PlantedBug(
         "pipeline: the ACL is confirmed midway",
-        "node/frontend/gates.py",
+        "frontend/gates.py",
         [("_needs_confirmed_acl(session, prepared, segment.runs)", "False")],
         test=_PIPELINES + "test_the_pipeline_of_a_restricted_user_is_not_interleaved",
     ),
@@ -195,7 +195,7 @@ BUGS = [
     ),
     PlantedBug(
         "pipeline: a reset drops the requests that wait",
-        "node/frontend/connection.py",
+        "frontend/connection.py",
         [("inbox.has_requests and not session.is_cancelled_by_close", "False")],
         test=_MESSAGES + "test_what_a_client_has_sent_runs_after_it_has_gone",
     ),

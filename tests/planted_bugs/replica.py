@@ -218,14 +218,14 @@ BUGS = [
     ),
     PlantedBug(
         "recovery: a failed node sends its replies",
-        "node/frontend/output.py",
+        "frontend/output.py",
         [(" or self._node.runtime.has_failed", "")],
         test="tests/node/recovery/test_poison_entries.py::"
         "test_a_new_entry_that_ends_every_node_is_unanswered_and_skipped",
     ),
     PlantedBug(
         "recovery: a failed node goes on applying",
-        "node/runtime/node_runtime.py",
+        "runtime/node_runtime.py",
         [("self.has_failed = self.is_closed = True", "self.has_failed = True")],
         test="tests/node/recovery/test_poison_entries.py::"
         "test_a_failed_node_applies_nothing_while_it_winds_down",

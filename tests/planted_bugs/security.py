@@ -69,7 +69,7 @@ BUGS = [
     ),
     PlantedBug(
         "member restarts without its password",
-        "node/member/member_options.py",
+        "member/membership/member_options.py",
         [("raise ForeignDirectory(NO_PASSWORD)", "pass")],
         test="tests/cluster/security/test_passwords.py::"
         "test_a_password_is_introduced_and_changed_node_by_node_but_not_lost",

@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.node.cluster import metadata_group, settings_sync
+from respkv.member.coordination import metadata_group, settings_sync
 from respkv.remote import refusals
 from respkv.remote.client import Refused
 from respkv.replica.protocol.forward import LOST_REFUSAL

@@ -16,20 +16,23 @@ ROOT = Path(__file__).resolve().parent.parent.parent
 # The simulator substitutes its own classes for ones that these modules hold or name.
 INTERPRETED = (
     "respkv/network/",
-    "respkv/node/runtime/asyncio_runtime.py",
+    "respkv/runtime/asyncio_runtime.py",
     "respkv/replica/recovery.py",
 )
 ALSO_HOT = (  # hot only in the simulator, which has few commands and many turns per second
     *("respkv/log/recovery.py", "respkv/log/snapshot.py", "respkv/node/acl/access_control.py"),
-    *("respkv/cluster/view.py", "respkv/node/disk_watch.py", "respkv/node/routing/leader_rpc.py"),
-    "respkv/node/multiraft/failure_detector.py",
+    *("respkv/cluster/view.py", "respkv/server/disk_watch.py", "respkv/node/routing/leader_rpc.py"),
+    "respkv/member/multiraft/failure_detector.py",
     *[
-        f"respkv/node/cluster/{name}.py"
+        f"respkv/member/coordination/{name}.py"
         for name in ("clock_monitor", "coordinator", "health_monitor")
     ],
-    *[f"respkv/node/member/{name}.py" for name in ("gossip", "member_options", "rollback_guard")],
+    *[
+        f"respkv/member/membership/{name}.py"
+        for name in ("gossip", "member_options", "rollback_guard")
+    ],
     *[f"respkv/replica/snapshots/{name}.py" for name in ("manager", "reclaimer")],
-    *("respkv/node/runtime/alarms.py", "respkv/node/split/children.py"),
+    *("respkv/runtime/alarms.py", "respkv/member/split/children.py"),
     *[
         f"respkv/simulation/{name}.py"
         for name in ("rng", "host", "machine", "machines", "peers", "world")

@@ -8,7 +8,7 @@ the replicas of a partition must have the same digest, although each packs other
 
 from typing import Final
 
-import respkv.node.commands  # noqa: F401 - declares EVAL
+import respkv.server.commands  # noqa: F401 - declares EVAL
 from respkv.commands.table import Argv, keys_of, resolve
 from respkv.errors import CommandError
 from respkv.simulation.world import World

@@ -8,7 +8,7 @@ from respkv.clock import SeededRng
 from respkv.cluster.bootstrap import PROPOSE, Bootstrapper
 from respkv.cluster.initial_cluster import InitialCluster, Member
 from respkv.cluster.join import Answer
-from respkv.node.multiraft.cluster_file import Membership
+from respkv.member.multiraft.cluster_file import Membership
 from respkv.simulation.faulty_disk import FaultyDisk, SimulatedCrash
 from respkv.simulation.machine import DIRECTORY
 from respkv.simulation.world import MILLISECOND, SECOND

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from respkv.commands.table import LOADING, TABLE
-from respkv.node.life_cycle import LifeCycle
+from respkv.server.life_cycle import LifeCycle
 from tests.harness.client import InlineClient
 from tests.harness.simulated import (
     SimulatedCluster,

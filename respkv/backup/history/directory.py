@@ -44,7 +44,7 @@ from respkv.log.snapshot import (
     read_snapshot,
     snapshot_name,
 )
-from respkv.node.multiraft import cluster_file
+from respkv.member.multiraft import cluster_file
 from respkv.steps import Steps
 from respkv.system import system
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Final, NamedTuple
 
-import respkv.node.commands  # noqa: F401 - declares all commands, which entries and ACL rules name
+import respkv.server.commands  # noqa: F401 - declares all commands, which entries and ACL rules name
 from respkv.backup.history.source import PartitionHistory
 from respkv.commands.table import (
     INTERNAL,

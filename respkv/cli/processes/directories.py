@@ -11,10 +11,10 @@ from respkv.cluster.topology import Topology
 from respkv.log.damage import ForeignDirectory
 from respkv.log.directory import holds_data
 from respkv.log.filesystem import RealFileSystem
+from respkv.member.membership.rollback_guard import is_marked_removed
+from respkv.member.multiraft.cluster_file import FILE as MEMBERSHIP_FILE
+from respkv.member.multiraft.cluster_file import stored_membership
 from respkv.node.host.foreign_files import is_foreign, refuse_foreign_file
-from respkv.node.member.rollback_guard import is_marked_removed
-from respkv.node.multiraft.cluster_file import FILE as MEMBERSHIP_FILE
-from respkv.node.multiraft.cluster_file import stored_membership
 
 
 def directory_of(top: str, number: int) -> str:

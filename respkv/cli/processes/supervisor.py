@@ -24,7 +24,7 @@ from respkv.log.filesystem import RealFileSystem
 from respkv.node.host.logging_setup import label_log_lines
 from respkv.node.host.systemd import DESCRIPTOR_PREFIX, READY, ServiceManager
 from respkv.node.node import Node
-from respkv.node.serve import Serve, serve
+from respkv.server.serve import Serve, serve
 from respkv.system import system
 
 logger = logging.getLogger("respkv")

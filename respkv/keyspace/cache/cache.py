@@ -123,7 +123,7 @@ class CacheBudget:
         self.scanned_bytes: int = 0  # that bulk reads have missed; see `Cache._admits_scan`
         self.hits = 0
         self.misses = 0  # lookups that have read a record
-        self.sample: MissSample | None = None  # set by `node/cache_watch.py`
+        self.sample: MissSample | None = None  # set by `server/cache_watch.py`
         self.progress: WorkProgress = WorkProgress()
         self.is_tight = False  # the node has a memory limit
         self.is_partial = False  # some key has been outside its cache, so commands are probed

@@ -15,7 +15,7 @@ from respkv.migration.errors import MigrationError
 from respkv.migration.first_start.second_history import refuse_second_history
 from respkv.migration.first_start.source import Source, choose_source
 from respkv.node.host.loading_progress import LoadingProgress
-from respkv.node.rdb_file.record import (
+from respkv.server.rdb_file.record import (
     RECORD,
     changed_files,
     fingerprints,

@@ -5,7 +5,7 @@ import shlex
 
 from respkv.config import Config
 from respkv.migration.errors import MigrationError
-from respkv.node.rdb_file.record import (
+from respkv.server.rdb_file.record import (
     SAVED,
     changed_files,
     fingerprints,

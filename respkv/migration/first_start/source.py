@@ -7,7 +7,7 @@ from typing import Final
 
 from respkv.config import Config
 from respkv.migration.errors import MigrationError
-from respkv.node.rdb_file.record import redis_files
+from respkv.server.rdb_file.record import redis_files
 
 _MANIFEST: Final = ".manifest"
 # The auxiliary field of an RDB file that has the second in which the save began

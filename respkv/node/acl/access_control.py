@@ -31,12 +31,12 @@ from respkv.node.clients.client_info import describe
 from respkv.node.clients.internal_client import InternalClient
 from respkv.node.clients.login import UNKNOWN, UNSURE
 from respkv.node.clients.session import Session
-from respkv.node.pubsub.broker import PATTERN
-from respkv.node.runtime.loop import Loop
 from respkv.node.waiting.inbox import Wait
+from respkv.pubsub.broker import PATTERN
 from respkv.replica.client import Client
 from respkv.replica.principal import NEVER_RECHECKED, NOT_CURRENT, Principal
 from respkv.replica.replica import Replica
+from respkv.runtime.loop import Loop
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import Reply
 

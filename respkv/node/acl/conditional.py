@@ -23,8 +23,8 @@ from respkv.commands.table import (
     Command,
 )
 from respkv.node.clients.session import Session
-from respkv.node.runtime.loop import Loop
 from respkv.node.waiting.drain import Drain
+from respkv.runtime.loop import Loop
 from respkv.scripts.cache import is_evalsha, is_function
 
 PAUSE_SECONDS_MAX: Final = 15.0  # the node that changes the ACL may fail before it ends the pause

@@ -5,9 +5,9 @@ from functools import partial
 
 from respkv.node.clients.login import CURRENT, UNSURE
 from respkv.node.clients.session import Session
-from respkv.node.runtime.loop import Loop
 from respkv.node.waiting import reasons
 from respkv.node.waiting.inbox import Wait
+from respkv.runtime.loop import Loop
 
 
 class Confirmations:

@@ -9,7 +9,7 @@ from typing import Final
 from respkv.network.acceptor import AcceptLimit
 from respkv.node.admission.queue import AdmissionQueue
 from respkv.node.clients.stalls import Stalls
-from respkv.node.runtime.node_runtime import NodeRuntime
+from respkv.runtime.node_runtime import NodeRuntime
 from respkv.system import system
 
 # For each turn. While the node is behind, the acceptor also pauses after so many.

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from respkv.node.runtime.node_runtime import NodeRuntime
+from respkv.runtime.node_runtime import NodeRuntime
 
 ROUND_MS: Final = 20  # of execution, with a fast disk and near peers
 LATENCY_MS_MAX: Final = 100  # a disk that hangs must not cause huge rounds afterwards

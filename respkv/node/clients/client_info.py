@@ -3,7 +3,7 @@
 from respkv.errors import CommandError
 from respkv.node.clients.memory import total_bytes
 from respkv.node.clients.session import Session
-from respkv.node.pubsub.broker import KINDS, Subscriptions
+from respkv.pubsub.broker import KINDS, Subscriptions
 
 
 def checked_name(name: bytes, subject: bytes = b"Client names") -> bytes:

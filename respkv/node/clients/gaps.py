@@ -13,8 +13,8 @@ from respkv.config import Config
 from respkv.keyspace.event_classes import KEY_MISS
 from respkv.node.clients.session import Session
 from respkv.node.clients.tracking import INVALIDATION_CHANNEL, TrackingTable
-from respkv.node.pubsub.broker import CHANNEL, PATTERN, SHARD, PubSub, Subscriptions
-from respkv.node.pubsub.keyspace_notifications import Notifications
+from respkv.pubsub.broker import CHANNEL, PATTERN, SHARD, PubSub, Subscriptions
+from respkv.pubsub.keyspace_notifications import Notifications
 
 logger = logging.getLogger("respkv")
 

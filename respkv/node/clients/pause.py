@@ -6,10 +6,10 @@ from typing import Final
 
 from respkv.commands.table import Command
 from respkv.node.clients.session import Session
-from respkv.node.runtime.loop import Loop, Timer
 from respkv.node.waiting.drain import Drain
 from respkv.node.waiting.inbox import Wait
 from respkv.node.waiting.reasons import Reason
+from respkv.runtime.loop import Loop, Timer
 
 DRAIN_MS: Final = 10_000  # for CLIENT PAUSE to await the commands in flight,
 BROADCAST_DRAIN_MS: Final = 2_000  # and in replicated mode, where it must answer an RPC in time

@@ -13,13 +13,13 @@ from respkv.commands.table import AS_USER, Command
 from respkv.node.clients.client_socket import CLOSING, ClientSocket
 from respkv.node.clients.login import Login
 from respkv.node.clients.tracking_prefixes import ClientPrefixes
-from respkv.node.pubsub.broker import Subscriptions
-from respkv.node.runtime.loop import Timer
 from respkv.node.waiting.inbox import Inbox, ReadyList, Wait
 from respkv.node.waiting.reasons import Reason
+from respkv.pubsub.broker import Subscriptions
 from respkv.replica.apply.transaction import Transaction
 from respkv.replica.client import BlockedCallHandle, Client
 from respkv.replica.principal import Principal
+from respkv.runtime.loop import Timer
 from respkv.scripts.as_user import AsUser
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv

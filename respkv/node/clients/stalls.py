@@ -4,10 +4,10 @@ from collections.abc import Callable
 from typing import Final
 
 from respkv.node.clients.session import Session
-from respkv.node.runtime.node_runtime import NodeRuntime
 from respkv.node.waiting import reasons
 from respkv.replica.outages import STALL_MS
 from respkv.replica.replica import Replica
+from respkv.runtime.node_runtime import NodeRuntime
 from respkv.steps import Waits
 
 ACCEPTING_TURNS: Final = 16  # enough to set up the connections of a full listen queue

@@ -3,7 +3,7 @@
 from collections import deque
 
 from respkv.node.clients.session import Session
-from respkv.node.runtime.node_runtime import NodeRuntime
+from respkv.runtime.node_runtime import NodeRuntime
 
 
 class StreamedReplyScheduler:

@@ -15,8 +15,8 @@ from respkv.config import Config
 from respkv.keyspace.local import Change
 from respkv.node.clients.session import AppliedTracking, ClientTracking, Session
 from respkv.node.clients.tracking_prefixes import PrefixIndex
-from respkv.node.pubsub.broker import CHANNEL
-from respkv.node.pubsub.keyspace_notifications import Notifications
+from respkv.pubsub.broker import CHANNEL
+from respkv.pubsub.keyspace_notifications import Notifications
 from respkv.replica.apply.client_handlers import KnownReply, Track, TrackedRead
 from respkv.replica.replica import Replica
 from respkv.steps import Steps

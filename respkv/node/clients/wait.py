@@ -8,9 +8,9 @@ from respkv.commands.arguments import int64_or_none
 from respkv.commands.common.blocking import UNBLOCKED
 from respkv.errors import CommandError, Unblocked
 from respkv.node.clients.session import Session
-from respkv.node.runtime.loop import Loop, Timer
 from respkv.node.waiting import reasons
 from respkv.node.waiting.inbox import Wait
+from respkv.runtime.loop import Loop, Timer
 from respkv.wire.reply import Reply
 
 Progress = Callable[[], tuple[Reply, bool]]  # returns the reply so far, and whether it is final

@@ -11,9 +11,9 @@ from typing import Final
 from respkv.commands.arguments import int64_or_none, parse_int64
 from respkv.errors import CommandError
 from respkv.node.clients.wait import parse_wait_timeout_ms
-from respkv.node.runtime.loop import Loop
-from respkv.node.runtime.node_runtime import NodeRuntime
 from respkv.replica.replica import Replica
+from respkv.runtime.loop import Loop
+from respkv.runtime.node_runtime import NodeRuntime
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv
 

@@ -16,11 +16,11 @@ from typing import Final, NamedTuple
 from respkv.config import Config
 from respkv.config.options import OPTIONS
 from respkv.keyspace.cache.cache import UNLIMITED
-from respkv.node.runtime.node_runtime import NodeRuntime
 from respkv.replica.admission.refusals import PENDING_BYTES_MAX
 from respkv.replica.maxmemory import MemoryGuard
 from respkv.replica.node_storage import SHRUNK_BYTES_MAX
 from respkv.replica.replica import Replica
+from respkv.runtime.node_runtime import NodeRuntime
 from respkv.steps import Waits
 
 logger = logging.getLogger("respkv")

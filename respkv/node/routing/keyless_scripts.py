@@ -7,12 +7,12 @@ from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import NodeEnvironment
 from respkv.node.clients.session import Session
-from respkv.node.runtime.loop import Loop
 from respkv.node.waiting import reasons
 from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.apply.transaction import DeferredReply, execute
 from respkv.replica.cluster_time import ClusterTime
 from respkv.replica.runtime import Runtime
+from respkv.runtime.loop import Loop
 from respkv.scripts.preemption import Task
 from respkv.steps import Steps
 from respkv.wire.reply import Reply

@@ -39,7 +39,6 @@ from respkv.node.routing.remote_libraries import RemoteLibraries
 from respkv.node.routing.reply_order import LogOrder, OrderedCall, PartitionClient, ReplyOrder
 from respkv.node.routing.scan import KeyShares
 from respkv.node.routing.slot_maps import REFRESH_ON_ERROR, ClientKey, SlotMaps
-from respkv.node.runtime.loop import Loop
 from respkv.node.waiting import reasons
 from respkv.node.waiting.inbox import Wait
 from respkv.replica.apply.transaction import Transaction, execute
@@ -50,6 +49,7 @@ from respkv.replica.outages import TOO_LATE
 from respkv.replica.pipeline import Pipeline
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Runtime
+from respkv.runtime.loop import Loop
 from respkv.semantics import LEADER_RPC_SEMANTICS, SHARD_RELAY_SEMANTICS
 from respkv.wire.reply import Reply, is_error
 from respkv.wire.run import Argv, encode_command

@@ -5,7 +5,7 @@ from typing import Final
 
 from respkv.cluster.health import INDEXING, LOADING, REPLAYING, SERVE, condition_of
 from respkv.config.tokenizer import to_bytes
-from respkv.node.runtime.alarms import Alarms
+from respkv.runtime.alarms import Alarms
 
 # Conditions of a node that is not a member yet; `cluster/health.py` has the others.
 WAITING_FOR_PEERS: Final = "waiting_for_peers"

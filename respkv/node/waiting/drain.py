@@ -10,9 +10,9 @@ A drain that has timed out never becomes DONE, and its user must handle that.
 from collections.abc import Callable
 from typing import Final
 
-from respkv.node.runtime.node_runtime import NodeRuntime
 from respkv.node.waiting.inbox import Wait
 from respkv.replica.replica import Replica
+from respkv.runtime.node_runtime import NodeRuntime
 from respkv.steps import Waits
 
 PENDING: Final = 0

@@ -19,9 +19,9 @@ from typing import Final
 
 from respkv.clock import Clock
 from respkv.errors import InvariantViolation
-from respkv.node.runtime.loop import Loop
 from respkv.node.waiting.query_buffer import QueryBuffer
 from respkv.node.waiting.reasons import Reason
+from respkv.runtime.loop import Loop
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Argv, Run, encode_command
 

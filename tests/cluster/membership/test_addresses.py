@@ -14,7 +14,7 @@ from respkv.cluster.join import Answer
 from respkv.cluster.locator import MOVED, Locator, hosts_to_dial
 from respkv.config import read_config
 from respkv.log.filesystem import RealFileSystem
-from respkv.node.multiraft.cluster_file import Membership
+from respkv.member.multiraft.cluster_file import Membership
 from tests.cluster.membership.admin import wait_for_log
 from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.local_replicated import LocalReplicated

@@ -9,7 +9,7 @@ import pytest
 
 from respkv.cli.wal import wal
 from respkv.cluster.incarnations import INCARNATIONS_MAX, Position, is_rolled_back
-from respkv.node.member.rollback_guard import FILE
+from respkv.member.membership.rollback_guard import FILE
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.simulation.machine import DIRECTORY
 from tests.cluster.membership.admin import cluster_cli, wait_for_log

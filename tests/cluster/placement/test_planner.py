@@ -191,7 +191,7 @@ def test_the_operator_sees_a_bad_plan(monkeypatch):
         for node in cluster.running():
             assert f"move_obstacle:{reason}" in node.call("INFO", "everything").decode()
             assert node.log_text().count(reason) == 1
-        monkeypatch.setattr("respkv.node.cluster.planning.BAD_PLAN_MS", 0)
+        monkeypatch.setattr("respkv.member.coordination.planning.BAD_PLAN_MS", 0)
         for node in cluster.running():
             wait_until(lambda node=node: reason not in node.call("INFO", "everything").decode())
         wait_until(lambda: len(replica_holders(asked)[0]) == 3)

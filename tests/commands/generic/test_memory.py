@@ -2,7 +2,7 @@
 
 import pytest
 
-import respkv.node.commands  # noqa: F401 - declares MEMORY
+import respkv.server.commands  # noqa: F401 - declares MEMORY
 from respkv.commands.introspection import describe
 from respkv.wire.reply import encode
 from tests.commands.comparison import parse, replies_test

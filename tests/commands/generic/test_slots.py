@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-import respkv.node.commands  # noqa: F401 - declares PING, WATCH, COMMAND
+import respkv.server.commands  # noqa: F401 - declares PING, WATCH, COMMAND
 from respkv.commands.introspection.describe import commands
 from respkv.commands.routing import slot_of_command
 from respkv.commands.table import MOVABLE_KEYS, resolve

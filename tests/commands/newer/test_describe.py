@@ -2,7 +2,7 @@
 
 import pytest
 
-import respkv.node.commands  # noqa: F401  (declares all commands)
+import respkv.server.commands  # noqa: F401  (declares all commands)
 from respkv.commands.introspection import describe
 from respkv.commands.table import Command
 from tests.commands.newer.versions import decoded, docs_at, is_changed, is_new, tokens_in

@@ -5,7 +5,7 @@ from typing import Final
 import pytest
 from hypothesis import strategies as st
 
-import respkv.node.commands  # noqa: F401 - importing it declares the commands
+import respkv.server.commands  # noqa: F401 - importing it declares the commands
 from respkv.keyspace.rdb.payload import seal
 from respkv.keyspace.rdb.primitives import pack_string
 from tests.commands.comparison import call, parse, replies_test, sequences_test

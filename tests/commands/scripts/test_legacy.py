@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-import respkv.node.commands  # noqa: F401 - importing it declares the commands
+import respkv.server.commands  # noqa: F401 - importing it declares the commands
 from respkv.commands.table import lookup
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace

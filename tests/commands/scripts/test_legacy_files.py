@@ -22,7 +22,7 @@ SHA256 = {
 REPLAY_IN_NEW_PROCESS = """
 import sys
 
-import respkv.node.serve
+import respkv.server.serve
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.apply.replay import apply_entry

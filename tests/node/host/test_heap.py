@@ -12,7 +12,7 @@ PROGRAM = f"""
 import os, sys
 from concurrent.futures import ThreadPoolExecutor
 from respkv.config import Config
-from respkv.node.serve import serve
+from respkv.server.serve import serve
 from respkv.system import system
 
 def use_buffers(node):

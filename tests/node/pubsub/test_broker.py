@@ -10,7 +10,7 @@ from respkv.network.peer.publish_queue import (
     decode_publications,
     encode_publication,
 )
-from respkv.node.pubsub.broker import (
+from respkv.pubsub.broker import (
     CHANNEL,
     KINDS,
     PATTERN,
@@ -20,7 +20,7 @@ from respkv.node.pubsub.broker import (
     Relay,
     Subscriptions,
 )
-from respkv.node.pubsub.pattern_index import PatternIndex
+from respkv.pubsub.pattern_index import PatternIndex
 from respkv.wire.frames import BODY_BYTES_MAX, ChunkJoiner, FrameSplitter
 from respkv.wire.reply import Push, encode
 

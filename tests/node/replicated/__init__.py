@@ -1,1 +1,1 @@
-"""Tests of `respkv.node.replicated`."""
+"""Tests of `respkv.member.replicated`."""

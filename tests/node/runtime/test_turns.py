@@ -3,10 +3,10 @@
 import asyncio
 
 from respkv.clock import SeededRng
-from respkv.node.runtime.asyncio_runtime import AsyncioRuntime
-from respkv.node.runtime.fsync import Syncer
 from respkv.replica.client import Client
 from respkv.replica.log_writer import LogWriter
+from respkv.runtime.asyncio_runtime import AsyncioRuntime
+from respkv.runtime.fsync import Syncer
 from respkv.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import OneVoter
 

@@ -6,7 +6,7 @@ import random
 import pytest
 
 from respkv.keyspace.cache import miss_sample
-from respkv.node.cache_watch import MIB, WINDOW_SECONDS, WITHDRAWAL_WINDOWS, CacheWatch
+from respkv.server.cache_watch import MIB, WINDOW_SECONDS, WITHDRAWAL_WINDOWS, CacheWatch
 from respkv.system.cgroup import cgroup_memory_limits
 from tests.harness.client import Client
 from tests.harness.http_server import HttpServer

@@ -20,7 +20,7 @@ from respkv.cli.server import server
 from respkv.config import Config
 from respkv.log.durable_end import MAPPED, STORED
 from respkv.log.filesystem import RealFileSystem
-from respkv.node.serve import serve
+from respkv.server.serve import serve
 from tests.processes.injection.failing_fsync import failing
 from tests.processes.injection.failing_reads import fail_reads
 from tests.processes.injection.full_disk import full_flag

@@ -9,10 +9,10 @@ every cycle does.
 import gc
 import sys
 
-import respkv.node.commands  # noqa: F401 - declares LOLWUT
+import respkv.server.commands  # noqa: F401 - declares LOLWUT
 from respkv.cli.server import server
 from respkv.commands.table import Argv, lookup
-from respkv.node.frontend.connection import Connection
+from respkv.frontend.connection import Connection
 
 
 def count_closed(session: Connection, argv: Argv) -> int:

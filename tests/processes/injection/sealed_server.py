@@ -14,7 +14,7 @@ from typing import Any
 
 import respkv
 from respkv.cli.server import server
-from respkv.node.serve import serve
+from respkv.server.serve import serve
 
 REFUSED = "refused to load"
 _INSTALLED = (*respkv.__path__, *map(sysconfig.get_path, ("stdlib", "purelib", "platlib")))

@@ -12,9 +12,9 @@ from typing import Any
 from unittest.mock import patch
 
 from respkv.keyspace import key_walk
-from respkv.node.search import backpressure, drop, scheduler
 from respkv.search import definitions, documents, indexer
 from respkv.search.index.fields import base
+from respkv.server.search import backpressure, drop, scheduler
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import MILLISECOND, SECOND
 from tests.harness.long_threshold import lowered_threshold

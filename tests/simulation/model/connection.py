@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import hiredis
 
-import respkv.node.commands  # noqa: F401 - declares them
+import respkv.server.commands  # noqa: F401 - declares them
 from respkv.errors import CommandError
-from respkv.node.frontend.client_session import ClientSession
-from respkv.node.frontend.connection import Connection
+from respkv.frontend.client_session import ClientSession
+from respkv.frontend.connection import Connection
 from respkv.replica.client import BlockedCallHandle
 from respkv.simulation.world import MILLISECOND
 from respkv.wire.reply import NULL_ARRAY

@@ -12,7 +12,7 @@ from respkv.keyspace.slots import SLOTS
 from respkv.log.partition import RecoveredPartition
 from respkv.log.recovery import recover
 from respkv.log.snapshot import INHERITED_INDEX
-from respkv.node.multiraft.cluster_file import FILE, _fields
+from respkv.member.multiraft.cluster_file import FILE, _fields
 from respkv.replica.core.reads import LEASE_MS
 from respkv.replica.replica import Replica
 from respkv.simulation.faulty_disk import FaultyDisk

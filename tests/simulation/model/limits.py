@@ -11,8 +11,8 @@ from respkv.keyspace.snapshots import unsaved
 from respkv.keyspace.types import hash as hash_type
 from respkv.keyspace.types import values, zset
 from respkv.keyspace.watch import recent_changes
+from respkv.member.split import leader
 from respkv.node.admission import round_size
-from respkv.node.split import leader
 from respkv.replica.apply import poison_entries
 from respkv.replica.core import execution, reads
 from respkv.replica.protocol import snapshot_transfer

@@ -1,0 +1,296 @@
+"""The session of a client with a socket: what command handlers get, and replicas reply to.
+
+It adds the output and the transaction to `Session`, and is the one place that closes a client:
+
+- `quit` runs no further request, and closes once all earlier ones are answered.
+- `close_now` sends the replies that are ready, and closes.
+- `abort` discards those too.
+
+All of them end in `release`, when the transport reports that the socket is gone.
+"""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from respkv.acl.user import User
+from respkv.cluster.redirect import ClientEndpoint
+from respkv.errors import CommandError
+from respkv.frontend.multi import Multi
+from respkv.frontend.output import Output
+from respkv.node.clients.client_socket import CLOSED, CLOSING, OPEN
+from respkv.node.clients.login import UNKNOWN
+from respkv.node.clients.session import Session
+from respkv.node.node import Node
+from respkv.node.waiting import reasons
+from respkv.node.waiting.inbox import PARSED_COMMAND_BYTES, Wait
+from respkv.node.waiting.query_buffer import CHUNK_BYTES
+from respkv.replica.batch import database_number
+from respkv.replica.client import BlockedCallHandle
+from respkv.replica.principal import Principal
+from respkv.wire.reply import Reply
+from respkv.wire.run import Argv
+from respkv.wire.streamed_reply import Encoded
+
+LINGER_SECONDS: Final = 1  # for a killed client to read its last replies
+
+
+class ClientSession(Session):
+    """`Session` and `Client` document the methods that they declare."""
+
+    def __init__(self, node: Node) -> None:
+        super().__init__(node.next_client_id(), node.turn_time, node.ready)
+        self.node = node
+        self.multi = Multi(node)
+        self.output = Output(node, self.socket)
+
+    # --- replies -----------------------------------------------------------------------------
+
+    def reply(self, reply: Reply) -> None:
+        self.output.reply(self, reply)
+
+    def reply_all(self, replies: list[Reply]) -> None:
+        self.output.reply_all(self, replies)
+
+    def append_encoded(self, replies: list[Encoded]) -> None:
+        self.output.append_encoded(self, replies)
+
+    def count_error(self, error: CommandError) -> None:
+        self.node.stats.count_error(error)
+
+    def push(self, message: bytes) -> None:
+        if not self.replies:
+            self.node.runtime.replies_ready(self)
+        self.replies.append(message)
+
+    def send_replies(self) -> None:
+        self.output.send_replies(self)
+
+    def send_some(self) -> bool:
+        has_more = self.output.send_some(self)
+        self.update_reading()
+        return has_more
+
+    def release_output(self, message: int) -> None:
+        self.output.release(self, message, 0)
+
+    def release_confirmations(self, report: int) -> None:
+        self.output.release(self, 0, report)
+
+    @property
+    def is_answered(self) -> bool:
+        return not self.output.has_pending(self) and self.node.router.is_idle(self)
+
+    # --- waiting -----------------------------------------------------------------------------
+
+    def when_answered(self, call: Callable[[], None]) -> None:
+        self.output.when_answered(self, call)
+
+    def finish(self, wait: Wait, reply: Reply) -> None:
+        if wait.is_pending:
+            self.node.router.answer(self, reply)
+            wait.end()
+
+    @property
+    def is_cancelled_by_close(self) -> bool:
+        """Whether the client is in a call that has blocked."""
+        wait = self.inbox.wait
+        return (
+            wait is not None and wait.reason.on_close == reasons.CANCEL and self.is_reported_blocked
+        )
+
+    def has_given_up(self) -> bool:
+        """Return whether the client has closed, and has long been in a wait that discards its requests."""
+        wait, runtime = self.inbox.wait, self.node.runtime
+        return (
+            wait is not None
+            and (wait.reason.on_close == reasons.DISCARD or self.is_cancelled_by_close)
+            and runtime.monotonic_ms() - wait.began_ms >= runtime.delayed_ms
+            and self.poll_closed()
+        )
+
+    def update_reading(self) -> None:
+        """Pause or resume reading, by the size of the backlog and by what it waits for."""
+        wait, is_wanted = self.inbox.wait, self.inbox.backlog.size < CHUNK_BYTES
+        if wait is not None and not is_wanted:
+            if wait.reason.reads == reasons.TO_THE_CLOSE:
+                is_wanted = not self.node.client_memory.avoids_evictions
+            elif wait.reason.reads == reasons.UNTIL_IT_READS and self.output.reads_slowly:
+                is_wanted = self.output.awaits_reader(self)
+                if not is_wanted:
+                    self.output.produce_more(self)
+        if self.socket.state == OPEN:
+            self.socket.set_reading(is_wanted, self.node.runtime.awake_ms)
+
+    def block(self, wait: BlockedCallHandle) -> None:
+        if self.has_closed or self.closing:
+            wait.end(b"GONE")
+            self.node.call_soon(self.close_now)
+        elif self.blocked is not wait:  # otherwise it blocks again, and its timer continues
+            self.blocked = wait
+            if wait.timeout_ms:
+                self.details.blocked_timer = self.node.call_later(
+                    wait.timer_ms / 1000, wait.time_out
+                )
+
+    def unblocked(self) -> None:
+        """End the wait of a blocking command, which has been answered."""
+        timer, self.details.blocked_timer, self.blocked = self.details.blocked_timer, None, None
+        if timer is not None:
+            timer.cancel()
+        self.login.acl_state = UNKNOWN  # the ACL may have changed meanwhile
+        self.inbox.end_wait(reasons.BLOCKED)
+
+    # --- closing -----------------------------------------------------------------------------
+
+    def poll_closed(self) -> bool:
+        return self.has_closed or self.socket.poll()[1]
+
+    def mark_late(self) -> None:
+        self.is_late = True
+        self.inbox.end_input()  # the server cannot tell where the pipeline ends
+
+    def has_more_input(self) -> bool:
+        return self.inbox.has_requests or self.inbox.unparsed_bytes() > 0 or self.socket.poll()[0]
+
+    def stop_requests(self) -> None:
+        """Run no further request."""
+        self.socket.advance(CLOSING)
+        self.inbox.close()
+
+    def quit(self) -> None:
+        self.stop_requests()
+        if self.is_answered:
+            self.send_replies()
+            self._close_transport()
+        else:
+            self.node.close_when_answered(self)
+            self.when_answered(partial(self.output.close_if_answered, self))
+
+    def close_now(self) -> None:
+        self.send_replies()
+        self.output.release(self, self.awaited_message, self.awaited_report)
+        self.stop_requests()
+        self.node.end_blocking(self)
+        self._close_transport()
+
+    def close_unknown(self) -> None:
+        if self.node.mode.is_expected(self):
+            self.node.messages_lost()
+        if not self.socket.transport.is_closing():
+            self.node.stats.unknown_outcomes += 1
+            self.close_now()
+        elif self.socket.is_lost or not self.closing:
+            self.close_now()  # its later requests must not run
+
+    def end_output(self) -> None:
+        """Send the replies that are ready and then EOF, and discard input until `close_now`."""
+        self.send_replies()
+        self.stop_requests()
+        self.socket.set_reading(True, 0)
+        if not self.output.end():
+            self.abort()
+
+    def abort(self) -> None:
+        self.stop_requests()
+        self.node.end_blocking(self)
+        if self.socket.is_lost:
+            self._close_transport()
+        else:
+            self.socket.mark_lost()
+            self.socket.transport.abort()
+
+    def _close_transport(self) -> None:
+        if self.socket.is_lost:
+            self.node.call_soon(self.release)
+        else:
+            if self.id not in self.node.clients and self.output_bytes():  # no limit applies now
+                self.node.call_later(LINGER_SECONDS, self.abort)
+            self.socket.transport.close()
+
+    def release(self) -> None:
+        """Forget the closed client. No cycle may remain: the server never collects old objects."""
+        if self.socket.state != CLOSED:
+            self.socket.advance(CLOSED)
+            self.node.forget(self)
+            self.multi.close(self)
+            self.output.close(self)
+            self.unblocked()
+
+    # --- memory ------------------------------------------------------------------------------
+
+    def output_bytes(self) -> int:
+        return self.output.size(self)
+
+    def request_bytes(self) -> int:
+        size, submitted = self.inbox.parsed_bytes(), self.details.submitted_bytes
+        return submitted if submitted > size and not self.node.router.is_idle(self) else size
+
+    def transaction_bytes(self) -> int:
+        if self.transaction is None:
+            return 0
+        return self.multi.queued_bytes + PARSED_COMMAND_BYTES * len(self.transaction.commands)
+
+    def read_ahead_bytes(self) -> int:
+        return 0 if self.output.reads_slowly else self.inbox.backlog.size + self.request_bytes()
+
+    def unfinished_bytes(self) -> int:
+        return self.inbox.parser.buffered_bytes + self.multi.queued_bytes
+
+    def buffer_bytes(self) -> int:
+        size = self.inbox.unparsed_bytes() + self.request_bytes() + self.transaction_bytes()
+        return size + self.multi.name_bytes(self) + self.output.held_bytes(self)
+
+    # --- for commands ------------------------------------------------------------------------
+
+    def watched_keys(self) -> set[tuple[int, bytes]]:
+        return set(self.multi.watches.positions)
+
+    @property
+    def endpoint(self) -> ClientEndpoint:
+        if self.socket.is_unix:
+            return ClientEndpoint("127.0.0.1")
+        host, _, port = self.socket.local.rpartition(":")
+        listener = self.node.config["client-listener"].position_of(int(port))
+        return ClientEndpoint(host, listener, self.socket.is_tls)
+
+    def select(self, argv: Argv) -> None:
+        """Select database argv[1] for later commands.
+
+        Raises:
+            CommandError: there is no such database.
+        """
+        self.db = database_number(argv, self.node.config["databases"])
+        self.multi.keep_db(self.db)
+
+    def switch_user(self, principal: Principal, user: User) -> None:
+        super().switch_user(principal, user)
+        self.multi.needs_recheck = True
+
+    def reset_authentication(self) -> None:
+        """Require a login, unless the default user has no password."""
+        login = self.login
+        login.was_authenticated |= login.authenticated
+        login.authenticated = (
+            self.inbox.parser.authenticated
+        ) = not self.node.users.requires_password
+
+    def reset(self) -> None:
+        """Restore the state of a new connection, for RESET."""
+        node = self.node
+        self.multi.end(self)
+        node.tracking.disable(self)
+        if self.subscriptions is not None:
+            node.pubsub.forget(self)
+            node.mode.await_counts(self)
+        node.monitors.forget(self)
+        self.details.no_evict = self.no_touch = self.output.muted = False
+        self.reads_followers = node.reads_followers_by_default
+        self.output.mute_next, self.resp, self.db, self.name = 0, 2, 0, b""
+        self.reset_authentication()
+        node.users.assign_default_user(self)
+
+
+def sessions_of(node: Node) -> list[ClientSession]:
+    """Return a copy of the node's clients, which it knows only as `Session`."""
+    return [each for each in node.clients.values() if isinstance(each, ClientSession)]

@@ -1,0 +1,263 @@
+"""The gates that a segment passes before it is dispatched, in their order.
+
+A gate returns None, or begins a `Wait` and returns that. The segment then goes back to the inbox as
+a whole, so no gate can divide a pipeline by accident. A gate may instead cut the segment short.
+
+Preparations happen once for each chunk of input. Conditions are tested again after every wait, so
+that all of them hold at dispatch.
+"""
+
+from functools import partial
+from typing import Final
+
+from respkv.acl.prepared import PreparedPermissions
+from respkv.commands.table import (
+    BLOCKING,
+    CONNECTION,
+    MAY_REPLICATE,
+    NO_AUTH,
+    NOT_ORDINARY,
+    SCRIPT,
+    TABLE,
+    WRITE,
+    Command,
+    resolve,
+)
+from respkv.frontend import once
+from respkv.frontend.admission import await_admission
+from respkv.frontend.buffers.pacing import LARGE_REPLY_BYTES, Pacer
+from respkv.frontend.checks import NEVER_FAST, needs_acl, will_run
+from respkv.frontend.client_session import ClientSession
+from respkv.frontend.prefetch import probe_requests
+from respkv.frontend.room import await_room, may_lack_room
+from respkv.frontend.segment import Request, Segment
+from respkv.node.acl.conditional import is_checked_by_replica
+from respkv.node.clients.login import CURRENT, UNKNOWN
+from respkv.node.routing.router import ClusterRouter
+from respkv.node.waiting import reasons
+from respkv.node.waiting.inbox import Wait
+from respkv.scripts.cache import is_evalsha
+from respkv.wire.run import Argv, Run
+
+# How far the parsed requests are prepared.
+PARSED: Final = 0
+ADMITTED: Final = 1
+PREPARED: Final = 2
+
+
+class Gates:
+    """The gates of one connection."""
+
+    def __init__(self, session: ClientSession) -> None:
+        self._session = session
+        self._node = session.node
+        self._stage = PREPARED
+        self._may_pile_up = False  # earlier replies may still be on their way
+        self._pacer = Pacer()
+
+    def prepare(self) -> Wait | None:
+        """Prepare all parsed requests."""
+        session, node = self._session, self._node
+        if self._stage == PARSED:
+            self._stage = ADMITTED
+            if node.admission.is_active and (wait := await_admission(node, session)) is not None:
+                return wait
+        if self._stage == ADMITTED:
+            self._stage = PREPARED
+            if node.runtime.storage.budget.is_partial:
+                return self._await_records()
+        return None
+
+    def check(self, segment: Segment) -> Wait | None:
+        """Test the conditions for a segment. The first part of each test is cheap, and rarely true."""
+        session, node, flags = self._session, self._node, segment.flags
+        if session.output.streamed.is_pending:  # more replies would pile up behind that one
+            return session.inbox.begin_wait(reasons.STREAMING)
+        if self._needs_replies(segment):
+            return session.await_replies(reasons.REPLIES)
+        wait: Wait | None = None
+        if node.holds_commands:
+            wait = self._await_pauses(segment) or self._await_indexing(segment)
+        if wait is None and session.login.authenticated and not node.loading:
+            if segment.pipeline is not None and (
+                session.permissions is not None or flags & CONNECTION
+            ):
+                wait = self._await_acl(segment)
+            if wait is None and flags & (SCRIPT | CONNECTION) and node.cluster is not None:
+                wait = self._await_peers(segment)
+            if wait is None and flags & WRITE and may_lack_room(session, segment):
+                wait = await_room(session, segment)
+            if wait is None and self._may_have_large_replies(segment):
+                wait = self._await_reader(segment)
+        self._may_pile_up = True
+        return wait
+
+    def begin_input(self, is_idle: bool) -> None:
+        """Start anew, for a chunk of input that has just been parsed."""
+        session = self._session
+        self._stage = PARSED if session.login.authenticated else PREPARED
+        self._may_pile_up = not is_idle
+        session.details.peer_replies = None
+
+    def _await_records(self) -> Wait | None:
+        session = self._session
+        probe = probe_requests(self._node.router, session, session.inbox.runs)
+        if not probe.cold:
+            return None
+        wait = session.inbox.begin_wait(reasons.RECORDS)
+        self._node.runtime.prefetch(probe, wait.end)
+        return wait
+
+    def _needs_replies(self, segment: Segment) -> bool:
+        session, router = self._session, self._node.router
+        if segment.has_exec and session.multi.has_watched and router.has_watch_in_flight(session):
+            return True
+        if session.multi.assumed is None and not session.has_held_message:
+            return False
+        if router.is_idle(session):
+            session.multi.settle(session)
+            session.has_held_message = False
+            return False
+        # An earlier EXEC decides the database, or a script's messages could overtake a held one.
+        may_publish = segment.flags & (SCRIPT | WRITE) == SCRIPT | WRITE
+        return session.multi.assumed is not None or may_publish
+
+    def _await_pauses(self, segment: Segment) -> Wait | None:
+        session = self._session
+        is_refused = not session.login.authenticated and self._node.users.requires_password
+        for pause in self._node.pauses:
+            for request in segment.requests() if pause.active else ():
+                if is_refused and not request.command.flags & NO_AUTH:
+                    continue
+                if pause.applies(session, request.command, self._writes(request)):
+                    if not request.position or (segment.is_short and not pause.reason.divides):
+                        session.last_command = request.command.display_name
+                        return pause.hold(session)
+                    segment.cut(request.position)
+                    break
+        return None
+
+    def _await_indexing(self, segment: Segment) -> Wait | None:
+        node = self._node
+        for request in segment.requests() if node.throttles_indexed else ():
+            if self._writes(request):
+                wait = node.search.hold_write(self._session, request.command, request.argv)
+                if wait is not None:
+                    return wait
+        return None
+
+    def _writes(self, request: Request) -> bool:
+        return request.sent is not request.argv or self._may_write(request.command, request.argv)
+
+    def _may_write(self, command: Command, argv: Argv) -> bool:
+        """Return whether CLIENT PAUSE WRITE holds a command. For EXEC, the queue decides."""
+        if command.flags & SCRIPT:
+            return self._node.scripts.may_write(command, argv, self._node.libraries())
+        if command.name != b"EXEC":
+            return command.flags & (WRITE | MAY_REPLICATE) != 0
+        transaction = self._session.transaction
+        if transaction is None or not transaction.writes:
+            return False
+        return any([self._may_write(resolve(each), each) for _, each, _ in transaction.commands])
+
+    def _await_acl(self, segment: Segment) -> Wait | None:
+        """Confirm the ACL now, if a command in the middle of the segment would have to."""
+        session, node, prepared = self._session, self._node, self._session.login.prepared
+        if session.login.acl_state != UNKNOWN or not segment.is_short:
+            return None
+        if node.has_current_acl():
+            if prepared is not None:
+                session.login.acl_state = CURRENT
+            return None
+        if prepared is None:
+            is_needed = any(
+                [needs_acl(session, node, each.command, each.argv) for each in segment.requests()]
+            )
+        else:
+            is_needed = _needs_confirmed_acl(session, prepared, segment.runs)
+        return node.users.await_confirmation(session) if is_needed else None
+
+    def _await_peers(self, segment: Segment) -> Wait | None:
+        """Fetch unknown scripts. In a short pipeline, also get the peers' replies to broadcasts."""
+        session, node = self._session, self._node
+        is_whole = segment.pipeline is not None and segment.is_short
+        if isinstance(node.router, ClusterRouter) or not (is_whole or segment.flags & SCRIPT):
+            return None
+        asked = session.details.peer_replies
+        calls: list[tuple[Command, Argv, Argv]] = []
+        for request in segment.requests():
+            command, argv = request.command, request.argv
+            if command.flags & SCRIPT:
+                is_due = is_evalsha(command) and not node.scripts.knows(argv[1])
+            else:
+                is_sent = (
+                    is_whole
+                    and command.is_subcommand
+                    and not request.is_queued
+                    and argv is request.sent
+                )
+                is_due = (
+                    is_sent
+                    and node.mode.is_broadcast(command)
+                    and will_run(session, node, command, argv)
+                )
+            if is_due and (asked is None or id(request.sent) not in asked):
+                calls.append((command, argv, request.sent))
+        return node.mode.ask_peers(session, calls) if calls else None
+
+    def _may_have_large_replies(self, segment: Segment) -> bool:
+        session = self._session
+        if session.output.reads_slowly:
+            return True
+        may_pile_up = self._may_pile_up or segment.size >= LARGE_REPLY_BYTES or not segment.is_short
+        return may_pile_up and self._pacer.sample(self._node.router, session.db, segment.runs)
+
+    def _await_reader(self, segment: Segment) -> Wait | None:
+        """Let only those requests pass for whose replies there is room; see `buffers/pacing.py`."""
+        session, router, output = self._session, self._node.router, self._session.output
+        if router.is_idle(session) and not session.replies:
+            self._pacer.note_answered(output.sent_bytes)
+        is_full = output.is_full(session)
+        position = self._pacer.first_excess(router, session.db, segment.runs, is_full)
+        if position > 0:
+            session.details.last_input = self._node.turn_time
+            segment.cut(position)
+        if position:
+            return None
+        if is_full:
+            return session.inbox.begin_wait(reasons.READER)
+        wait = session.inbox.begin_wait(reasons.REPLIES)
+        session.when_answered(partial(self._send_part, wait))
+        return wait
+
+    def _send_part(self, wait: Wait) -> None:
+        self._session.send_replies()
+        self._pacer.note_answered(self._session.output.sent_bytes)
+        wait.end()
+
+
+def _needs_confirmed_acl(
+    client: ClientSession, prepared: PreparedPermissions, runs: list[Run]
+) -> bool:
+    """Return whether one of a restricted user's requests cannot be a conditional command."""
+    for argvs, _ in runs:
+        command = TABLE.get(argvs[0][0])
+        if command is once.ONCE:
+            calls = once.wrapped_calls(argvs)
+            command = TABLE.get(calls[0][0]) if calls and not once.is_mixed(argvs) else None
+            argvs = calls
+            if command is None or command.flags & (NOT_ORDINARY | WRITE) != WRITE:
+                return True
+        if (
+            command is None
+            or command.flags & NEVER_FAST
+            or command.subcommands
+            or not command.accepts(len(argvs[0]))
+            or not all([prepared.surely_allows(command, argv) for argv in argvs])
+        ):
+            return True
+        # The queued commands decide for EXEC. The others may divide a pipeline anyway.
+        is_exempt = command.name in (b"EXEC", b"WATCH") or command.flags & BLOCKING != 0
+        if not (is_exempt or is_checked_by_replica(client, command, argvs)):
+            return True
+    return False

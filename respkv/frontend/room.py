@@ -1,0 +1,102 @@
+"""The gate for room: a segment's writes must fit beside those in flight, in every replica."""
+
+from respkv.commands.long_reads import FEW
+from respkv.commands.routing import slot_of_command
+from respkv.commands.table import CONNECTION, EXPANDS, SPECULATIVE, WRITE
+from respkv.errors import CommandError
+from respkv.frontend import once
+from respkv.frontend.client_session import ClientSession
+from respkv.frontend.segment import Request, Segment, command_of
+from respkv.node.routing.router import UNROUTED, ClusterRouter
+from respkv.node.waiting import reasons
+from respkv.node.waiting.inbox import Wait
+from respkv.replica.admission.cost import Call
+from respkv.replica.admission.memory import may_need_much
+from respkv.replica.replica import Replica
+from respkv.replica.room import FITS, FULL, Claim, calls_of
+
+
+def may_lack_room(session: ClientSession, segment: Segment) -> bool:
+    """Return quickly whether `await_room` has anything to decide."""
+    node = session.node
+    storage = node.runtime.storage
+    return (
+        segment.flags & EXPANDS != 0
+        or storage.is_crowded
+        or storage.checks_keys
+        or len(node.room.queues) > 0
+        or 2 * (segment.size + session.multi.queued_bytes) > storage.pending_bytes_max
+        or (node.environment.memory_room is not None and _may_need_memory(session, segment))
+    )
+
+
+def _may_need_memory(session: ClientSession, segment: Segment) -> bool:
+    calls = 0
+    for argvs, _ in segment.runs:
+        command = command_of(argvs[0]) if calls else segment.command or command_of(argvs[0])
+        if command is once.ONCE and (wrapped := once.wrapped_calls(argvs)):
+            command, argvs = None if once.is_mixed(argvs) else command_of(wrapped[0]), wrapped
+        if command is None or not command.accepts(len(argvs[0])) or may_need_much(command, argvs):
+            return True
+        calls += len(argvs)
+    return segment.has_exec and (calls > FEW or session.transaction is not None)
+
+
+def await_room(session: ClientSession, segment: Segment) -> Wait | None:
+    """Cut the segment before its first write that does not fit, or make all of it wait."""
+    node, claims = session.node, dict[Replica, Claim]()
+    resumed = session.inbox.take_resumed(reasons.ROOM)  # if so, it is first in its queue
+    for request, calls in _writes_of(session, segment):
+        replica = _replica_of(node.router, calls)
+        if replica is None or replica.redirects or replica.refusals.busy:
+            continue  # it is due an error
+        claim, verdict = claims.get(replica), FITS
+        if claim is None:
+            has_scripts, is_idle = segment.flags & SPECULATIVE != 0, node.router.is_idle(session)
+            claim = claims[replica] = replica.claim(segment.is_short, has_scripts, not is_idle)
+            is_behind = resumed is None and replica in node.room.queues
+            if is_behind or replica.is_full(segment.size + session.multi.queued_bytes):
+                verdict = FULL
+        if verdict == FITS:
+            verdict = claim.add(calls, request.size)
+        if verdict == FITS:
+            continue
+        if not request.position or (verdict == FULL and segment.is_short):
+            return node.room.join(replica, session)
+        segment.cut(request.position)
+        break
+    if resumed is not None:
+        resumed.release()  # its next segment goes to the end of the queue
+    return None
+
+
+def _writes_of(session: ClientSession, segment: Segment) -> list[tuple[Request, list[Call]]]:
+    """Return the requests that submit writes, each with its calls: EXEC has the queued ones."""
+    writes: list[tuple[Request, list[Call]]] = []
+    queued: list[Call] = []
+    if session.transaction is not None and segment.has_exec:
+        queued = calls_of(session.transaction, session.db, session.node.config["databases"])
+    for request in segment.requests():
+        command = request.command
+        if command.flags & CONNECTION:
+            if command.name == b"EXEC" and any([each[1].flags & WRITE for each in queued]):
+                writes.append((request, queued))
+            queued = queued if request.is_queued else []
+        elif request.is_queued:
+            queued.append((request.db, command, request.argv))
+        elif command.flags & WRITE or request.sent is not request.argv:
+            writes.append((request, [(request.db, command, request.argv)]))
+    return writes
+
+
+def _replica_of(router: Replica | ClusterRouter, calls: list[Call]) -> Replica | None:
+    if not isinstance(router, ClusterRouter):
+        return router if max([call[0] for call in calls]) < len(router.keyspace.databases) else None
+    for db, command, argv in calls:
+        try:
+            slot = slot_of_command(command, argv)
+        except CommandError:
+            break
+        if slot != UNROUTED and not db:
+            return router.replica_of(slot)
+    return None

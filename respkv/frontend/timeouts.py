@@ -1,0 +1,41 @@
+"""Client timeouts: closes idle clients and slow readers."""
+
+from respkv.frontend.client_session import sessions_of
+from respkv.node.clients.session import Session
+from respkv.node.node import Node
+
+
+def close_due(node: Node) -> None:
+    """Check the timeouts and the memory of all clients. Called once a second."""
+    idle_seconds = node.config["timeout"]
+    checks_output = node.output_limit.soft or node.subscriber_limit.soft
+    for client in sessions_of(node):
+        client.output.check_reader(client)
+        client.update_reading()
+        if idle_seconds and _waits(client):
+            client.details.last_waited = node.turn_time
+        elif (
+            0
+            < idle_seconds
+            < node.turn_time - max(client.details.last_input, client.details.last_waited)
+        ):
+            if client.output_bytes():  # a close would wait for the client to read them
+                client.abort()
+            else:
+                client.close_now()
+            continue
+        if checks_output and client.output.limit_of(client).soft:
+            client.output.check_limits(client)
+        if client.has_given_up():
+            client.close_now()
+    node.update_client_budget()
+    node.client_memory.tick()
+
+
+def _waits(client: Session) -> bool:
+    """Return whether a client waits for the server, and not the server for it to read."""
+    if client.blocked is not None or client.subscriptions is not None or client.monitors:
+        return True
+    is_busy = client.is_waiting or not client.is_answered
+    is_withheld = client.awaited_message != 0 or client.awaited_report != 0
+    return is_withheld or (is_busy and not client.output_bytes())

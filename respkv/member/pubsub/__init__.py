@@ -1,0 +1,1 @@
+"""Pub/sub between nodes: relaying, ordering and counting, and the detection of gaps."""

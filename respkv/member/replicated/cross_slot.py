@@ -1,0 +1,75 @@
+"""Collects from all nodes the recent commands that would fail in cluster mode."""
+
+import json
+import re
+from collections import Counter
+from collections.abc import Callable
+from typing import Any, Final
+
+from respkv.member.multiraft.partitions import Partitions
+from respkv.node.clients.session import Session
+from respkv.node.node import Node
+from respkv.pubsub.broker import CHANNEL, PATTERN
+from respkv.wire.reply import Reply
+
+REQUEST: Final = b"CROSS-SLOT"
+HOUR_MS: Final = 3_600_000
+HOURS: Final = 24
+_NOTIFICATIONS: Final = b"__key"  # begins the names of their channels
+
+
+class CrossSlotCounts:
+    """Starts and ages `NodeEnvironment.cross_slot`."""
+
+    def __init__(self, node: Node, partitions: Partitions) -> None:
+        self._node = node
+        self._partitions = partitions
+        self._hour_began_ms = node.runtime.monotonic_ms()
+        node.environment.cross_slot = [] if node.in_cluster_mode else [{}]
+        partitions.node_calls.handlers[REQUEST] = lambda _, __, answered: answered(self._own())
+
+    def tick(self) -> None:
+        """Begin the next hour when it is due, and drop the oldest."""
+        environment, now_ms = self._node.environment, self._node.runtime.monotonic_ms()
+        if now_ms >= self._hour_began_ms + HOUR_MS:
+            self._hour_began_ms = now_ms
+            environment.cross_slot = [*environment.cross_slot[-HOURS:], {}]
+
+    def collect(self, done: Callable[[dict[str, Any]], None]) -> None:
+        """Call `done` with the sums over the nodes, as fields of the report."""
+        view = self._partitions.view
+
+        def merge(replies: dict[int, Reply]) -> None:
+            reports = [json.loads(each) for each in replies.values() if isinstance(each, bytes)]
+            counts = sum(map(Counter[str], reports), Counter[str]())
+            done(
+                {
+                    "sentinel_requests": counts.pop("sentinel", 0),
+                    "clients_in_other_databases": counts.pop("select", 0),
+                    "keyspace_subscribers": counts.pop("psubscribe", 0),
+                    "cross_slot": dict(counts.most_common()),
+                    "nodes_not_counted": len(view.nodes) - len(reports),
+                }
+            )
+
+        nodes = [view.own_number, *view.reachable_peers()]
+        self._partitions.node_calls.call(nodes, [REQUEST], merge)
+
+    def _own(self) -> bytes:
+        counts = Counter(select=sum([each.db != 0 for each in self._node.clients.values()]))
+        if self._node.config["notify-keyspace-events"]:
+            counts["psubscribe"] = sum(map(_gets_notifications, self._node.clients.values()))
+        for hour in self._node.environment.cross_slot:
+            counts.update(hour)
+        return json.dumps(counts).encode()
+
+
+def _gets_notifications(client: Session) -> bool:
+    """Return whether a client's subscriptions may cover channels of keyspace notifications."""
+    if client.subscriptions is None:
+        return False
+    names = client.subscriptions.names
+    starts = [re.split(rb"[*?[\\]", pattern)[0] for pattern in names[PATTERN]]
+    return any(map(_NOTIFICATIONS.startswith, starts)) or any(
+        [name.startswith(_NOTIFICATIONS) for name in (*names[CHANNEL], *starts)]
+    )

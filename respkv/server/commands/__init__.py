@@ -1,0 +1,41 @@
+"""Commands that act on the node or the connection. Importing this package declares them."""
+
+from respkv.server.commands import (
+    acl,
+    backup,
+    client,
+    client_list,
+    cluster,
+    cluster_unsupported,
+    connection,
+    debug,
+    membership,
+    memory,
+    migrate,
+    pubsub,
+    scripts,
+    server,
+    slowlog_latency_monitor,
+    tracking,
+    unsupported,
+)
+
+__all__ = [
+    "acl",
+    "backup",
+    "client",
+    "client_list",
+    "cluster",
+    "cluster_unsupported",
+    "connection",
+    "debug",
+    "membership",
+    "memory",
+    "migrate",
+    "pubsub",
+    "scripts",
+    "server",
+    "slowlog_latency_monitor",
+    "tracking",
+    "unsupported",
+]

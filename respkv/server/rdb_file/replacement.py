@@ -1,0 +1,160 @@
+"""Replaces the RDB file atomically, and never destroys a file that respkv did not write.
+
+The record names the new file before the rename, and alone after it. So a start after a crash at any
+step accepts the file that it finds, and still refuses one that Redis has written.
+"""
+
+import logging
+import os
+import stat
+import time
+from contextlib import suppress
+from itertools import count
+from pathlib import Path
+from typing import IO, Final
+
+from respkv.config import Config
+from respkv.keyspace.rdb.file_format import HEADER_BYTES, version_in
+from respkv.server.rdb_file.record import (
+    FROM_VALKEY,
+    NEXT,
+    SAVED,
+    Fingerprints,
+    fingerprint,
+    fingerprints,
+    has_record,
+    is_same,
+    read_record,
+    settled,
+    write_record,
+)
+from respkv.system import system
+
+logger = logging.getLogger("respkv")
+
+UNFINISHED: Final = "respkv-rdb-save.unfinished"
+ORIGINAL_SUFFIX: Final = ".from-redis"
+_HEAD_BYTES: Final = 256  # has the first auxiliary fields
+
+
+class NotReplaceable(Exception):
+    """A save must not write under `dbfilename`. The message says why."""
+
+
+class Replacement:
+    """One replacement of the file. `check` and `commit` may block for long, so run them on a thread.
+
+    Its methods raise OSError, NotReplaceable, and ValueError for a damaged record.
+    """
+
+    def __init__(self, config: Config, name_at_start: str) -> None:
+        self.name: str = config["dbfilename"]
+        self._config = config
+        self._name_at_start = name_at_start
+        self._directory = str(config["dir"])
+        self._path = Path(self._directory, self.name)
+        self._unfinished = Path(self._directory, UNFINISHED)
+        self._record: Fingerprints = {}
+        self._has_original = False  # the present file is not one that respkv wrote
+
+    @property
+    def is_for_valkey(self) -> bool:
+        """Whether the directory came from Valkey. Known after `check`."""
+        return FROM_VALKEY in self._record
+
+    def create(self) -> IO[bytes]:
+        """Create the unfinished file. Its mode follows the umask, as in Redis."""
+        self._unfinished.unlink(missing_ok=True)
+        return self._unfinished.open("x+b", buffering=0)
+
+    def discard(self) -> None:
+        """Remove the unfinished file."""
+        with suppress(OSError):
+            self._unfinished.unlink()
+
+    def check(self) -> None:
+        """Read the record, and check that the name may be written."""
+        name, path = self.name, self._path
+        is_recorded = has_record(self._directory)
+        record = read_record(self._directory) if is_recorded else fingerprints(self._config, {})
+        # No file of respkv ends in .rdb, so CONFIG SET cannot name one that does not exist yet.
+        if not (name.endswith(".rdb") or (name == self._name_at_start and name in record)):
+            raise NotReplaceable(f"dbfilename '{name}' does not end in .rdb: choose one that does")
+        self._has_original = False
+        if os.path.lexists(path):
+            if not (path.is_file() and version_in(_head(path)[:HEADER_BYTES])):
+                raise NotReplaceable(f"{path} is not an RDB file: move it away")
+            found = fingerprint(path, record.get(name), record.get(name + NEXT))
+            record = settled(record, {name: found})
+            if not is_same(found, record.get(name)):
+                raise NotReplaceable(
+                    f"{path} was written by another program, and may have writes that respkv "
+                    "lacks: stop any Redis server that uses this directory, and move the file away"
+                )
+            self._has_original = not is_same(found, record.get(name + SAVED))
+        if not any([key.endswith(SAVED) for key in record]) and self._finds_valkey(record):
+            record[FROM_VALKEY] = [0, 0, ""]
+        self._record = record
+
+    def commit(self) -> float:
+        """Put the complete file in place durably, and return its modification time."""
+        self._copy_permissions()
+        with self._unfinished.open("r+b") as file:
+            os.fsync(file.fileno())
+        new = fingerprint(self._unfinished)
+        self.check()  # again: the conversion may have taken minutes
+        self._touch()
+        new[1] = self._unfinished.stat().st_mtime_ns  # the file system may round it
+        name, record = self.name, self._record
+        write_record(self._directory, record | {name + NEXT: new})
+        if self._has_original:
+            self._keep_original()
+        os.replace(self._unfinished, self._path)
+        system.sync_directory(self._directory)
+        with suppress(OSError):  # the next save or start completes the record
+            write_record(self._directory, settled(record | {name + NEXT: new}, {name: new}))
+        return float(new[1] // 10**9)
+
+    def _touch(self) -> None:
+        """Set the modification time, which is LASTSAVE also after a restart, if the volume allows."""
+        now_ns = time.time_ns()
+        try:
+            os.utime(self._unfinished, ns=(now_ns, now_ns))
+        except OSError:  # only the owner may choose a time, but any writer may ask for the volume's
+            with suppress(OSError):
+                os.utime(self._unfinished)
+
+    def _finds_valkey(self, record: Fingerprints) -> bool:
+        paths = filter(Path.is_file, map(Path(self._directory).joinpath, record))
+        return any(
+            [version_in(at[:HEADER_BYTES]) and b"valkey-ver" in at for at in map(_head, paths)]
+        )
+
+    def _copy_permissions(self) -> None:
+        """Whoever could read the old file, such as the user of a backup script, can read the new."""
+        with suppress(OSError):  # there is none, or the file system has no permissions
+            old = self._path.stat()
+            self._unfinished.chmod(stat.S_IMODE(old.st_mode) | stat.S_IRUSR | stat.S_IWUSR)
+            if hasattr(os, "chown"):
+                os.chown(self._unfinished, -1, old.st_gid)
+                os.chown(self._unfinished, old.st_uid, -1)
+
+    def _keep_original(self) -> None:
+        path = self._path
+        for number in count(1):
+            kept = Path(f"{path}{ORIGINAL_SUFFIX}" + f"-{number}" * (number > 1))
+            if not os.path.lexists(kept):
+                break
+            if os.path.samestat(kept.lstat(), path.lstat()):  # from a save that was interrupted
+                return
+        try:
+            os.link(path, kept, follow_symlinks=False)  # so that the name is never missing
+        except (OSError, NotImplementedError):
+            os.rename(path, kept)
+        system.sync_directory(self._directory)
+        logger.info("the %s that respkv did not write is kept as %s", self.name, kept)
+
+
+def _head(path: Path) -> bytes:
+    with path.open("rb") as file:
+        return file.read(_HEAD_BYTES)
