@@ -37,9 +37,9 @@ ROWS = {
 # With their base classes. These numbers may only fall.
 FIELDS = {
     "respkv.frontend.connection.Connection": 9,
-    "respkv.replica.replica.Replica": 0,
-    "respkv.node.node.Node": 0,
-    "respkv.consensus.raft.Raft": 0,
+    "respkv.replica.replica.Replica": 71,
+    "respkv.node.node.Node": 71,
+    "respkv.consensus.raft.Raft": 54,
 }
 SANS_IO = {
     "storage",

@@ -77,7 +77,7 @@ MODULES = {
     "node/acl/": ("conditional",),
     "node/admission/": ("queue", "room_queue", "round_size", "rounds"),
     "node/clients/": (
-        *("client_socket", "internal_client", "login", "memory", "session"),
+        *("client_socket", "internal_client", "login", "memory", "pause", "session"),
         "wait",
     ),
     "node/": ("node", "script_control"),

@@ -76,7 +76,7 @@ class Gates:
         if self._needs_replies(segment):
             return session.await_replies(reasons.REPLIES)
         wait: Wait | None = None
-        if node.holds_commands:
+        if node.pauses.is_active or node.throttles_indexed:
             wait = self._await_pauses(segment) or self._await_indexing(segment)
         if wait is None and session.login.authenticated and not node.loading:
             if segment.pipeline is not None and (
@@ -125,7 +125,7 @@ class Gates:
     def _await_pauses(self, segment: Segment) -> Wait | None:
         session = self._session
         is_refused = not session.login.authenticated and self._node.users.requires_password
-        for pause in self._node.pauses:
+        for pause in self._node.pauses.all:
             for request in segment.requests() if pause.active else ():
                 if is_refused and not request.command.flags & NO_AUTH:
                     continue

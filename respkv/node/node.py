@@ -32,7 +32,7 @@ from respkv.node.clients.gaps import Gaps
 from respkv.node.clients.internal_client import InternalClient
 from respkv.node.clients.library_warnings import LibraryWarnings
 from respkv.node.clients.memory import ClientMemory
-from respkv.node.clients.pause import Pause
+from respkv.node.clients.pause import Pause, Pauses
 from respkv.node.clients.script_calls import ScriptCalls
 from respkv.node.clients.session import Session
 from respkv.node.clients.stalls import Stalls
@@ -125,7 +125,6 @@ class Node:
         self.started = self.turn_time = runtime.now_ms() / 1000
         self.loading = True
         self.guarded = True  # commands must take the checked path; see `update_guard`
-        self.holds_commands = False  # a pause is active, or `throttles_indexed`
         self.throttles_indexed = False  # writers wait for indexing to catch up
         self.run_id = run_id
         self.clients: dict[int, Session] = {}
@@ -159,12 +158,7 @@ class Node:
         self.slow_calls = SlowCommandRecorder(config, runtime.now_ms, self.command_stats)
         self.monitors = Monitors(self._monitors_changed)
         self.pause = Pause(reasons.PAUSE, loop, runtime.now_ms, self._pause_changed)
-        maintenance = partial(
-            Pause, reasons.MAINTENANCE, loop, runtime.monotonic_ms, self.update_guard
-        )
-        self.stop_pause, self.sharding_pause = maintenance(), maintenance()
-        self.transfer_pause = maintenance()
-        self.pauses = [self.stop_pause, self.sharding_pause, self.transfer_pause, self.pause]
+        self.pauses = Pauses(self.pause, loop, runtime.monotonic_ms)
         self.ready = ReadyList(loop, runtime)
         self.room = RoomQueues()
         self.stalls = Stalls(runtime, self.clients)
@@ -280,7 +274,7 @@ class Node:
             self.admission.advance()
 
     def _is_paused(self) -> bool:
-        return any([pause.active for pause in self.pauses])
+        return self.pauses.is_active
 
     def _reachable_peers(self) -> list[int]:
         return [] if self.cluster is None else self.cluster.view.reachable_peers()
@@ -369,8 +363,7 @@ class Node:
         self.clients.pop(client.id, None)
 
     def update_guard(self) -> None:
-        """Recompute `holds_commands`, and `guarded`, which turns the dispatcher's fast path off."""
-        self.holds_commands = self._is_paused() or self.throttles_indexed
+        """Recompute `guarded`, which turns the dispatcher's fast path off."""
         self.guarded = self.loading or self.users.acl_unverified or len(self.monitors) > 0
 
     def drain(self, timeout_ms: int) -> Drain:
@@ -381,7 +374,7 @@ class Node:
 
     def _pause_changed(self) -> None:
         self.environment.is_paused = self.pause.active
-        self.update_guard()
+        self.pauses.update()
         if self.memory.limit_bytes:
             self.runtime.request_end_of_turn()  # which resumes the eviction
 

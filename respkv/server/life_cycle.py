@@ -458,7 +458,7 @@ class LifeCycle:
                 self._close_listeners()
                 take_no_commands(node)
             yield from self.coordinator.leadership_transfer.before_stop(
-                lambda: DRAIN_MS if node.transfer_pause.active else 0
+                lambda: DRAIN_MS if node.pauses.transfer.active else 0
             )
             yield from redirect_clients_before_stop(node, self.coordinator.partitions.router)
         self._close_listeners()

@@ -139,7 +139,7 @@ class Sharding:
             self._end(refusal(NO_QUORUM))
             return
         self._began_ms, self._serial = runtime.monotonic_ms(), 0
-        self._node.sharding_pause.begin(self._began_ms + TIMEOUT_MS, everything=True)
+        self._node.pauses.sharding.begin(self._began_ms + TIMEOUT_MS, everything=True)
         self._poll(self._node.drain(DRAIN_MS))
 
     def _poll(self, drain: Drain) -> None:
@@ -160,6 +160,6 @@ class Sharding:
 
     def _end(self, reply: str | CommandError) -> None:
         requests, self._requests = self._requests, []
-        self._node.sharding_pause.end()
+        self._node.pauses.sharding.end()
         for answered in requests:
             answered(reply)

@@ -47,7 +47,7 @@ class WriteHold:
         if self._term:
             self._term = 0
             self._replica.resume_blocked()
-            self._node.call_soon(self._node.transfer_pause.end)  # once there is a router
+            self._node.call_soon(self._node.pauses.transfer.end)  # once there is a router
 
     def _prepare(self) -> bool:
         """Begin to hold writes if necessary, and return whether the transfer may go ahead."""
@@ -56,7 +56,7 @@ class WriteHold:
             return True  # this node has failed, and cannot answer its writes
         if self._term != raft.term:
             self._term, self._is_drained = raft.term, False
-            node.transfer_pause.begin(node.runtime.monotonic_ms() + HOLD_MS_MAX, everything=False)
+            node.pauses.transfer.begin(node.runtime.monotonic_ms() + HOLD_MS_MAX, everything=False)
             node.runtime.run_waits(self._holding(raft.term))
         return self._is_drained
 
@@ -106,7 +106,7 @@ class WriteHold:
         yield POLL_MS / 1000  # after a stall, timers run before the sockets are read
         for client in list(self._node.clients.values()):
             if (
-                self._node.transfer_pause.holds(client)
+                self._node.pauses.transfer.holds(client)
                 and client.id not in self._closed_before
                 and client.poll_closed()
             ):
@@ -116,10 +116,10 @@ class WriteHold:
         """Release all clients but those that may be polling Sentinel, and so close later."""
         node = self._node
         hosts, left_ms = node.polling_hosts(), ends_ms - node.runtime.monotonic_ms()
-        if hosts and left_ms > 0 and not node.stop_pause.active:
+        if hosts and left_ms > 0 and not node.pauses.stop.active:
             may_poll = partial(_is_unnamed_client_of, hosts)
             self._replica.resume_blocked(excepted=filter(may_poll, node.clients.values()))
-            node.transfer_pause.limit_to(may_poll)
+            node.pauses.transfer.limit_to(may_poll)
             yield left_ms / 1000
             yield from self._dropping_closed()
 
@@ -138,9 +138,9 @@ class WriteHold:
 
     def _release(self) -> None:
         self._term = 0
-        if not self._node.stop_pause.active:
+        if not self._node.pauses.stop.active:
             self._replica.resume_blocked()
-        self._node.transfer_pause.end()
+        self._node.pauses.transfer.end()
 
 
 def _is_unnamed_client_of(hosts: set[str], client: Session) -> bool:

@@ -8,7 +8,7 @@ from respkv.commands.table import Command
 from respkv.node.clients.session import Session
 from respkv.node.waiting.drain import Drain
 from respkv.node.waiting.inbox import Wait
-from respkv.node.waiting.reasons import Reason
+from respkv.node.waiting.reasons import MAINTENANCE, Reason
 from respkv.runtime.loop import Loop, Timer
 
 DRAIN_MS: Final = 10_000  # for CLIENT PAUSE to await the commands in flight,
@@ -119,3 +119,18 @@ class Pause:
             self.end()
         else:  # the clock was set back
             self._set_timer()
+
+
+class Pauses:
+    """All pauses of a node: those of its maintenance, and that of CLIENT PAUSE."""
+
+    def __init__(self, requested: Pause, loop: Loop, monotonic_ms: Callable[[], int]) -> None:
+        self.is_active = False  # any of them
+        self.stop = Pause(MAINTENANCE, loop, monotonic_ms, self.update)
+        self.sharding = Pause(MAINTENANCE, loop, monotonic_ms, self.update)  # for one commit
+        self.transfer = Pause(MAINTENANCE, loop, monotonic_ms, self.update)
+        self.all = [self.stop, self.sharding, self.transfer, requested]
+
+    def update(self) -> None:
+        """Recompute `is_active`."""
+        self.is_active = any([pause.active for pause in self.all])

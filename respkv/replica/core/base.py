@@ -83,8 +83,6 @@ class ReplicaBase(LogClient):
         self.watches_changes = False  # this node has a consumer of `LocalState.changed`
         self._evict_serial = 0
         self._evict_command: Command = internal_command(b"RESPKV.EVICT")
-        self._databases_command: Command = internal_command(b"RESPKV.DATABASES")
-        self._topology_command: Command = internal_command(b"RESPKV.REGISTER")
 
     @property
     def pending_bytes(self) -> int:
@@ -338,11 +336,11 @@ class ReplicaBase(LogClient):
 
     def log_database_count(self, count: int) -> None:
         """Log the number of databases, which holds from this entry on."""
-        self.log_internal(self._databases_command, b"%d" % count)
+        self.log_internal(internal_command(b"RESPKV.DATABASES"), b"%d" % count)
 
     def log_topology(self, version: int, document: str) -> None:
         """Log a new version of the cluster topology; only the metadata group stores one."""
-        self.log_internal(self._topology_command, b"%d" % version, document.encode())
+        self.log_internal(internal_command(b"RESPKV.REGISTER"), b"%d" % version, document.encode())
 
     def _log_deferred(self) -> None:
         """Log the deferred blocking calls, which an expiry or an eviction may serve or end."""

@@ -113,15 +113,15 @@ class RdbSaver:
         status.last_seconds, status.began = max(int(now - status.began), 0), now
         self._requests -= 1
         status.running = self._requests > 0
-        if is_last and not status.last_ok and not self._node.stop_pause.remaining()[1]:
-            self._node.stop_pause.end()  # unless a signal is stopping the node
+        if is_last and not status.last_ok and not self._node.pauses.stop.remaining()[1]:
+            self._node.pauses.stop.end()  # unless a signal is stopping the node
         if then is not None:
             then(status.last_ok)
 
     async def _pause_writes(self) -> bool:
         """A write that was acknowledged after the last save would be missing from the file."""
         node = self._node
-        node.stop_pause.begin(node.runtime.monotonic_ms() + PAUSE_MS, everything=False)
+        node.pauses.stop.begin(node.runtime.monotonic_ms() + PAUSE_MS, everything=False)
         drain = node.drain(LAST_WRITES_MS)
         for seconds in drain.waits():
             await asyncio.sleep(seconds)

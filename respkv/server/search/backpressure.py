@@ -68,5 +68,4 @@ class Backpressure:
 
     def _set(self, is_on: bool) -> None:
         self._node.throttles_indexed = is_on
-        self._node.update_guard()
         self.active_ms = self._node.runtime.monotonic_ms()

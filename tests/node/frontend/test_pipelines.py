@@ -147,11 +147,9 @@ def test_a_pipeline_is_not_divided_by_a_full_entry_or_a_full_queue(
         check_all(place.node.raw_client(), [[GET, large, INCR, large, large, INCR]] * 3)
 
 
-@pytest.mark.parametrize(
-    "name",
-)
+@everywhere
 def test_reads_see_one_state_although_a_message_precedes_a_slow_script(name: str) -> None:
-    with placed(name) as place, rivals(place, INCR):
+    with placed(name) as place, rivals(place, INCR.split()):
         check_all(place.node.raw_client(), [[GET, between, SLOW_GET] for between in MESSAGES])
 
 

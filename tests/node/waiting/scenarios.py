@@ -125,7 +125,7 @@ def unread_replies(stage, client):
 def last_save(stage, client):
     """Begin the pause as SHUTDOWN SAVE does, which itself needs a real process."""
     ends_ms = stage.machine.monotonic_ms() + round(1000 * SECONDS)
-    stage.after(0, lambda: stage.machine.node.stop_pause.begin(ends_ms, everything=False))
+    stage.after(0, lambda: stage.machine.node.pauses.stop.begin(ends_ms, everything=False))
 
 
 @scenario("client-pause", options=LATE)
