@@ -79,6 +79,7 @@ class SimulatedConnection:
         self._input: list[bytes] = []
         self._unread = 0  # chunks that have reached the socket of a paused node
         self._has_left = False
+        self._only_sent_eof = False  # so the server side still accepts writes
         self._reply_kinds: deque[int] = deque()
         self._reader = hiredis.Reader()
         self._db = 0
@@ -185,6 +186,7 @@ class SimulatedConnection:
 
     def close(self) -> None:
         """Close the server side; replies that were already written still arrive."""
+        self._only_sent_eof = False
         session, self._half_closed = self._half_closed, None
         if session is not None:
             self.node.later(0, lambda: session.connection_lost(None))
@@ -198,7 +200,7 @@ class SimulatedConnection:
 
     def is_closing(self) -> bool:
         """Return whether the connection no longer accepts writes."""
-        return not self.open
+        return not (self.open or self._only_sent_eof)
 
     def write_eof(self) -> None:
         """Close, as the client does when it reads EOF."""
@@ -224,6 +226,7 @@ class SimulatedConnection:
 
     def leave(self, gracefully: bool = False) -> None:
         """Disconnect the client: the node sees end of input if `gracefully`, otherwise a reset."""
+        self._only_sent_eof |= gracefully and self.open
         self.open, self._has_left = False, True
         session, self._session = self._session, None
         node = self.node
@@ -234,6 +237,7 @@ class SimulatedConnection:
             if gracefully and session.eof_received():
                 self._half_closed = session
             else:
+                self._only_sent_eof = False
                 session.connection_lost(None)
 
         if session is not None and node.alive and node.incarnation == self._incarnation:
