@@ -124,6 +124,7 @@ class Cluster(Machines[SimulatedNode]):
         self.end = 0  # of the run, once it has begun
         # What the workloads of `tests/simulation/features` add to a run.
         self.contexts: list[AbstractContextManager[None]] = []
+        self._entered = ExitStack()
         self.on_join: list[Callable[[SimulatedNode], None]] = []
         self.healed_checks: list[Callable[[], None]] = []  # while all nodes still run
         self.final_checks: list[Callable[[], None]] = []
@@ -201,7 +202,7 @@ class Cluster(Machines[SimulatedNode]):
         if self.is_shortened:
             seconds = min(seconds, max(SHORT_SECONDS, seconds // 2))
         self.end = seconds * SECOND
-        with ExitStack() as stack:
+        with self._entered as stack:
             for context in self.contexts:
                 stack.enter_context(context)
             self._run_until(self.end)
@@ -247,6 +248,7 @@ class Cluster(Machines[SimulatedNode]):
         self.world.count(f"seeds with appendfsync {self.nodes[1].config['appendfsync']}")
         if not self.invariants.has_forked:
             self._check_checkpoints()
+        self._entered.close()  # the checkers' own reads must not be streamed
         Limits().apply()  # the checkers' own scripts must not be interrupted
         if not self.has_lost_writes:
             self._check_histories()
