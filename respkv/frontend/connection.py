@@ -125,11 +125,14 @@ class Connection:
     def connection_lost(self, error: Exception | None) -> None:
         """Drop the output. A client that closes without reading its replies ends like this."""
         session, inbox = self.session, self._inbox
-        self._note_leaving()
         session.socket.mark_lost()
+        self._note_leaving()
         session.output.discard(session)
         self._node.end_blocking(session)
-        if inbox.state != CLOSED and inbox.has_requests and not session.is_cancelled_by_close:
+        is_writing = inbox.wait is not None and inbox.wait.reason.writes  # a drain must find it
+        if is_writing or (
+            inbox.state != CLOSED and inbox.has_requests and not session.is_cancelled_by_close
+        ):
             inbox.end_input()
         else:
             session.release()
@@ -148,7 +151,7 @@ class Connection:
         try:
             if session.has_given_up():
                 session.close_now()
-            elif inbox.runs or inbox.parser.held or not inbox.backlog.size:
+            elif inbox.runs or inbox.parser.held or inbox.parser.error or not inbox.backlog.size:
                 self._run(b"", session.arrived_ms)
             else:
                 data, arrived_ms = inbox.backlog.pop_chunk()

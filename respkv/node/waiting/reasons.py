@@ -34,7 +34,7 @@ class Reason:
         self.name = name
         self.on_close = on_close
         self.reads = reads
-        self.is_reported_blocked = is_reported_blocked  # by CLIENT LIST and INFO
+        self.is_reported_blocked = is_reported_blocked  # by CLIENT LIST
         self.writes = writes  # the command goes on writing meanwhile, so a `Drain` awaits it
         # Where it may divide a short pipeline, in the manual's words. Without this, it may begin
         # only before a segment, or at a command that is declared to divide a pipeline.

@@ -91,6 +91,7 @@ def test_commands_that_rewrite_large_strings_are_spread_over_entries(
         node = server.leader()
         for number in range(9):
             node.call(b"SET", b"%d" % number, bytes(size))
+        node.call("SAVE")  # only a value that is on disk costs a rewrite
         before = int(node.info("respkv")["applied_index"])
         calls = [[name, b"%d" % number, b"new%d" % number] for number in range(8)]
         node.pipeline(*calls, *["PING"] * 32)  # a short pipeline would stay whole
