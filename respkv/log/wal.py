@@ -227,20 +227,6 @@ class Wal:
         self._add(DROPPED_BODY.pack(DROPPED, partition))
         self._added.append((DROPPED, state, 0, 0, _NONE, 0))
 
-    def copy_forward(self, partition: int, entries: list[Entry]) -> None:
-        """Rewrite all entries after the snapshot, so that an idle partition pins no old segment.
-
-        Raises:
-            InvariantViolation: `entries` is incomplete.
-        """
-        state = self._partition(partition)
-        expected = range(state.snapshot_index + 1, state.last_index + 1)
-        if not entries or [entry.index for entry in entries] != list(expected):
-            raise InvariantViolation(
-                f"partition {partition}: copy_forward needs entries {expected}"
-            )
-        self.add_entries(partition, entries)
-
     def write(self, stage: bool = False, may_roll: bool = True) -> int:
         """Write all added records as one batch and return its LSN; the batch is not durable yet.
 

@@ -201,7 +201,6 @@ class Node:
         self._barrier_command = internal_command(b"RESPKV.USERS").with_handler(_read_nothing)
         self.script_calls = ScriptCalls(self)
         keyless = KeylessScripts(
-            loop,
             runtime,
             self.cluster_time,
             self.environment,

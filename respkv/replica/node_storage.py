@@ -33,7 +33,6 @@ class NodeStorage:
         self.is_full = False  # only the reserve is left; see `server/disk_space.py`
         self.room_bytes = AMPLE  # that writes may add to the disk until it is next measured
         self.claimed_bytes = 0  # of that room
-        self.measurements = 0
         self.checks_keys = False  # the room is not ample, or a value may be lost or unreadable
         self.may_have_lost_keys = False
         self.read_error_ticks = 0  # while positive, a write's records are read before it is logged
@@ -50,7 +49,6 @@ class NodeStorage:
     def set_room(self, room_bytes: int, claimed_bytes: int) -> None:
         """Record a measurement of the disk, which does not include `claimed_bytes` yet."""
         self.room_bytes, self.claimed_bytes = room_bytes, claimed_bytes
-        self.measurements += 1
         self.checks_keys = (
             room_bytes != AMPLE or self.may_have_lost_keys or self.read_error_ticks > 0
         )

@@ -126,7 +126,6 @@ class Prefetcher:
     """Shares a few threads among the probes, in turn. Each caller has at most one waiting."""
 
     def __init__(self, volume: Volume) -> None:
-        self.cold_reads = 0  # records
         self._volume = volume
         self._polled: list[_Request] = []  # oldest first; a poll is scheduled unless it is empty
         self._polls = 0
@@ -137,7 +136,6 @@ class Prefetcher:
 
     def read(self, probe: Probe, scheduler: Scheduler, then: Callable[[], None]) -> None:
         """Call `then` once the cold records of a probe, which has some, are in the page cache."""
-        self.cold_reads += len(probe.cold)
         request = _Request(probe, scheduler, then)
         if len(probe.cold) > COLD_PROBES_MAX:  # not all of its reads have started
             self._use_threads(request)

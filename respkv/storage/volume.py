@@ -16,7 +16,6 @@ from respkv.system import system
 RECORDS: Final = "records"
 INDEX: Final = "index"
 ATTACHMENT: Final = "value"
-KINDS: Final = (RECORDS, INDEX, ATTACHMENT)
 
 OPEN_FILES_MAX: Final = 512
 FILE_BYTES_MIN: Final = 4 << 20

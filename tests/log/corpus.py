@@ -77,7 +77,7 @@ class SealedLog:
         self._snapshot(0, 6, 1)
         wal.add_snapshot(0, 6, 1)
         self._write()
-        wal.copy_forward(1, [_entry(1, 1), _entry(1, 2)])
+        wal.add_entries(1, [_entry(1, 1), _entry(1, 2)])
         self._write()
         wal.recycle()
         for index in range(9, 13):

@@ -53,7 +53,7 @@ def write(directory: str) -> None:
         wal.add_entries(0, [entry(index, 1)])
         wal.write()
     wal.drop_partition(2)
-    wal.copy_forward(1, [Entry(1, 1, TIME_MS, b"", NOOP)])
+    wal.add_entries(1, [Entry(1, 1, TIME_MS, b"", NOOP)])
     wal.write()
     wal.roll()
     keyspace = Keyspace(DATABASES)

@@ -91,7 +91,7 @@ def scenario(disk: FaultyDisk, promises: Promises) -> None:
             promises.covered = index - 2
             recycling = wal.begin_recycle()
             if QUIET in wal.pinning():
-                wal.copy_forward(QUIET, quiet)
+                wal.add_entries(QUIET, quiet)
                 write(wal)
                 wal.recycle()
                 assert QUIET not in wal.pinning()

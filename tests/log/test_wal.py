@@ -111,7 +111,7 @@ def test_a_restarted_node_knows_which_partitions_pin_its_segments() -> None:
     wal.write()
     assert wal.roll()
     assert wal.pinning() == [1, 2, 3]
-    wal.copy_forward(1, [entry(1), entry(2)])
+    wal.add_entries(1, [entry(1), entry(2)])
     wal.drop_partition(2)
     wal.add_snapshot(3, 70, 9)
     wal.write()

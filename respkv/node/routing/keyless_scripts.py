@@ -12,7 +12,6 @@ from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.apply.transaction import DeferredReply, execute
 from respkv.replica.cluster_time import ClusterTime
 from respkv.replica.runtime import Runtime
-from respkv.runtime.loop import Loop
 from respkv.scripts.preemption import Task
 from respkv.steps import Steps
 from respkv.wire.reply import Reply
@@ -26,7 +25,6 @@ class KeylessScripts:
 
     def __init__(
         self,
-        loop: Loop,
         runtime: Runtime,
         cluster_time: ClusterTime,
         environment: NodeEnvironment,
@@ -34,7 +32,6 @@ class KeylessScripts:
         libraries: Callable[[], Libraries],
         users: Callable[[], dict[bytes, bytes]],
     ) -> None:
-        self._loop = loop
         self._runtime = runtime
         self._cluster_time = cluster_time
         self._environment = environment

@@ -51,10 +51,9 @@ def apply_entry(
     keyspace: Keyspace,
     entry: Entry,
     marks: ScriptMarks | None = None,
-    runs: list[Run] | None = None,
 ) -> None:
     """Apply one committed entry without a pause; see `EntryReplay`."""
-    EntryReplay(keyspace, entry, marks, runs, None).run()
+    EntryReplay(keyspace, entry, marks, None, None).run()
 
 
 class EntryReplay:

@@ -1,6 +1,5 @@
 """Commands that act on the node: INFO, CONFIG, COMMAND, SAVE, SHUTDOWN (as in Redis 7.0)."""
 
-import logging
 import time
 
 from respkv.acl.user import DEFAULT
@@ -51,8 +50,6 @@ from respkv.server.info import info_text, master_of, master_offset, replicas_of,
 from respkv.server.info.modules import MODULES
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
-
-logger = logging.getLogger("respkv")
 
 _ALWAYS = CONNECTION | LOADING | STALE
 
