@@ -1,7 +1,6 @@
 """`respkv feed`: turns the change feed on and off, and shows it."""
 
 import argparse
-import base64
 import json
 import os
 import sys
@@ -11,6 +10,7 @@ from contextlib import closing
 from respkv.admin.feed import NOW, OLDEST, Cursor, StreamStatus
 from respkv.admin.formatting import megabytes
 from respkv.cli.backup import common
+from respkv.http.codec.values import text_or_base64
 from respkv.keyspace.types.feed import DEFAULT_KEEP
 from respkv.migration.errors import MigrationError, shown
 from respkv.migration.feed.client import POLL_SECONDS, FeedClient
@@ -91,7 +91,7 @@ def _show_status(options: argparse.Namespace, client: FeedClient) -> None:
             f"the change feed is {state}: another command has changed it meanwhile"
         )
     described = [
-        {"name": name, **status._asdict(), "prefixes": list(map(_as_json, status.prefixes))}
+        {"name": name, **status._asdict(), "prefixes": list(map(text_or_base64, status.prefixes))}
         for name, status in streams.items()
     ]
     lines = [f"The change feed is {state}.{advice}", *map(_describe, streams, streams.values())]
@@ -119,17 +119,10 @@ def _tail(options: argparse.Namespace, client: FeedClient) -> None:
         for event in events:
             cursor.advance(event)
             if options.json:
-                more = {"key": _as_json(event.key), "cursor": str(cursor)}
+                more = {"key": text_or_base64(event.key), "cursor": str(cursor)}
                 print(json.dumps(event._asdict() | more))
             else:
                 print(event.id, f"db{event.db}", event.event, shown(event.key))
         sys.stdout.flush()
         if not events:
             time.sleep(POLL_SECONDS)
-
-
-def _as_json(key: bytes) -> str | dict[str, str]:
-    try:
-        return key.decode()
-    except UnicodeDecodeError:
-        return {"base64": base64.b64encode(key).decode()}

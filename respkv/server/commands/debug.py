@@ -23,12 +23,10 @@ from respkv.commands.table import (
     LOADING,
     NOSCRIPT,
     STALE,
-    Command,
     command,
-    lookup,
 )
 from respkv.config import parsers
-from respkv.errors import CommandError, DataDamaged, InvariantViolation, NotAnInteger
+from respkv.errors import CommandError, DataDamaged, NotAnInteger
 from respkv.frontend.client_session import ClientSession
 from respkv.frontend.dispatch import NO_REPLY
 from respkv.keyspace.cache.cache import PAGE_BYTES
@@ -42,6 +40,7 @@ from respkv.node.clients.script_calls import ScriptSession
 from respkv.node.routing.router import ClusterRouter
 from respkv.node.waiting import reasons
 from respkv.node.waiting.inbox import Wait
+from respkv.replica.core.base import internal_command
 from respkv.scripts.preemption import checkpoint
 from respkv.semantics import POPULATE_SEMANTICS
 from respkv.storage.damage import RecordDamaged, RecordLost
@@ -246,7 +245,7 @@ def _populate(session: ClientSession, argv: Argv) -> None:
             session, session.inbox.begin_wait(reasons.LONG_WRITE), populate, 0, per_entry
         )
         return
-    internal = _internal(populate[0])
+    internal = internal_command(populate[0])
     session.node.router.submit_write(session, internal, [populate], encode_command(populate))
 
 
@@ -272,14 +271,7 @@ def _populate_from(
         session.db, lambda reply: node.call_soon(lambda: applied(reply)), session.close_unknown
     )
     argv = [populate[0], b"%d" % end, *populate[2:], b"%d" % start]
-    node.replica.submit_write(client, _internal(argv[0]), [argv], encode_command(argv))
-
-
-def _internal(name: bytes) -> Command:
-    found = lookup(name)
-    if found is None:
-        raise InvariantViolation(f"{name!r} is not declared")
-    return found
+    node.replica.submit_write(client, internal_command(argv[0]), [argv], encode_command(argv))
 
 
 # --- other subcommands ------------------------------------------------------------------------
