@@ -21,7 +21,7 @@ USE_EXPORT: Final = b"ERR in cluster mode, write an RDB file with respkv export"
 
 
 async def send_rdb(session: ClientSession) -> None:
-    """Send a file with every write acknowledged so far to a suspended client, and close it."""
+    """Send a file with every write acknowledged so far to a waiting client, and close it."""
     node = session.node
     try:
         with tempfile.TemporaryFile(dir=node.config["dir"], buffering=0) as file:

@@ -50,7 +50,7 @@ class Pause:
         self._set_timer()
 
     def end(self) -> None:
-        """End the pause, and resume the held clients in order of arrival."""
+        """End the pause, and the waits of its clients in order of arrival."""
         self.active = self.is_local = self._all = False
         self._changed()
         if self._timer is not None:

@@ -61,7 +61,7 @@ class KeylessScripts:
     ) -> bool:
         """Run a script, or a transaction with scripts; return False if it has not finished yet.
 
-        In that case the client is suspended, and the commands in `following` wait too.
+        In that case the commands in `following` return to the inbox, and wait for the reply.
         `libraries` replace those of the local replicas.
         """
         runtime = self._runtime

@@ -69,7 +69,7 @@ class ProposalQueue:
     def release_part(self, serial: int, answered: list[Item]) -> None:
         """Mark the clients of a split batch's answered items as idle, unless they have others.
 
-        Input that is suspended, as behind BRPOP, resumes only if the client is idle at a reply.
+        A wait for earlier replies, as behind BRPOP, ends only if the client is idle at a reply.
         """
         parts = [batch for batch in self.sealed if batch.serial <= serial]
         waiting = {id(item.client) for part in parts for item in part.items}

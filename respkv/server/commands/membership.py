@@ -111,7 +111,7 @@ def _bootstrapped_cluster(session: ClientSession) -> ClusterCoordinator:
 def _submit_admin_request(
     session: ClientSession, argv: Argv, format_reply: Callable[[Reply], Reply] | None = None
 ) -> Any:
-    """Submit an admin request to the metadata group; suspend the client until the reply.
+    """Submit an admin request to the metadata group; return the `Wait` for its reply.
 
     `format_reply`, if given, converts a successful JSON reply.
     """

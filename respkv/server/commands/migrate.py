@@ -150,7 +150,7 @@ class MigrationTask:
             self._answer.set_exception(OutcomeUnknown())
 
     async def run(self, wait: Wait) -> None:
-        """Migrate the keys, send the reply, and resume the client."""
+        """Migrate the keys, send the reply, and end the client's wait."""
         session = self._session
         try:
             reply = await self._reply()

@@ -20,7 +20,7 @@ INTERRUPTED: Final = b"ERR the command has stopped, and may have deleted some of
 
 
 class SteppedDrop:
-    """Submits RESPKV.DROPSTEP for a suspended client until it has a reply, which `done` gets."""
+    """Submits RESPKV.DROPSTEP for a waiting client until it has a reply, which `done` gets."""
 
     def __init__(
         self,

@@ -193,7 +193,7 @@ class SearchScheduler:
         )
 
     def _stepped(self) -> None:
-        """Resume the clients that need not wait any more: first those that search."""
+        """End the waits that are no longer needed: first those of searches."""
         node, now_ms = self._node, self._node.runtime.monotonic_ms()
         for call, (waits, since_ms) in list(self._waiting.items()):
             is_ready, indexer = self._is_ready(*call), self.indexing.indexer
