@@ -15,7 +15,7 @@ FORMS = {"alone": [PAUSE], "in-multi": ["MULTI", PAUSE, "EXEC"]}
 
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize("placement", PLACEMENTS)
-def test_a_busy_counter_stands_still_during_every_pause(placement, form):
+def test_a_busy_counter_does_not_change_during_any_pause(placement, form):
     with staged(placement) as stage:
         counts = []
 

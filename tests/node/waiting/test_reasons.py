@@ -16,7 +16,7 @@ CASES = [
 PAUSE = "CLIENT PAUSE 60000 WRITE"
 
 
-class Waiter:
+class WaitingClient:
     """A client that has sent two steps around a scenario's commands, and now waits."""
 
     def __init__(self, stage, scenario):
@@ -44,11 +44,11 @@ class Waiter:
 
 
 def check_pipelines_stay_whole(stage, scenario):
-    waiter = Waiter(stage, scenario)
+    held = WaitingClient(stage, scenario)
     rivals = [node.raw_client() for node in stage.writable]
     for rival in rivals:
         rival.send_all(*STEP)
-    first, second = waiter.finish()
+    first, second = held.finish()
     steps = [first, second]
     for rival in rivals:
         with rival:
@@ -56,37 +56,37 @@ def check_pipelines_stay_whole(stage, scenario):
     for before, written, after in steps:
         assert written == after, steps
         assert written == before + 1 or scenario.reason == "client-pause", steps
-    if not (waiter.middle and waiter.may_be_divided()):
+    if not (held.middle and held.may_be_divided()):
         assert second[0] == first[-1], steps
-    assert stage.count() == waiter.before + len(steps)
+    assert stage.count() == held.before + len(steps)
 
 
 def check_a_pause_freezes_the_data(stage, scenario, *pause):
-    waiter = Waiter(stage, scenario)
+    held = WaitingClient(stage, scenario)
     stage.send_aside(INCREMENT)
     stage.run(*pause)
     frozen = stage.run(READ, "DBSIZE")
     stage.cluster.advance(2 * SECONDS)
     assert stage.run(READ, "DBSIZE") == frozen
     stage.run("CLIENT UNPAUSE")
-    waiter.finish()
+    held.finish()
     stage.cluster.advance(0.05)
-    assert stage.count() == waiter.before + 3
+    assert stage.count() == held.before + 3
 
 
 def check_a_close_follows_the_table(stage, scenario, how):
-    waiter = Waiter(stage, scenario)
-    session = server_end(waiter.client)._protocol.session
-    if waiter.reason.on_close == CANCEL or waiter.reason.is_reported_blocked:
+    held = WaitingClient(stage, scenario)
+    session = server_end(held.client)._protocol.session
+    if held.reason.on_close == CANCEL or held.reason.is_reported_blocked:
         stage.until(lambda: b" flags=b " in stage.run("CLIENT LIST")[0])
-    getattr(waiter.client.socket, how)()
+    getattr(held.client.socket, how)()
     stage.until(lambda: session.id not in stage.machine.node.clients, lambda: "the client stays")
     stage.cluster.advance(2 * SECONDS)
-    increments = {RUN: 2, CANCEL: 1, DISCARD: 0}[waiter.reason.on_close]
+    increments = {RUN: 2, CANCEL: 1, DISCARD: 0}[held.reason.on_close]
     if scenario.reason == "read-ahead" and not stage.machine.led:
         # A follower's freeze is an outage, which makes a closed client's writes late.
         increments = 0
-    assert stage.run(INCREMENT) == [waiter.before + increments + 1]
+    assert stage.run(INCREMENT) == [held.before + increments + 1]
     assert session.inbox.wait is None
     assert not session.inbox.has_requests
     info = stage.node.info("clients", "respkv")
