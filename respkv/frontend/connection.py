@@ -175,7 +175,11 @@ class Connection:
         while inbox.parser.held and inbox.wait is None and inbox.state != CLOSED:
             parsed_bytes += self._parse(b"", arrived_ms)  # the last command may have been AUTH
             self._dispatch()
-        self._count_input(parsed_bytes)
+        self._unanswered_bytes += parsed_bytes
+        if self._unanswered_bytes >= BURST_BYTES_MIN:
+            self._count_input(parsed_bytes)
+        if parsed_bytes != len(data) or session.multi.queued_bytes >= COUNTED_BYTES_MIN:
+            self._check_input()
         inbox.end_dispatch()
         runtime.current_client = None
         if inbox.parser.error is not None or inbox.is_ending:
@@ -234,7 +238,6 @@ class Connection:
 
     def _count_input(self, parsed_bytes: int) -> None:
         node, inbox, session = self._node, self._inbox, self.session
-        self._unanswered_bytes += parsed_bytes
         if parsed_bytes >= BURST_BYTES_MIN and not node.router.is_idle(session):
             node.admission.note_burst(min(parsed_bytes, CHUNK_BYTES))
         if parsed_bytes >= COUNTED_BYTES_MIN:
@@ -242,8 +245,6 @@ class Connection:
             node.client_memory.update(session)
             if node.client_memory.is_tight:
                 self._unanswered_bytes = UNANSWERED_BYTES_MAX
-        if inbox.parser.buffered_bytes or session.multi.queued_bytes >= COUNTED_BYTES_MIN:
-            self._check_input()
         if self._unanswered_bytes >= UNANSWERED_BYTES_MAX and inbox.wait is None:
             self._unanswered_bytes = 0
             if inbox.state != CLOSED and not node.router.is_idle(session):

@@ -52,6 +52,7 @@ from respkv.replica.apply.transaction import PUBLISHES, execute
 from respkv.replica.batch import time_in_pipeline
 from respkv.replica.core.late_writes import is_late_anywhere
 from respkv.replica.outages import TOO_LATE
+from respkv.replica.pipeline import COMMANDS_MAX
 from respkv.scripts.cache import is_evalsha
 from respkv.semantics import LOG_TIME_SEMANTICS
 from respkv.wire.reply import OK, Reply, is_error
@@ -102,7 +103,10 @@ class Dispatcher:
         ):
             router.expect_writes(session, written_slots(runs))
         for position, (argvs, raw) in enumerate(runs):
-            self._dispatch(TABLE.get(argvs[0][0]) if position else segment.command, argvs, raw)
+            command = (
+                segment.commands[position] if position < COMMANDS_MAX else TABLE.get(argvs[0][0])
+            )
+            self._dispatch(command, argvs, raw)
             if session.inbox.is_interrupted:
                 session.inbox.put_back_runs(runs[position + 1 :])
                 self._check_declared(segment, position)
@@ -112,8 +116,11 @@ class Dispatcher:
     def _check_declared(self, segment: Segment, position: int) -> None:
         """Report a wait that divides a short pipeline, or could, where the manual says that none does."""
         inbox, argv = self._session.inbox, segment.runs[position][0][0]
-        wait, command = inbox.wait, command_of(unwrapped(argv))
-        if wait is None or wait.reason.divides or command is None or command.flags & MAY_DIVIDE:
+        wait = inbox.wait
+        if wait is None or wait.reason.divides:
+            return
+        command = command_of(unwrapped(argv))
+        if command is None or command.flags & MAY_DIVIDE:
             return
         earlier = [command_of(argvs[0]) for argvs, _ in segment.runs[:position] if segment.is_short]
         has_begun = any([each is not None and not each.flags & CONNECTION for each in earlier])

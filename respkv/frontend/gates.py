@@ -165,14 +165,12 @@ class Gates:
         session, node, prepared = self._session, self._node, self._session.login.prepared
         if session.login.acl_state != UNKNOWN or not segment.is_short:
             return None
-        if node.has_current_acl():
-            if prepared is not None:
-                session.login.acl_state = CURRENT
-            return None
-        if prepared is None:
-            is_needed = any(
+        if prepared is None:  # its ordinary commands need no ACL
+            is_needed = (segment.has_subcommands or node.users.acl_unverified) and any(
                 [needs_acl(session, node, each.command, each.argv) for each in segment.requests()]
             )
+        elif node.has_current_acl():
+            session.login.acl_state, is_needed = CURRENT, False
         else:
             is_needed = _needs_confirmed_acl(session, prepared, segment.runs)
         return node.users.await_confirmation(session) if is_needed else None
@@ -180,7 +178,7 @@ class Gates:
     def _await_peers(self, segment: Segment) -> Wait | None:
         """Fetch unknown scripts. In a short pipeline, also get the peers' replies to broadcasts."""
         session, node = self._session, self._node
-        is_whole = segment.pipeline is not None and segment.is_short
+        is_whole = segment.pipeline is not None and segment.is_short and segment.has_subcommands
         if isinstance(node.router, ClusterRouter) or not (is_whole or segment.flags & SCRIPT):
             return None
         asked = session.details.peer_replies

@@ -138,7 +138,7 @@ def resolve_wrapped(call: Argv) -> Command:
 def record_name(session: Session, client_id: bytes) -> bytes:
     """Return the name of a client's record, which no other user's can have; empty if invalid.
 
-    A held command is dispatched again, so the id may be such a name already.
+    A command that has waited is dispatched again, so the id may be such a name already.
     """
     prefix = b"" if session.login.user_name == DEFAULT else session.login.user_name + b" "
     client_id = client_id.removeprefix(prefix)

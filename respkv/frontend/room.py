@@ -33,7 +33,7 @@ def may_lack_room(session: ClientSession, segment: Segment) -> bool:
 def _may_need_memory(session: ClientSession, segment: Segment) -> bool:
     calls = 0
     for argvs, _ in segment.runs:
-        command = command_of(argvs[0]) if calls else segment.command or command_of(argvs[0])
+        command = command_of(argvs[0])
         if command is once.ONCE and (wrapped := once.wrapped_calls(argvs)):
             command, argvs = None if once.is_mixed(argvs) else command_of(wrapped[0]), wrapped
         if command is None or not command.accepts(len(argvs[0])) or may_need_much(command, argvs):

@@ -31,6 +31,7 @@ from respkv.commands.table import (
 from respkv.errors import CommandError
 from respkv.frontend import once
 from respkv.frontend.client_session import ClientSession
+from respkv.node.waiting.inbox import NO_RUNS
 from respkv.replica.apply.transaction import PUBLISHES
 from respkv.replica.batch import database_number
 from respkv.replica.pipeline import BYTES_MAX, COMMANDS_MAX, Pipeline
@@ -39,7 +40,6 @@ from respkv.wire.run import Argv, Run, encode_command
 MAY_DIVIDE: Final = AFTER_REPLIES | DIVIDES | BLOCKING | INDEXED
 _NOT_PLAIN: Final = NOT_ORDINARY | SPECULATIVE | INTERNAL
 _ONCE: Final = once.ONCE
-_NO_RUNS: Final[list[Run]] = []
 
 
 class Request:
@@ -59,11 +59,13 @@ class Segment:
     """A connection's current segment. The object is used again, which saves an allocation."""
 
     def __init__(self, session: ClientSession) -> None:
-        self.runs = _NO_RUNS
-        self.command: Command | None = None  # of the first run, if `TABLE` has its spelling
+        self.runs = NO_RUNS
+        # Of the first runs, if `TABLE` has their spelling; the dispatcher need not look them up again.
+        self.commands: list[Command | None] = [None] * COMMANDS_MAX
         self.flags = 0  # of all its commands but MULTI and EXEC
         self.size = 0  # bytes of its requests
         self.has_exec = False
+        self.has_subcommands = False  # only if it has a `pipeline`
         self.pipeline: Pipeline | None = None  # None: it is a single command
         self._session = session
 
@@ -77,12 +79,12 @@ class Segment:
         inbox = self._session.inbox
         runs = inbox.runs
         argvs, raw = runs[0]
-        command = self.command = TABLE.get(argvs[0][0])
-        if len(runs) == 1 and len(argvs) == 1 and command is not None and _is_plain(command):
+        command = self.commands[0] = TABLE.get(argvs[0][0])
+        if len(runs) > 1 or len(argvs) > 1 or command is None or not _stands_for_itself(command):
+            self.runs = inbox.take(self._describe(runs))
+        else:
             self.flags, self.size, self.has_exec = command.flags, len(raw), False
             self.runs = inbox.take(1)
-        else:
-            self.runs = inbox.take(self._describe(runs))
 
     def cut(self, position: int) -> None:
         """Return the calls from this position on to the inbox; at least one must stay."""
@@ -101,19 +103,21 @@ class Segment:
 
     def clear(self) -> None:
         """Free the requests."""
-        self.runs, self.pipeline = _NO_RUNS, None
+        self.runs, self.pipeline = NO_RUNS, None
 
     def _describe(self, runs: list[Run]) -> int:
         """Describe the segment at the start of these runs, and return the number of its runs."""
         pipeline, transaction = Pipeline(False, 0), self._session.transaction
-        pipeline.is_plain, self.has_exec = True, False
+        pipeline.is_plain, self.has_exec, self.has_subcommands = True, False, False
         count = commands = size = flags = 0
         is_queued = transaction is not None
         writes = transaction is not None and transaction.writes  # of the current transaction
         has_message = is_last = False
         while count < len(runs) and not is_last:
             argvs, raw = runs[count]
-            command = TABLE.get(argvs[0][0]) if count else self.command
+            command = TABLE.get(argvs[0][0]) if count else self.commands[0]
+            if 0 < count < COMMANDS_MAX:
+                self.commands[count] = command
             is_write = is_read = False
             if command is not None and _is_plain(command):
                 flags |= command.flags
@@ -122,7 +126,7 @@ class Segment:
             else:
                 pipeline.is_plain = False
                 if command is None or command.subcommands:
-                    command = command_of(argvs[0])
+                    command, self.has_subcommands = command_of(argvs[0]), True
                     if len(argvs) > 1 and _has_other_subcommand(argvs):
                         argvs, raw = _split(runs, count, 1)
                 if command is None:
@@ -181,6 +185,11 @@ class Segment:
                 request.size = len(raw) if sent is argvs[0] else 0
                 requests.append(request)
         return requests
+
+
+def _stands_for_itself(command: Command) -> bool:
+    """Return whether its flags describe a command, unlike those of EXEC, a wrapper or a container."""
+    return not (command.flags & (CONNECTION | INTERNAL) or command is _ONCE or command.subcommands)
 
 
 def _is_plain(command: Command) -> bool:

@@ -4,6 +4,8 @@ from collections.abc import Callable
 from itertools import groupby
 from typing import Any, Final
 
+from mypy_extensions import mypyc_attr
+
 from respkv.commands.arguments import INT32_MAX, INT32_MIN, parse_int64
 from respkv.commands.table import INDEXED, MAY_STORE, READONLY, SCRIPT, lookup
 from respkv.errors import CommandError, InvalidDatabase
@@ -46,6 +48,7 @@ def count_commands(items: list[Item]) -> int:
     return count
 
 
+@mypyc_attr(free_list_len=1)
 class Batch:
     """Items in execution order, their payload, and the batch's `state` on its way into the log.
 

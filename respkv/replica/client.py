@@ -3,6 +3,8 @@
 from collections.abc import Callable
 from typing import Any, Final, Protocol
 
+from mypy_extensions import mypyc_attr
+
 from respkv.errors import CommandError
 from respkv.replica.pipeline import Pipeline
 from respkv.replica.principal import NODE, Principal
@@ -44,6 +46,7 @@ class SubmittedCall:
         self.cancelled_for = b""  # a reason of `BlockedCallHandle.end`; empty if not cancelled
 
 
+@mypyc_attr(free_list_len=1)
 class Item:
     """A run of one client's commands in a batch or a read round; `batch.py` has the kinds."""
 

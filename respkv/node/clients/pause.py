@@ -62,15 +62,14 @@ class Pause:
 
     def after_drain(self, drain: Drain, duration_ms: int, then: Callable[[bool], None]) -> None:
         """Count a new pause's duration from the end of a drain; `then` gets whether that is done."""
-
-        def drained(is_done: bool) -> None:
-            self._drains -= 1
-            if self.active:
-                self.begin(self._now_ms() + duration_ms * is_done, self._all)
-            then(is_done)
-
         self._drains += 1
-        drain.then(drained)
+        drain.then(partial(self._drained, duration_ms, then))
+
+    def _drained(self, duration_ms: int, then: Callable[[bool], None], is_done: bool) -> None:
+        self._drains -= 1
+        if self.active:
+            self.begin(self._now_ms() + duration_ms * is_done, self._all)
+        then(is_done)
 
     def limit_to(self, applies_to: Callable[[Session], bool]) -> None:
         """End the pause for all other clients."""

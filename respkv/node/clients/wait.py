@@ -4,9 +4,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from respkv.commands.arguments import int64_or_none
 from respkv.commands.common.blocking import UNBLOCKED
-from respkv.errors import CommandError, Unblocked
+from respkv.errors import Unblocked
 from respkv.node.clients.session import Session
 from respkv.node.waiting import reasons
 from respkv.node.waiting.inbox import Wait
@@ -18,16 +17,6 @@ Progress = Callable[[], tuple[Reply, bool]]  # returns the reply so far, and whe
 _MAY_BE_LOST: Final = (
     b"UNBLOCKED earlier writes of this connection may have been lost in a failover"
 )
-
-
-def parse_wait_timeout_ms(argument: bytes) -> int:
-    """Parse the timeout of WAIT or WAITAOF; raise CommandError if it is invalid."""
-    timeout_ms = int64_or_none(argument)
-    if timeout_ms is None:
-        raise CommandError(b"ERR timeout is not an integer or out of range")
-    if timeout_ms < 0:
-        raise CommandError(b"ERR timeout is negative")
-    return timeout_ms
 
 
 class _WaitCall:

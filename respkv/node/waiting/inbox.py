@@ -31,6 +31,7 @@ WAITING: Final = 2
 READY: Final = 3
 CLOSED: Final = 4
 
+NO_RUNS: Final[list[Run]] = []  # shared, and never changed
 PARSED_COMMAND_BYTES: Final = 200  # of memory, besides its RESP form
 
 
@@ -68,7 +69,7 @@ class Inbox:
 
     def __init__(self, ready: "ReadyList") -> None:
         self.state = IDLE
-        self.runs: list[Run] = []
+        self.runs = NO_RUNS
         self.parser = RequestParser(0)
         self.backlog = QueryBuffer()
         self.wait: Wait | None = None  # it stays here after its end, until the requests run again
@@ -114,7 +115,7 @@ class Inbox:
         runs = self.runs
         self.returned_runs, self.is_interrupted = 0, False
         if count == len(runs):
-            self.runs = []
+            self.runs = NO_RUNS
             return runs
         taken = runs[:count]
         del runs[:count]
@@ -128,7 +129,7 @@ class Inbox:
     def put_back_runs(self, runs: list[Run]) -> None:
         """Like `put_back`, for whole runs."""
         if runs and self.state != CLOSED:
-            self.runs[self.returned_runs : self.returned_runs] = runs
+            self._insert(self.returned_runs, runs)
             self.returned_runs += len(runs)
 
     def interrupt(self) -> None:
@@ -137,7 +138,12 @@ class Inbox:
 
     def put_first(self, runs: list[Run]) -> None:
         """Return the end of a segment that has not begun."""
-        self.runs[:0] = runs
+        self._insert(0, runs)
+
+    def _insert(self, position: int, runs: list[Run]) -> None:
+        if self.runs is NO_RUNS:
+            self.runs = []
+        self.runs[position:position] = runs
 
     # --- waiting -----------------------------------------------------------------------------
 

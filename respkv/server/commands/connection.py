@@ -5,6 +5,7 @@ from typing import Final
 from respkv import REDIS_VERSION
 from respkv.acl.user import DEFAULT
 from respkv.commands.arguments import parse_int64
+from respkv.commands.common.blocking import parse_timeout_ms
 from respkv.commands.table import (
     AFTER_REPLIES,
     ALLOW_BUSY,
@@ -31,7 +32,6 @@ from respkv.errors import (
 )
 from respkv.frontend.client_session import ClientSession
 from respkv.node.clients.client_info import checked_name
-from respkv.node.clients.wait import parse_wait_timeout_ms
 from respkv.replica.batch import database_number
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv
@@ -203,4 +203,4 @@ def wait(session: ClientSession, argv: Argv) -> Reply:
 
 
 def _wait_arguments(argv: Argv) -> tuple[int, int]:
-    return parse_int64(argv[1]), parse_wait_timeout_ms(argv[2])
+    return parse_int64(argv[1]), parse_timeout_ms(argv[2])
