@@ -80,7 +80,7 @@ class Segment:
         runs = inbox.runs
         argvs, raw = runs[0]
         command = self.commands[0] = TABLE.get(argvs[0][0])
-        if len(runs) > 1 or len(argvs) > 1 or command is None or not _stands_for_itself(command):
+        if len(runs) > 1 or len(argvs) > 1 or command is None or not _has_own_flags(command):
             self.runs = inbox.take(self._describe(runs))
         else:
             self.flags, self.size, self.has_exec = command.flags, len(raw), False
@@ -187,7 +187,7 @@ class Segment:
         return requests
 
 
-def _stands_for_itself(command: Command) -> bool:
+def _has_own_flags(command: Command) -> bool:
     """Return whether its flags describe a command, unlike those of EXEC, a wrapper or a container."""
     return not (command.flags & (CONNECTION | INTERNAL) or command is _ONCE or command.subcommands)
 
