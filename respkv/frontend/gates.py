@@ -78,7 +78,7 @@ class Gates:
         wait: Wait | None = None
         if node.pauses.is_active or node.throttles_indexed:
             wait = self._await_pauses(segment) or self._await_indexing(segment)
-        if wait is None and session.login.authenticated and not node.loading:
+        if wait is None and not (self._must_log_in() or node.loading):
             if segment.pipeline is not None and (
                 session.permissions is not None or flags & CONNECTION
             ):
@@ -95,9 +95,12 @@ class Gates:
     def begin_input(self, is_idle: bool) -> None:
         """Start anew, for a chunk of input that has just been parsed."""
         session = self._session
-        self._stage = PARSED if session.login.authenticated else PREPARED
+        self._stage = PREPARED if self._must_log_in() else PARSED
         self._may_pile_up = not is_idle
         session.details.peer_replies = None
+
+    def _must_log_in(self) -> bool:
+        return not self._session.login.authenticated and self._node.users.requires_password
 
     def _await_records(self) -> Wait | None:
         session = self._session
@@ -124,10 +127,9 @@ class Gates:
 
     def _await_pauses(self, segment: Segment) -> Wait | None:
         session = self._session
-        is_refused = not session.login.authenticated and self._node.users.requires_password
         for pause in self._node.pauses.all:
             for request in segment.requests() if pause.active else ():
-                if is_refused and not request.command.flags & NO_AUTH:
+                if self._must_log_in() and not request.command.flags & NO_AUTH:
                     continue
                 if pause.applies(session, request.command, self._writes(request)):
                     if not request.position or (segment.is_short and not pause.reason.divides):
