@@ -1,7 +1,7 @@
 """Replicated mode: has the leader publish the messages of a follower's batch, in log order.
 
 Each node applies its own batches at its own pace. If it published their messages then, those of
-different nodes would reach the leader in any order. `node/DESIGN.md` has the rules.
+different nodes would reach the leader in any order. `pubsub/DESIGN.md` has the rules.
 """
 
 from typing import Final
