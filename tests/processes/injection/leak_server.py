@@ -12,13 +12,13 @@ import sys
 import respkv.server.commands  # noqa: F401 - declares LOLWUT
 from respkv.cli.server import server
 from respkv.commands.table import Argv, lookup
-from respkv.frontend.connection import Connection
+from respkv.frontend.client_session import ClientSession
 
 
-def count_closed(session: Connection, argv: Argv) -> int:
+def count_closed(session: ClientSession, argv: Argv) -> int:
     gc.unfreeze()
     clients = session.node.clients
-    return sum(type(each) is Connection and each.id not in clients for each in gc.get_objects())
+    return sum(type(each) is ClientSession and each.id not in clients for each in gc.get_objects())
 
 
 def main(arguments: list[str]) -> int:
