@@ -56,7 +56,8 @@ def client_kill(session: ClientSession, argv: Argv) -> Reply:
 
 def _close(client: Session, caller: ClientSession) -> None:
     if client is caller:
-        client.node.call_soon(client.quit)  # after its own reply
+        caller.stop_requests()
+        caller.node.call_soon(caller.quit)  # after its own reply
     else:
         node = caller.node
         node.close_soon(client)
