@@ -27,7 +27,7 @@ PAUSE_MS: Final = 3_600_000  # longer than any shutdown
 
 def take_no_commands(node: Node) -> None:
     """Hold every further command until the process ends."""
-    node.pauses.stop.begin(node.runtime.monotonic_ms() + PAUSE_MS, everything=True)
+    node.pauses.stop.begin(PAUSE_MS, everything=True)
 
 
 class ClosingClients:

@@ -157,7 +157,7 @@ class Node:
         self.environment = NodeEnvironment(self.command_stats, self)
         self.slow_calls = SlowCommandRecorder(config, runtime.now_ms, self.command_stats)
         self.monitors = Monitors(self._monitors_changed)
-        self.pause = Pause(reasons.PAUSE, loop, runtime.now_ms, self._pause_changed)
+        self.pause = Pause(reasons.PAUSE, loop, runtime.monotonic_ms, self._pause_changed)
         self.pauses = Pauses(self.pause, loop, runtime.monotonic_ms)
         self.ready = ReadyList(loop, runtime)
         self.room = RoomQueues()

@@ -139,7 +139,7 @@ class Sharding:
             self._end(refusal(NO_QUORUM))
             return
         self._began_ms, self._serial = runtime.monotonic_ms(), 0
-        self._node.pauses.sharding.begin(self._began_ms + TIMEOUT_MS, everything=True)
+        self._node.pauses.sharding.begin(TIMEOUT_MS, everything=True)
         self._poll(self._node.drain(DRAIN_MS))
 
     def _poll(self, drain: Drain) -> None:

@@ -212,7 +212,11 @@ class Broadcaster:
 
         def kill_locally(replies: dict[int, Reply]) -> None:
             """Run CLIENT KILL locally last, because it may close the calling client."""
-            answer([execute(command.handler, client, argv), *replies.values()])
+            is_awaited = wait.is_pending
+            merged = _merge_client_kill([execute(command.handler, client, argv), *replies.values()])
+            if is_awaited:
+                self._node.router.answer(client, merged)
+                wait.end()
 
         self._notify_silent(command, argv)
         if command.name == b"CLIENT|PAUSE":
@@ -371,6 +375,6 @@ class Broadcaster:
             self._pause_changed_ms = changed_ms
             pause = self._node.pause
             if left_ms:
-                pause.begin(self._node.runtime.now_ms() + left_ms, everything == 1)
+                pause.begin(left_ms, everything == 1)
             elif pause.active and not pause.is_local:
                 pause.end()

@@ -56,7 +56,7 @@ class WriteHold:
             return True  # this node has failed, and cannot answer its writes
         if self._term != raft.term:
             self._term, self._is_drained = raft.term, False
-            node.pauses.transfer.begin(node.runtime.monotonic_ms() + HOLD_MS_MAX, everything=False)
+            node.pauses.transfer.begin(HOLD_MS_MAX, everything=False)
             node.runtime.run_waits(self._holding(raft.term))
         return self._is_drained
 

@@ -40,8 +40,9 @@ class Pause:
     def __len__(self) -> int:
         return len(self._waiting)
 
-    def begin(self, ends_ms: int, everything: bool) -> None:
-        """Pause writes, or with `everything` all commands, until `now_ms` reaches `ends_ms`."""
+    def begin(self, duration_ms: int, everything: bool) -> None:
+        """Pause writes, or with `everything` all commands. The wall clock has no effect on it."""
+        ends_ms = self._now_ms() + duration_ms
         self._ends_ms = max(self._ends_ms, ends_ms) if self.active else ends_ms
         self._all = everything or (self.active and self._all)
         self._applies_to = None
@@ -68,7 +69,7 @@ class Pause:
     def _drained(self, duration_ms: int, then: Callable[[bool], None], is_done: bool) -> None:
         self._drains -= 1
         if self.active:
-            self.begin(self._now_ms() + duration_ms * is_done, self._all)
+            self.begin(duration_ms * is_done, self._all)
         then(is_done)
 
     def limit_to(self, applies_to: Callable[[Session], bool]) -> None:
@@ -116,7 +117,7 @@ class Pause:
             return
         if self._now_ms() >= self._ends_ms:
             self.end()
-        else:  # the clock was set back
+        else:  # a timer may fire slightly early
             self._set_timer()
 
 

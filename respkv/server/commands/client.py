@@ -132,7 +132,7 @@ def _begin_pause(session: ClientSession, argv: Argv) -> int:
     if mode not in (b"ALL", b"WRITE"):
         raise CommandError(b"ERR CLIENT PAUSE mode must be WRITE or ALL")
     wait_ms = parse_timeout_ms(argv[2])
-    session.node.pause.begin(session.node.runtime.now_ms() + wait_ms, mode == b"ALL")
+    session.node.pause.begin(wait_ms, mode == b"ALL")
     return wait_ms
 
 
@@ -171,7 +171,7 @@ def client_pause(session: ClientSession, argv: Argv) -> Reply:
 @command(name="CLIENT|UNPAUSE", arity=2, flags=_ALWAYS | ADMIN, group="connection")
 def client_unpause(session: ClientSession, argv: Argv) -> Reply:
     """End a CLIENT PAUSE WRITE; a pause of ALL suspends this command too."""
-    session.node.call_soon(session.node.pause.end)
+    session.node.pause.end()
     return OK
 
 

@@ -121,7 +121,7 @@ class RdbSaver:
     async def _pause_writes(self) -> bool:
         """A write that was acknowledged after the last save would be missing from the file."""
         node = self._node
-        node.pauses.stop.begin(node.runtime.monotonic_ms() + PAUSE_MS, everything=False)
+        node.pauses.stop.begin(PAUSE_MS, everything=False)
         drain = node.drain(LAST_WRITES_MS)
         for seconds in drain.waits():
             await asyncio.sleep(seconds)

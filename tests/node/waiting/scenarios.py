@@ -124,8 +124,8 @@ def unread_replies(stage, client):
 @scenario("maintenance")
 def last_save(stage, client):
     """Begin the pause as SHUTDOWN SAVE does, which itself needs a real process."""
-    ends_ms = stage.machine.monotonic_ms() + round(1000 * SECONDS)
-    stage.after(0, lambda: stage.machine.node.pauses.stop.begin(ends_ms, everything=False))
+    pause_ms = round(1000 * SECONDS)
+    stage.after(0, lambda: stage.machine.node.pauses.stop.begin(pause_ms, everything=False))
 
 
 @scenario("client-pause", options=LATE)

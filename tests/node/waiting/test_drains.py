@@ -84,3 +84,25 @@ def test_the_last_save_has_every_acknowledged_write_of_clients_that_wait_for_roo
         assert server.process.wait(WAIT_TIMEOUT_SECONDS) == 0
     saved = (tmp_path / "dump.rdb").read_bytes()
     assert [key for key in acknowledged if key.encode() not in saved] == []
+
+
+@pytest.mark.parametrize("placement", PLACEMENTS)
+def test_unpause_does_not_end_the_pause_behind_it(placement):
+    with staged(placement) as stage:
+        stage.run("CLIENT UNPAUSE", PAUSE)
+        stage.send_aside(INCREMENT)
+        stage.cluster.advance(0.5)
+        assert stage.count() == 0
+        stage.run("CLIENT UNPAUSE")
+
+
+@pytest.mark.parametrize("jump_ms", [-60_000, 60_000])
+def test_a_jump_of_the_clock_does_not_change_the_length_of_a_pause(jump_ms):
+    with staged("standalone") as stage:
+        stage.run("CLIENT PAUSE 1000 WRITE")
+        stage.machine.skew_ms += jump_ms
+        stage.send_aside(INCREMENT)
+        stage.cluster.advance(0.8)
+        assert stage.count() == 0
+        stage.cluster.advance(0.4)
+        assert stage.count() == 1

@@ -1,8 +1,8 @@
 """An operator pauses writes. From the reply to the end of the pause, the data must not change.
 
-The operator reads the counter of `pipelines.py` twice. A pause is kept in memory and ends by the
-wall clock, so a restart or a jump of a clock voids the comparison. In cluster mode a pause covers
-one node, so a new leader of the counter's partition voids it too.
+The operator reads the counter of `pipelines.py` twice. A pause is kept in memory, so a restart
+voids the comparison. In cluster mode a pause covers one node, so a new leader of the counter's
+partition voids it too.
 """
 
 from typing import Any
@@ -50,7 +50,7 @@ class Pauses:
 
     def _circumstances(self) -> object:
         cluster = self._cluster
-        nodes = [(node.incarnation, node.booted, node.skew_ms) for node in cluster.nodes.values()]
+        nodes = [(node.incarnation, node.booted) for node in cluster.nodes.values()]
         if cluster.starts_replicated and not cluster.with_splits:
             return nodes
         partition = cluster.partition_of(KEY)
