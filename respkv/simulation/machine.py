@@ -376,9 +376,9 @@ class Machine(Host):
         network, recipient = self._others.network, self._others.machine_of[number]
         if len(messages) > 1 and self.world.happens(network.splitting):
             for one in messages:  # as if the connection broke between two messages
-                network.send(Frame(self.id, recipient, [one]))
+                network.send(Frame(self.id, recipient, [one], self.incarnation))
         else:
-            network.send(Frame(self.id, recipient, messages))
+            network.send(Frame(self.id, recipient, messages, self.incarnation))
 
     # --- turns -------------------------------------------------------------------------------
 

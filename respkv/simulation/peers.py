@@ -14,11 +14,16 @@ class Frame:
     Messages are addressed by member number, and frames by machine number.
     """
 
-    __slots__ = ("messages", "recipient", "sender")
+    __slots__ = ("incarnation", "messages", "recipient", "sender")
 
     def __init__(
-        self, sender: int, recipient: int, messages: list[tuple[int, PeerMessage]]
+        self,
+        sender: int,
+        recipient: int,
+        messages: list[tuple[int, PeerMessage]],
+        incarnation: int = 0,
     ) -> None:
+        self.incarnation = incarnation  # of the sender; 0: not recorded
         self.sender = sender
         self.recipient = recipient
         self.messages = messages
