@@ -98,6 +98,7 @@ class Engine:
             else:
                 reply = integer(result)
             if state.read_bytes > LARGE_BYTES and keyspace.node.memory_room is not None:
+                state.has_grown = True  # its garbage would take the room of later commands
                 reply = _within_memory(keyspace, reply)
         except Refused as refusal:
             reply = refusal.without_frames()

@@ -77,7 +77,7 @@ class LuaState:
         )
         self.resp = 2
         self.read_bytes = 0  # of the strings and long replies that the script has received
-        self.has_grown = False  # holds more than `IDLE_MAX`, and needs garbage collection
+        self.has_grown = False  # needs garbage collection, as when it exceeds `IDLE_MAX`
         # The exception that aborted the script, unless it is the script's own error.
         self.failure: BaseException | None = None
         self._functions: dict[bytes | tuple[bytes, bytes], Any] = {}  # by `Program.key`

@@ -102,3 +102,11 @@ def test_commands_on_a_backlog_fit_or_are_refused(tmp_path, kind):
         server.start()
         assert client.exists("all")
         assert server.peak_mebibytes() < LIMIT
+
+
+def test_a_script_frees_what_it_has_read(tmp_path):
+    with Limited(tmp_path / "data", LIMIT) as server:
+        fill(server.client, "list")
+        for _ in range(3):
+            assert len(server.client.execute_command(*f"{LUA} LRANGE all 0 199".split())) == 200
+            assert server.client.info("memory")["used_memory_lua"] < 1 << 20
