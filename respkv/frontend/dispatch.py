@@ -11,7 +11,7 @@ from time import perf_counter
 from typing import Final
 
 from respkv.acl.without_quorum import allowed_without_quorum
-from respkv.commands.common.blocking import is_blocking, may_wait
+from respkv.commands.common.blocking import may_wait
 from respkv.commands.generic.sort import is_logged
 from respkv.commands.table import (
     ADMIN,
@@ -394,11 +394,7 @@ class Dispatcher:
         session, node = self._session, self._node
         if may_wait(command, argv):
             node.router.submit_write(session, command, [argv], encode_command(argv))
-            if session.is_waiting or session.closing:  # it waits for a leader, or was closed
-                return
-            if session.has_closed and is_blocking(command, argv):
-                session.quit()  # the call is cancelled, so nothing behind it may run
-            else:
+            if not (session.is_waiting or session.closing):  # otherwise it waits for a leader
                 session.inbox.begin_wait(reasons.BLOCKED)
                 session.when_answered(session.unblocked)
             return

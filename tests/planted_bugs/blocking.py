@@ -96,7 +96,7 @@ BUGS = [
     PlantedBug(
         "held blocking call counts as answered",
         "frontend/dispatch.py",
-        [("if session.is_waiting or session.closing:", "if False:")],
+        [("if not (session.is_waiting or session.closing):", "if True:")],
         share="waiting",
     ),
     PlantedBug(

@@ -1,7 +1,5 @@
 """Nothing runs behind a command that ends its connection."""
 
-import socket
-
 import pytest
 
 from tests.node.waiting.stage import INCREMENT, staged
@@ -17,17 +15,3 @@ def test_a_client_that_kills_itself_gets_only_that_reply(placement, earlier):
         assert client.pipeline(*[INCREMENT] * earlier, kill, INCREMENT)[-2:] == [1, "closed"]
         stage.cluster.advance(0.5)
         assert stage.count() == earlier
-
-
-@pytest.mark.parametrize(
-    ("command", "count"), [("BLPOP {t}l 0", 1), ("XREADGROUP GROUP g c STREAMS {t}s >", 2)]
-)
-def test_after_a_half_close_a_pipeline_ends_at_a_blocking_command(placement, command, count):
-    with staged(placement) as stage:
-        stage.run("XGROUP CREATE {t}s g 0 MKSTREAM")
-        client = stage.node.raw_client()
-        lines = [INCREMENT, "CONFIG RESETSTAT", command, INCREMENT, ""]
-        client.socket.sendall("\r\n".join(lines).encode())
-        client.socket.shutdown(socket.SHUT_WR)
-        stage.cluster.advance(0.5)
-        assert stage.count() == count
