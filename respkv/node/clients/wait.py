@@ -43,7 +43,7 @@ class ReplicationWaits:
         self.count_acks = count_acks
         self._answer_now = answer
         self._calls: dict[Session, _WaitCall] = {}
-        # The clients whose writes may be lost. Once one is told, it has its indexes of that moment.
+        # The clients whose writes may be lost, each with its indexes when it got the error.
         self._doubted: dict[Session, dict[int, int]] = {}
 
     def __len__(self) -> int:
@@ -61,7 +61,7 @@ class ReplicationWaits:
     def report_doubt(self, client: Session) -> bool:
         """Return whether to tell the client that its writes may be lost.
 
-        That ends with its first write after it was told. So neither a later write nor a repeated
+        That ends with its first write after the error. So neither a later write nor a repeated
         WAIT hides a loss, and a pooled connection becomes usable again.
         """
         reported = self._doubted.pop(client, None)
