@@ -16,6 +16,8 @@ BUS_PORT_OFFSET: Final = 10_000
 PORT_MAX: Final = 65_535
 CHILD_FIRST_TERM: Final = 1  # of its first election
 
+Rows = list[tuple[int, int, tuple[int, ...]]]  # first slot, last slot, (master, *replicas)
+
 
 class NodeInfo:
     """A node's id, announced addresses and liveness; `host` is empty if it announces none."""
@@ -244,7 +246,7 @@ class ClusterView:
             return self.shown
         return [self.fixed_reporter(partition, by) for partition, by in enumerate(self.voters)]
 
-    def shown_ranges(self, followers: bool) -> list[tuple[int, int, tuple[int, ...]]]:
+    def shown_ranges(self, followers: bool) -> Rows:
         """Return the rows of CLUSTER SLOTS: (first slot, last slot, (master, *replicas)).
 
         Clients keep one role for each address: the first they see, or that of a master. So a master
@@ -255,6 +257,8 @@ class ClusterView:
         learn to include it in commands that cover all keys.
         """
         ranges = self.ranges_with_followers(followers)
+        if not followers:
+            ranges = self._with_few_replicas(ranges)
         reporters = self._key_reporters()
         alone: dict[int, int] = {}
         for number in sorted({*reporters, *self.shown} & set(self.nodes)):
@@ -263,9 +267,7 @@ class ClusterView:
                 alone[self.layout.slots[partition][-1]] = number
             elif followers:
                 alone[self.layout.slots[self.shown.index(number)][0]] = number
-        rows: list[tuple[int, int, tuple[int, ...]]] = [
-            (slot, slot, (number,)) for slot, number in alone.items()
-        ]
+        rows: Rows = [(slot, slot, (number,)) for slot, number in alone.items()]
         for first, last, by in ranges:
             for slot in sorted(slot for slot in alone if first <= slot <= last):
                 if first < slot:
@@ -275,7 +277,25 @@ class ClusterView:
                 rows.append((first, last, by))
         return rows
 
-    def ranges_with_followers(self, all_: bool) -> list[tuple[int, int, tuple[int, ...]]]:
+    def _with_few_replicas(self, ranges: Rows) -> Rows:
+        """List each replica for one slot only, where its master leads several partitions.
+
+        redis-py takes a MOVED to a listed replica for a failover. It then omits the old master from
+        SCAN, KEYS and DBSIZE, although that still leads other partitions.
+        """
+        rows: Rows = []
+        listed: set[int] = set()
+        for first, last, by in ranges:
+            if len(by) > 1 and self.shown.count(by[0]) > 1:
+                if not listed.issuperset(by[1:]):
+                    listed.update(by)
+                    rows.append((first, first, by))
+                    first += 1
+                by = by[:1]
+            rows.append((first, last, by))
+        return rows
+
+    def ranges_with_followers(self, all_: bool) -> Rows:
         """Return (first slot, last slot, leader and the followers that are up), as `ranges` does.
 
         Neighbouring partitions with one leader stay separate if their followers differ. Without
@@ -296,9 +316,9 @@ class ClusterView:
             served_by.append((leader, *followers) if leader in nodes else ())
         return self._merged(served_by)
 
-    def _merged(self, served_by: list[tuple[int, ...]]) -> list[tuple[int, int, tuple[int, ...]]]:
+    def _merged(self, served_by: list[tuple[int, ...]]) -> Rows:
         """Merge adjacent partitions that the same nodes serve into slot ranges."""
-        ranges: list[tuple[int, int, tuple[int, ...]]] = []
+        ranges: Rows = []
         for partition in self.layout.in_slot_order:
             by, slots = served_by[partition], self.layout.slots[partition]
             first, last = slots[0], slots[-1]

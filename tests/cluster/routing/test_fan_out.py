@@ -196,6 +196,21 @@ def test_redis_py_finds_all_keys_with_a_map_that_lacks_a_master(filled: Simulate
     client.close()
 
 
+def test_redis_py_finds_all_keys_after_a_redirect_to_a_returned_master(filled):
+    returning = filled.nodes[0]
+    key = next(key for key in KEYS if leads(returning, key))
+    returning.kill()
+    filled.wait_ready()
+    other = next(node for node in filled.running() if leads(node, key))
+    returning.launch()
+    wait_until(lambda: str(returning.port) in str(other.call("CLUSTER", "SLOTS")))
+    with closing(other.redis_cluster()) as client:
+        assert len(client.get_replicas()) == 1
+        filled.wait_settled()
+        assert client.get(key) == b"v"
+        assert set(client.scan_iter(count=50)) == set(KEYS)
+
+
 def test_redis_py_mistakes_no_master_for_a_replica(filled: SimulatedCluster) -> None:
     """With cluster-announce-replicas, each node also appears as a replica in CLUSTER SLOTS."""
     for node in filled.nodes:

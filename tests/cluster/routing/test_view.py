@@ -76,10 +76,10 @@ def test_at_semantics_6_a_node_that_is_back_and_leads_nothing_is_a_master_of_one
     view.set_leader(0, 1, 1)
     view.set_leader(1, 1, 1)
     assert view.shown_ranges(followers=False) == [
-        (16383, 16383, (2,)), (0, 16382, (1, 3)),
+        (16383, 16383, (2,)), (0, 0, (1, 3)), (1, 16382, (1,)),
     ]  # fmt: skip
     view.nodes[2].up = False
-    assert view.shown_ranges(followers=False) == [(0, 16383, (1, 3))]
+    assert view.shown_ranges(followers=False) == [(0, 0, (1, 3)), (1, 16383, (1,))]
 
 
 def test_at_semantics_6_the_node_that_reports_keys_does_not_depend_on_the_leader() -> None:
