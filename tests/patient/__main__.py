@@ -72,7 +72,7 @@ def run_strained(name: str, servers: Servers, speed: float, expected: Expected) 
         assert digest(result) == expected.result, "the replies differ from Valkey's"
         wait_until(
             lambda: not difference(site, expected.data),
-            lambda: difference(site, expected.data),
+            lambda: f"{difference(site, expected.data)}; {site.pipeline(['INFO', 'errorstats'])}",
             ARRIVAL_SECONDS,
         )
     except (AssertionError, OSError) as error:
