@@ -215,7 +215,9 @@ class Node:
         self.admission = AdmissionQueue(
             runtime, self.replicas, self.memory, self.command_stats, self.ready, self._is_paused
         )
-        self.connection_growth = ConnectionGrowth(runtime, self.admission, self.stalls)
+        self.connection_growth = ConnectionGrowth(
+            runtime, self.admission, self.stalls, self.replicas
+        )
         runtime.on_behind, runtime.check_stall = self.admission.note_behind, self.check_stall
         self.backups = BackupService(config, runtime, self.replicas, self.snapshot_managers)
         self.checkpoints = CheckpointScheduler(config, runtime, self.snapshot_managers)
@@ -268,6 +270,7 @@ class Node:
                 self.admission.activate()
         if self.room.queues:
             self.room.advance(False)
+            self.ready.run()
         self.admission.burst_bytes = 0
         if self.admission.is_active:
             self.admission.advance()
