@@ -33,6 +33,14 @@ def drop_frames(error: _Error) -> _Error:
     return error
 
 
+def copy_of(error: _Error) -> _Error:
+    """Copy an error that a variable holds, to raise it: its own traceback would form a cycle."""
+    copy = type(error).__new__(type(error), *error.args)
+    copy.args = error.args
+    copy.__dict__.update(error.__dict__)
+    return copy
+
+
 class CommandError(Exception):
     """An error reply, identical on every replica; `text` is the error line without its '-'."""
 

@@ -68,5 +68,20 @@ def failure_of(call: Callable[[], None]) -> OSError | None:
     try:
         call()
     except OSError as error:
-        return error
+        return error.with_traceback(None)  # its frames refer to whoever keeps it
     return None
+
+
+class Finalizer:
+    """Calls a function when it is freed. A compiled generator that is dropped runs no `finally`."""
+
+    def __init__(self, call: Callable[[], object]) -> None:
+        self._call: Callable[[], object] | None = call
+
+    def cancel(self) -> None:
+        """Do not call the function."""
+        self._call = None
+
+    def __del__(self) -> None:
+        if self._call is not None:
+            self._call()

@@ -46,6 +46,7 @@ GROUPS = {
         "patient": "tests.patient.__main__",
         "backlog": "tests.storage.backlog",
         "soak": "tests.processes.soak",
+        "ageing": "tests.ageing.run",
         "backup-moments": "tests.backup.moments",
         "migration-rounds": "tests.migration.rounds",
         "first-start-rounds": "tests.migration.first_start_rounds",

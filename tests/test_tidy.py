@@ -76,6 +76,7 @@ STANDARD_TERMS = {
 RETIRED = re.compile(f"(?:^|_)({'|'.join(STANDARD_TERMS)})(?:_|$)")
 # Released keywords, names in the OpenAPI document, and a method of files.
 NOT_RENAMED = {"one_server", "troubles", "Duty", "duty", "change_duty", "Verb", "verb", "tell"}
+NOT_RENAMED |= {"garbage"}  # of the module gc
 
 
 def modules() -> list[Path]:

@@ -24,7 +24,7 @@ from respkv.commands.table import (
     lookup,
     resolve_logged,
 )
-from respkv.errors import CommandError, CrossSlot, Discarded
+from respkv.errors import CommandError, CrossSlot, Discarded, copy_of
 from respkv.frontend import held_messages
 from respkv.frontend.buffers.name_sizes import NameSizes
 from respkv.frontend.loading import run_without_data
@@ -245,7 +245,7 @@ class Multi:
         if node.runtime.may_be_busy and not command.flags & ALLOW_BUSY and router.is_idle(session):
             error = node.script_control.busy_error()
             if error is not None and router.is_busy_for(command, argv):
-                raise error
+                raise copy_of(error)
         return False
 
     def execute(self, session: Session, argv: Argv) -> None:
@@ -478,4 +478,4 @@ def _last_db(transaction: Transaction, db: int, databases: int) -> int:
 
 
 def _refuse(error: CommandError, _: Session, argv: Argv) -> Reply:
-    raise error
+    raise copy_of(error)

@@ -163,17 +163,20 @@ class Opening:
         self.checkpoint = checkpoint  # the records of its first batch
         self.path = join(directory, segment_name(header.number))
         self.file: File
-        self.calls: list[Callable[[], None]] = []
+        self._has_spare = self._zeroes = False
         self._fs = fs
         self._directory = directory
 
     def plan(self, spares: Spares, segment_bytes: int) -> None:
-        """Take a spare if one fits, and set `calls`."""
-        if self.header.size == segment_bytes and spares.take(self.path):
-            self.calls = [self._write_header, self._sync_directory]
-        else:
-            # A large batch is about to fill a larger segment, so zeroing is unnecessary.
-            self.calls = [lambda: self._create(zeroes=self.header.size <= segment_bytes)]
+        """Take a spare if one fits, which decides the `calls`."""
+        self._has_spare = self.header.size == segment_bytes and spares.take(self.path)
+        # A large batch is about to fill a larger segment, so zeroing is unnecessary.
+        self._zeroes = self.header.size <= segment_bytes
+
+    @property
+    def calls(self) -> list[Callable[[], None]]:
+        """The work that waits for the disk."""
+        return [self._write_header, self._sync_directory] if self._has_spare else [self._create]
 
     def _write_header(self) -> None:
         self.file = self._fs.open_log(self.path)
@@ -187,12 +190,12 @@ class Opening:
             raise self._no_space(error) from None
         self.file.datasync()
 
-    def _create(self, zeroes: bool) -> None:
+    def _create(self) -> None:
         """The file is renamed at full size, so a short segment is damage."""
         unfinished = join(self._directory, _UNFINISHED_SEGMENT)
         try:
             with closing(self._fs.open(unfinished, create=True)) as file:
-                if zeroes:
+                if self._zeroes:
                     fill_with_zeros(file, self.header.size)
                 else:
                     file.allocate(self.header.size)

@@ -12,6 +12,8 @@ import threading
 from collections.abc import Callable
 from typing import Any, Final
 
+from respkv.errors import copy_of, drop_frames
+
 CONCURRENT_LOOKUPS_MAX: Final = 4
 
 Resolve = Callable[..., list[Any]]  # has the signature of socket.getaddrinfo; runs in a thread
@@ -49,7 +51,7 @@ class NameResolver:
         outcome = await asyncio.shield(lookup)
         self._unclaimed.pop(host, None)
         if isinstance(outcome, Exception):
-            raise outcome
+            raise copy_of(outcome)
         return outcome
 
     def _start(self, host: str, port: int) -> "asyncio.Future[list[str] | Exception]":
@@ -66,7 +68,7 @@ class NameResolver:
                 found = self._resolve(host, port, 0, socket.SOCK_STREAM)
                 outcome = [str(address[0]) for *_, address in found]
             except Exception as error:
-                outcome = error
+                outcome = drop_frames(error)
             with contextlib.suppress(RuntimeError):  # the loop is closed
                 loop.call_soon_threadsafe(complete, outcome)
 

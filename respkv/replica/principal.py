@@ -15,7 +15,7 @@ from respkv.acl.sort_patterns import sort_denial
 from respkv.commands.arguments import parse_int64
 from respkv.commands.common.import_guard import write_refusal
 from respkv.commands.table import AS_USER, INTERNAL, TABLE, Argv, Handler, resolve_logged
-from respkv.errors import NOT_RUN, CommandError
+from respkv.errors import NOT_RUN, CommandError, copy_of
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.requests import unwrapped
 from respkv.scripts.as_user import AsUser, permissions_in
@@ -105,7 +105,7 @@ class Principal:
         call = unwrapped(argv)
         refusal = self._refusal(keyspace, call)
         if refusal is not None:
-            raise refusal
+            raise copy_of(refusal)
         is_outdated = self.version < keyspace.users.version
         if is_outdated and resolve_logged(call).flags & AS_USER:
             return AsUser(self.name, handler)(keyspace, argv)

@@ -4,19 +4,21 @@ from typing import Any, Final
 
 from respkv.commands.memory.needs import LOGGED_COPIES, check_room
 from respkv.errors import CommandError, Refused, quoted
-from respkv.keyspace.cluster_wide.functions import Code, Function
+from respkv.keyspace.cluster_wide.functions import Code, Function, Libraries
 from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts import preemption, shebang
 from respkv.scripts.lua_state import LuaState
 from respkv.scripts.lua_values import integer, reply_of, status
 from respkv.scripts.redis_call import Caller
 from respkv.scripts.shebang import Program
-from respkv.steps import Steps
+from respkv.steps import Steps, Waits
 from respkv.wire.reply import LARGE_BYTES, OK, Reply, SteppedReply
 from respkv.wire.streamed_reply import bytes_in
 
 CACHED_MAX: Final = 1_000  # scripts whose SHA1 and flags are cached
 CACHED_BYTES_MAX: Final = 16 << 20  # total size of their sources
+IDLE_STATES_MAX: Final = 4  # more are needed only while many long scripts run at once
+GROWTH_BYTES_MIN: Final = 1 << 20  # less is left to Lua's own collector
 
 
 class Script:
@@ -34,6 +36,7 @@ class Engine:
     """A pool of Lua states; each running script has a state to itself."""
 
     def __init__(self) -> None:
+        self._states: list[LuaState] = []  # also those of running scripts
         self._idle: list[LuaState] = []
         self._grown: list[LuaState] = []  # idle, and in need of garbage collection
         self._scripts: dict[bytes, Script] = {}  # by source
@@ -104,6 +107,9 @@ class Engine:
             reply = refusal.without_frames()
         except CommandError as error:
             reply = CommandError(b"%b script: %b" % (error.text, program.name))
+        except BaseException:
+            self._close(state)  # the script may run again, and must not find half-built variables
+            raise
         finally:
             keyspace.context.may_block = may_block
             keyspace.context.in_script = False
@@ -142,13 +148,40 @@ class Engine:
         self._next_seed = seed
 
     def memory_bytes(self) -> int:
-        """Return the memory used by all idle Lua states."""
-        return sum([state.memory_bytes() for state in self._idle + self._grown])
+        """Return the memory used by all Lua states."""
+        return sum([state.memory_bytes() for state in self._states])
+
+    def shrinking(self, libraries: list[Libraries]) -> Waits:
+        """Free what idle states no longer need: Lua collects garbage only while it allocates."""
+        for state in self._idle + self._grown:
+            if self._is_idle(state) and len(self._idle) + len(self._grown) > IDLE_STATES_MAX:
+                (self._idle if state in self._idle else self._grown).remove(state)
+                self._close(state)
+                yield 0
+            if not self._is_idle(state):
+                continue
+            if libraries:  # a node without replicas borrows them for each call
+                state.keep_only(libraries)
+            if state.memory_bytes() > 2 * state.collected_bytes + GROWTH_BYTES_MIN:
+                cycles = 0  # the first may have marked what has become garbage since
+                while cycles < 2 and self._is_idle(state):
+                    cycles += int(state.collect())
+                    if cycles == 2:
+                        state.collected_bytes = state.memory_bytes()
+                    yield 0
+
+    def _is_idle(self, state: LuaState) -> bool:
+        return state in self._idle or state in self._grown
+
+    def _close(self, state: LuaState) -> None:
+        self._states.remove(state)
+        state.close()
 
     def _acquire_state(self) -> LuaState:
         if self._idle or self._grown:
             return self._idle.pop() if self._idle else self._grown.pop()
         state = LuaState()
+        self._states.append(state)
         if self._next_seed:
             state.seed(self._next_seed)  # else it would repeat the first state's random numbers
         self._next_seed += 1
@@ -157,6 +190,7 @@ class Engine:
     def _release_state(self, state: LuaState) -> None:
         """Return a state to the pool, and collect garbage until the time slice ends."""
         if state.is_broken:
+            self._close(state)
             return
         (self._grown if state.has_grown else self._idle).append(state)
         while self._grown:

@@ -18,8 +18,8 @@ from typing import Any, Final
 import respkv
 from respkv import REDIS_VERSION
 from respkv.commands.common.lost_values import lost_error
-from respkv.errors import CommandError, Refused, ScriptTooSlow
-from respkv.keyspace.cluster_wide.functions import Code, Function
+from respkv.errors import CommandError, Refused, ScriptTooSlow, copy_of
+from respkv.keyspace.cluster_wide.functions import Code, Function, Libraries
 from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts import preemption, shebang
 from respkv.scripts.lua_values import PORTION, append_plain, argument, is_exact_integer, words_of
@@ -85,8 +85,9 @@ class LuaState:
         self._loaded: Code | None = None  # the library being loaded
         self._load_until = 0.0  # deadline of that load, by the clock of `CommandStats`
         self._registered: list[Function] = []  # functions that it has registered
-        self._keyspace: Keyspace
-        self._caller: Caller
+        self._keyspace: Keyspace | None = None  # an idle state must not keep a discarded one
+        self._caller: Caller | None = None
+        self._decoder: NativeDecoder | None = None
         self.is_broken = False  # a script was cut off midway
         self._is_running = False
         self._must_abort = False  # the script has been asked to abort
@@ -104,6 +105,14 @@ class LuaState:
             self._load_library,
         ) = sandbox(table(self._host()), table(chunks))
         self._restrict()
+        self.collected_bytes = self.memory_bytes()  # its size when it last had no garbage
+
+    def close(self) -> None:
+        """Free the state. Lua refers to the host functions, so they must not refer to Lua."""
+        self._compile = self._run = self._add = self._collect = self._take = self.seed = None
+        self._runtime = self._load_library = self._decoder = None
+        self._functions.clear()
+        self._added.clear()
 
     def _host(self) -> dict[bytes, object]:
         return {
@@ -117,11 +126,9 @@ class LuaState:
             b"grown": self._grown,
             b"registered": self._register,
             b"is_known": _is_known,
-            b"is_allowed": lambda *words: self._caller.allows(
-                [argument(word) or b"" for word in words]
-            ),
+            b"is_allowed": self._is_allowed,
             b"sha1hex": shebang.sha_of,
-            b"json_decoder": lambda null: NativeDecoder(self._runtime, null).decode,
+            b"json_decoder": self._json_decoder,
             b"log": _log,
             b"setresp": self._set_resp,
             b"without_tail_calls": without_tail_calls,
@@ -195,6 +202,13 @@ class LuaState:
         for key in [key for key in self._functions if type(key) is tuple and key[0] == sha]:
             del self._functions[key]
 
+    def keep_only(self, libraries: list[Libraries]) -> None:
+        """Drop the functions, and so the variables, of libraries that were deleted or replaced."""
+        for key in list(self._functions):
+            if isinstance(key, tuple) and not any(_has_function(each, key) for each in libraries):
+                del self._functions[key]
+                self.collected_bytes = 0
+
     def _find(self, program: Program, keyspace: Keyspace) -> Any:
         """Compile a script, or reload a function's library, after a cache miss."""
         key = program.key
@@ -242,8 +256,10 @@ class LuaState:
             raise CommandError(KILLED if self._must_abort else NO_MEMORY) from error
         finally:
             self._is_running = False
+            self._keyspace = self._caller = None
             if self._must_abort or self.failure is not None:
                 self._must_abort = False
+                self._added, self._pending = [], iter(())
                 failure, self.failure = self.failure, None
                 if failure is not None:
                     try:
@@ -282,6 +298,17 @@ class LuaState:
                 argv[position] = converted
         return self._answer(argv)
 
+    def _is_allowed(self, *words: Any) -> bool:
+        argv = [argument(word) or b"" for word in words]
+        return self._caller is not None and self._caller.allows(argv)
+
+    def _json_decoder(self, null: Any) -> Any:
+        self._decoder = NativeDecoder(self._runtime, null)
+        return self._decode_json
+
+    def _decode_json(self, document: bytes, depth_max: int) -> Any:
+        return None if self._decoder is None else self._decoder.decode(document, depth_max)
+
     def _add_arguments(self, *values: Any) -> None:
         self._added += values
 
@@ -291,10 +318,11 @@ class LuaState:
 
     def _answer(self, argv: list[Any]) -> Any:
         """Return a command's reply as `redis.lua` expects it; plain values are the fastest."""
-        if self._must_abort:  # an abort was requested since Lua's last checkpoint
+        caller = self._caller
+        if self._must_abort or caller is None:  # an abort was requested since Lua's last checkpoint
             return False, b"ended"
         try:
-            reply = self._caller.call(argv)
+            reply = caller.call(argv)
             if isinstance(reply, bytes) and len(reply) < SMALL_BYTES:
                 self._make_sure_of(len(reply))
                 return reply
@@ -312,13 +340,13 @@ class LuaState:
                     return tuple(values)
             return self._long_answer(reply)
         except CommandError as error:
-            self._caller.count_error(argv)
+            caller.count_error(argv)
             if isinstance(error, Refused):
                 self.failure = error
                 return False, b"ended"
             return False, b"error", error.text
         except RecordLost as loss:
-            self._caller.count_error(argv)
+            caller.count_error(argv)
             return False, b"error", lost_error(loss).text
         except BaseException as error:
             self.failure = error
@@ -327,7 +355,7 @@ class LuaState:
     def _long_answer(self, reply: Reply) -> Any:
         reply = self._finished(reply) if isinstance(reply, SteppedReply) else frozen(reply)
         if isinstance(reply, CommandError):  # raised while the reply was computed
-            raise reply
+            raise copy_of(reply)
         if type(reply) is bytes and len(reply) >= SMALL_BYTES:
             self._lift(len(reply))
             return False, b"large", reply
@@ -397,9 +425,10 @@ class LuaState:
 
     def _checkpoint(self) -> bool:
         """Yield if the time slice is used up; return whether the script must abort."""
-        if self._must_abort or not self._is_running:
+        keyspace = self._keyspace
+        if self._must_abort or not self._is_running or keyspace is None:
             return self._must_abort
-        if self._loaded and self._keyspace.node.command_stats.clock() > self._load_until:
+        if self._loaded and keyspace.node.command_stats.clock() > self._load_until:
             self._must_abort = True
             return True
         self._checkpoints += 1
@@ -409,7 +438,6 @@ class LuaState:
             self.failure = ScriptTooSlow()
             self._must_abort = True
             return True
-        keyspace = self._keyspace
         db, applying = keyspace.db_index, keyspace.context.applying
         try:
             if self._checkpoints % CHECKPOINTS_PER_CHECK == 0:
@@ -450,6 +478,11 @@ def sandbox_chunks() -> tuple[bytes, ...]:
     return tuple(
         compiled(folder.joinpath(f"{name}.lua").read_bytes(), name.encode()) for name in _CHUNKS
     )
+
+
+def _has_function(libraries: Libraries, key: tuple[bytes, bytes]) -> bool:
+    function = libraries.find(key[1])
+    return function is not None and function.code.sha == key[0]
 
 
 def _is_known(count: int, name: Any, subcommand: Any) -> bool:

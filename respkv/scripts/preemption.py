@@ -5,13 +5,15 @@ instead, which can be suspended at any checkpoint and resumed later. Long JSON p
 indexing of a large document use the same mechanism.
 """
 
+import contextlib
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Final, Generic, TypeVar
 
 from greenlet import GreenletExit, getcurrent, greenlet
 
 from respkv.scripts.shebang import Program
-from respkv.steps import Steps
+from respkv.steps import Finalizer, Steps
 
 Result = TypeVar("Result")
 IDLE_MAX: Final = 8  # pooled greenlets; creating one takes longer than a short script
@@ -32,6 +34,7 @@ class Task(Generic[Result]):
         self.error: BaseException | None = None
         self.is_done = False
         self.is_dropped = False
+        self.is_abandoned = False  # raise GeneratorExit at its `checkpoint`
         self.program: Program | None = None  # the script or function that started last,
         self.argv: list[bytes] = []  # the command that called it,
         self.since = 0.0  # and when, by the clock of `CommandStats`
@@ -61,7 +64,10 @@ class Task(Generic[Result]):
         # Break the reference cycle: the work usually refers to this object.
         self._stack = self.caller = self.work = None
         if self.error is not None:
-            raise self.error
+            try:
+                raise self.error
+            finally:
+                self.error = None  # its traceback refers to this object
         return True
 
 
@@ -75,6 +81,8 @@ def checkpoint() -> bool:
             task.caller.switch()
         except GreenletExit:  # the task has been dropped, and is not resumed
             task.must_abort = task.is_dropped = True
+        if task.is_abandoned:
+            raise GeneratorExit
     return task.must_abort
 
 
@@ -120,14 +128,28 @@ def _do(task: Task[Any]) -> Any:
 
 
 _idle: Final[list[Any]] = []
+_abandoned: Final[list[Task[Any]]] = []
 _current: Task[Any] | None = None  # the task whose stack is active
+
+
+def unwind_abandoned() -> None:
+    """Free the work of `in_steps` that was dropped halfway, as when its client has left."""
+    while _abandoned:
+        task = _abandoned.pop()
+        task.is_abandoned = True
+        if not task.is_done:
+            with contextlib.suppress(GeneratorExit):
+                task.resume()
 
 
 def in_steps(work: Callable[[], Result]) -> Steps[Result]:
     """Run any function as incremental work: each `checkpoint` in it ends a step."""
     task = Task(work, _always)
+    # Not even the collector frees a suspended stack, and switching to it during a collection is unsafe.
+    finalizer = Finalizer(partial(_abandoned.append, task))
     while not task.resume():
         yield 0
+    finalizer.cancel()
     return task.result
 
 

@@ -39,6 +39,7 @@ from respkv.errors import (
     InvalidDatabase,
     NeedsUpgrade,
     NotAllowedInScript,
+    copy_of,
 )
 from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts.as_user import permissions_in
@@ -255,7 +256,7 @@ class Caller:
         if self._effects is None:
             raise CommandError(READ_ONLY)
         if keyspace.watches_writes and (refused := write_refusal(keyspace, argv)):
-            raise refused
+            raise copy_of(refused)
         self._check_losses(command, argv)
         self._effects.add(keyspace.db_index, argv)
         self._wrote = True
@@ -284,7 +285,7 @@ class Caller:
             declared = self._argv[3 : 3 + int(self._argv[2])]
             refusal = first_loss(database, declared, replaced) or refusal
         if refusal is not None:
-            raise refusal
+            raise copy_of(refusal)
 
     def _check_slot(self, command: Command, argv: Argv) -> None:
         try:

@@ -21,6 +21,7 @@ from respkv.member.replicated.sentinel.port import SentinelPort
 from respkv.network.acceptor import SocketAcceptor
 from respkv.network.listener import listen_at_path
 from respkv.node.acl.hash_logins import Credentials
+from respkv.node.host.collector import Collector
 from respkv.node.host.foreign_files import refuse_foreign_member_files
 from respkv.node.host.heap import HeapTrimmer
 from respkv.node.host.http_process import HttpProcess
@@ -38,6 +39,8 @@ from respkv.replica.snapshots.hooks import ChildExport
 from respkv.runtime.asyncio_runtime import AsyncioRuntime
 from respkv.runtime.export_process import ExportProcesses
 from respkv.runtime.fsync import Syncer
+from respkv.scripts.engine import engine
+from respkv.scripts.preemption import unwind_abandoned
 from respkv.server.cache_watch import CacheWatch, memory_beside
 from respkv.server.life_cycle import TICKS_PER_SECOND, Environment, LifeCycle
 from respkv.server.rdb_file.saver import RdbSaver
@@ -48,9 +51,7 @@ from respkv.system import system
 logger = logging.getLogger("respkv")
 
 LOADING_SLICE_SECONDS = 0.005
-NEW_OBJECTS_MAX = 20_000  # collecting this many takes about 5 ms
 COLLECTED_CACHE_BYTES_MAX = 192 << 20  # after loading; a full collection scans the whole cache
-COLLECTIONS_DUE_MAX = 100  # postponed GC runs, after which one runs despite streamed replies
 
 
 class Process(LifeCycle):
@@ -72,7 +73,7 @@ class Process(LifeCycle):
         self._tasks: set[asyncio.Task[None]] = set()
         self._loop = asyncio.get_running_loop()
         self._syncer = syncer
-        self._collections_due = 0
+        self._collector = Collector()
         runtime, directory = AsyncioRuntime(self._loop, syncer, rearm), str(config["dir"])
         self._failed = runtime.failed
         environment = Environment(
@@ -89,6 +90,7 @@ class Process(LifeCycle):
                 system.trim_heap,
                 system.memory_bytes(),
                 has_own_limit=system.has_own_memory_limit,
+                lua_bytes=engine().memory_bytes,
             ),
             saved_indexes=SavedIndexes(runtime, directory),
         )
@@ -175,9 +177,7 @@ class Process(LifeCycle):
 
     async def run(self) -> None:
         """Listen, load, serve until `stop` or a failure, then shut down and sync."""
-        # Reference cycles are rare here, and a full collection over a large keyspace takes hundreds
-        # of milliseconds. So existing objects are frozen, and `_tick_process` collects explicitly.
-        gc.disable()
+        gc.disable()  # `Collector` decides when to collect
         gc.freeze()
         self.open_directory()  # locks it first, so that a second server opens no port
         self._syncer.lock_descriptor = self._fs.lock_descriptor(self._directory)
@@ -336,11 +336,13 @@ class Process(LifeCycle):
         node, budget = self.node, self._runtime.storage.budget
         self._sentinel.tick()
         node.cache_advice_bytes = self._cache_watch.tick(self._config["cache-memory"])
-        if ticks % TICKS_PER_SECOND == 0:
-            self._heap.tick(budget.used_bytes + unevictable_bytes(node.replicas()))
-            self._collections_due += 1  # frequent collections have few new objects to scan
+        unwind_abandoned()
+        is_new_second = ticks % TICKS_PER_SECOND == 0
+        if is_new_second:
+            data_bytes = budget.used_bytes + unevictable_bytes(node.replicas())
+            self._heap.tick(data_bytes)
+            self._collector.watch(system.current_resident_bytes(), data_bytes)
+            libraries = [replica.keyspace.libraries for replica in node.replicas()]
+            self._runtime.run_waits(engine().shrinking(libraries))
         # A collection also scans the lists of streamed replies: 20 ms for a million items.
-        waits = node.long_replies.is_busy and self._collections_due < COLLECTIONS_DUE_MAX
-        if (self._collections_due or gc.get_count()[0] > NEW_OBJECTS_MAX) and not waits:
-            self._collections_due = 0
-            gc.collect(1)
+        self._collector.tick(is_new_second, should_wait=node.long_replies.is_busy)

@@ -9,7 +9,7 @@ types as requests. Error messages and limits are those of redis-server 7.0 (netw
 from typing import Final
 
 from respkv.buffers import COMPILED
-from respkv.errors import BadSyntax, ProtocolError
+from respkv.errors import BadSyntax, ProtocolError, drop_frames
 from respkv.wire.inline import INLINE_BYTES_MAX, parse_inline, split_inline
 from respkv.wire.run import Argv, Run, encode_command
 from respkv.wire.scan import parse_by_scanning
@@ -130,7 +130,7 @@ class RequestParser:
                         runs.append(([argv], encode_command(argv)))
                     start = newline + 1
         except ProtocolError as error:
-            self.error = error
+            self.error = drop_frames(error)
             self._reset()
             return
         if start:

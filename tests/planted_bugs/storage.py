@@ -42,8 +42,7 @@ BUGS = [
                 "        self.clients.pop(",
             )
         ],
-        test="tests/node/frontend/test_closed_connections.py::"
-        "test_a_closed_connection_is_freed[leader-blocked]",
+        test="tests/ageing/test_cycles.py::test_clients_leave_nothing[replicated-connections]",
     ),
     PlantedBug(
         "storage: a value changed in place is not dirty",

@@ -23,7 +23,7 @@ def check_split(
     try:
         count = _reachable_count(cluster, args)
     except CommandError as error:
-        refused = error
+        refused = error.without_frames()
         cluster.node.call_soon(lambda: answered(refused))
         return
 

@@ -234,7 +234,7 @@ class Partitions:
         try:
             slot = 0 if argv[0].upper() == b"EXEC" else slot_of_command(resolve_logged(argv), argv)
         except CommandError as error:
-            return error
+            return error.without_frames()
         if slot < 0:
             return TryAgain()
         preferred = self._node.config["cluster-preferred-endpoint-type"]

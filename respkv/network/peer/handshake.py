@@ -27,6 +27,7 @@ import struct
 from collections.abc import Callable, Sequence
 from typing import ClassVar, Final
 
+from respkv.errors import copy_of, drop_frames
 from respkv.semantics import DEFAULT_SEMANTICS, SEMANTICS
 
 NONCE_BYTES: Final = 32
@@ -288,7 +289,7 @@ class Acceptor:
             if node_id == self._identity.node_id or not self._is_peer(node_id):
                 raise ForeignNode(_shown(node_id))
         except ReplacedNode as removal:
-            self._removal = removal
+            self._removal = drop_frames(removal)
 
     def welcome(self, proof: bytes) -> bytes:
         """Verify the dialer's PROOF and return our HMAC.
@@ -308,7 +309,7 @@ class Acceptor:
         self._check_member(self.peer_id)  # it may have been removed since its HELLO
         if self._removal is not None:
             self._removal.signature = self._prove(REMOVER, matching[0])
-            raise self._removal
+            raise copy_of(self._removal)
         return self._prove(ACCEPTOR, matching[0])
 
     def _prove(self, role: bytes, secret_number: int) -> bytes:

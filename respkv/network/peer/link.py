@@ -368,8 +368,8 @@ class PeerLink:
                     port,
                 )
                 is_secured = isinstance(made, TlsTransport)
-                connection: DialingProtocol = made.protocol if is_secured else made
-                if is_secured:
+                connection: DialingProtocol | None = made.protocol if is_secured else made
+                if is_secured and connection is not None:  # None: it has closed already
                     connection.transport = made  # so it can be aborted during the TLS handshake
                 return connection
         return None

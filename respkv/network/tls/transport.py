@@ -40,7 +40,7 @@ class TlsTransport:
     ) -> None:
         self.protocol = protocol
         self.socket_transport: Any = None
-        self._on_failure = on_failure
+        self._on_failure: Callable[[str, OSError], None] | None = on_failure
         self._seconds = seconds  # handshake timeout
         self._handshakes = handshakes  # None: run handshake steps immediately
         self._incoming = ssl.MemoryBIO()
@@ -49,7 +49,6 @@ class TlsTransport:
         self._early_input = b""  # that the handshake has not taken yet
         self._has_replied = False  # to the peer's first message, which is the expensive step
         self._is_open = False
-        self._has_failed = False
         self._has_eof = False  # EOF was received
         self._has_sent_eof = False
         self._deadline: asyncio.TimerHandle | None = None
@@ -93,6 +92,7 @@ class TlsTransport:
             self.protocol.connection_lost(error)
         else:
             self._report(ConnectionResetError("connection closed by the other side"))
+        self.protocol = self._on_failure = None  # they refer to this object
 
     def pause_writing(self) -> None:
         """Forward backpressure to the protocol."""
@@ -239,9 +239,9 @@ class TlsTransport:
             self._report(error)
 
     def _report(self, error: OSError) -> None:
-        if not self._has_failed:
-            self._has_failed = True
-            self._on_failure(remote_address(self.socket_transport)[0], error)
+        on_failure, self._on_failure = self._on_failure, None
+        if on_failure is not None:
+            on_failure(remote_address(self.socket_transport)[0], error)
 
     def _handshake_timed_out(self) -> None:
         self._deadline = None

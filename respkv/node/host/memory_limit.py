@@ -67,6 +67,7 @@ class HostMemory(NamedTuple):
     machine_bytes: int = 0  # 0: unknown
     scale: int = 1  # divides the usable memory, so that the simulator's few keys can fill it
     has_own_limit: Callable[[], bool] = lambda: True  # False: `group_limit` is only inherited
+    lua_bytes: Callable[[], int] = lambda: 0  # of the Lua states, which belong to the process
 
 
 class ResidentMemory:
@@ -339,6 +340,7 @@ class MemoryLimit:
             growth = max(growth, resident.size_bytes - earlier_size)
         room = self.cache_room_bytes()
         room -= min(storage.volume.reader_bytes, room // 2)  # views end, so they refuse no write
+        room = max(room - self._host.lua_bytes(), min(room, self._least_cache_bytes()))
         self.cache_bytes_max = min(self._config["cache-memory"], room, resident.cache_bytes_max)
         step = min(SHRUNK_BYTES_MAX + GROWTH_FACTOR * max(growth, 0), STEP_BYTES_MAX)
         storage.trim_cache(self.cache_bytes_max, step)

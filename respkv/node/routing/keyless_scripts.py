@@ -67,10 +67,9 @@ class KeylessScripts:
         runtime = self._runtime
         keyspace = self.keyspace()
         keyspace.libraries = libraries or keyspace.libraries
-        keyspace.context.effects = EntryEffects(keyspace, _WRITTEN_MAX, growth_refusal=b"")
         began_ms = [runtime.monotonic_ms()]
         task = Task(
-            lambda: execute(handler, keyspace, argv), lambda: runtime.is_time_up(began_ms[0])
+            lambda: _execute(handler, keyspace, argv), lambda: runtime.is_time_up(began_ms[0])
         )
         if task.resume():
             self._answer(client, _reply_of(task))
@@ -90,6 +89,14 @@ class KeylessScripts:
 
         runtime.run_steps(run_to_completion())
         return False
+
+
+def _execute(handler: Callable[[Any, Argv], Reply], keyspace: Keyspace, argv: Argv) -> Reply:
+    keyspace.context.effects = EntryEffects(keyspace, _WRITTEN_MAX, growth_refusal=b"")
+    try:
+        return execute(handler, keyspace, argv)
+    finally:
+        keyspace.context.effects = None  # they refer to the keyspace
 
 
 def _reply_of(task: Task[Reply]) -> Reply:

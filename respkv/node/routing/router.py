@@ -24,6 +24,7 @@ from respkv.errors import (
     Moved,
     SlotNotServed,
     StaleSlotMap,
+    copy_of,
 )
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.command_stats import CommandStats
@@ -286,7 +287,7 @@ class ClusterRouter:
         error = self.redirection(connection, slot)
         if isinstance(error, SlotNotServed) and self._hold(connection, [argv]):
             return True
-        raise error
+        raise copy_of(error)
 
     def has_watch_in_flight(self, connection: Session) -> bool:
         """Return whether a WATCH of the client is unanswered."""

@@ -191,7 +191,7 @@ def _with_reports(
         try:
             reply: Reply = json.dumps(describe(cluster, reports)).encode()
         except CommandError as error:
-            reply = error
+            reply = error.without_frames()
         session.finish(wait, reply)
 
     wait = session.inbox.begin_wait(reasons.COMMAND)

@@ -18,7 +18,15 @@ from respkv.commands.generic.keys import del_
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.routing import spans_slots
 from respkv.commands.table import AFTER_REPLIES, CONNECTION, TABLE, VARIES, WRITE, command
-from respkv.errors import BadDataFormat, BadPayload, BadSyntax, CommandError, CrossSlot, Moved
+from respkv.errors import (
+    BadDataFormat,
+    BadPayload,
+    BadSyntax,
+    CommandError,
+    CrossSlot,
+    Moved,
+    copy_of,
+)
 from respkv.frontend.client_session import ClientSession
 from respkv.frontend.dispatch import NO_REPLY
 from respkv.keyspace.keyspace import Keyspace, Watched
@@ -171,7 +179,7 @@ class MigrationTask:
                 refusal = await self._delete(sent) or refusal
             return refusal or OK
         except CommandError as error:
-            return error
+            return error.without_frames()
 
     async def _dump_keys(self) -> list[DumpedKey]:
         dumped_keys: list[DumpedKey] = []
@@ -320,7 +328,7 @@ class MigrationTask:
                 break
             refusal = router.redirection(self._session, slot)
             if isinstance(refusal, Moved) or node.runtime.monotonic_ms() >= deadline_ms:
-                raise refusal
+                raise copy_of(refusal)
             await asyncio.sleep(RETRY_SECONDS)
         return InternalClient(self._db, self._answered, self._lost)
 
@@ -335,7 +343,7 @@ class MigrationTask:
         submit()
         answer = await self._answer
         if isinstance(answer, CommandError):
-            raise answer
+            raise copy_of(answer)
         return answer
 
 

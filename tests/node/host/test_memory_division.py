@@ -173,3 +173,16 @@ def test_a_leader_in_cluster_mode_refuses_and_still_deletes():
 def test_a_limit_out_of_range_is_refused_with_the_range(text):
     with pytest.raises(ConfigError, match=f"must be 0, or between {81 * MIB} and"):
         read_config(None, [["memory-limit", text]])
+
+
+def test_lua_takes_its_memory_from_the_cache_and_refuses_no_write():
+    with SimulatedServer() as server:
+        node, config, lua_bytes = server.nodes[0].machine.node, Config(), [0]
+        config.set("cache-memory", "256mb", "the test")
+        host = HostMemory(lambda: 256 * MIB, lua_bytes=lambda: lua_bytes[0])
+        limit, sizes = MemoryLimit(config, host, node.runtime), []
+        for lua_bytes[0] in (0, 40 * MIB, 400 * MIB):
+            limit.fit(node.replicas, node.memory)
+            sizes.append(limit.cache_bytes_max)
+        assert sizes[0] - 40 * MIB == sizes[1] > sizes[2] > 0
+        assert server.nodes[0].call("SET", "key", "value") == b"OK"

@@ -30,7 +30,9 @@ def usages(server_pid: int) -> list[Usage]:
         with contextlib.suppress(OSError):
             status = Path(f"/proc/{pid}/status").read_text()
             kilobytes = re.findall(r"^Rss(?:Anon|Shmem):\s*(\d+)", status, re.MULTILINE)
-            module = re.search(r"respkv\.[a-z_.]+", Path(f"/proc/{pid}/cmdline").read_text())
+            module = re.search(
+                r"respkv\.[a-z_.]+|(?<=respkv\0)http", Path(f"/proc/{pid}/cmdline").read_text()
+            )
             if kilobytes and (pid == server_pid or module):
                 role = module[0].rpartition(".")[2] if module and pid != server_pid else "server"
                 descriptors = len(os.listdir(f"/proc/{pid}/fd"))

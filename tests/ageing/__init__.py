@@ -1,0 +1,1 @@
+"""Shows that memory, files and descriptors follow the live data, and not the past."""

@@ -1,0 +1,56 @@
+"""The safety net frees reference cycles of any age, and does not scan a large cache again."""
+
+import subprocess
+import sys
+
+import pytest
+
+# Each scenario has its own process, because it freezes the heap.
+PRELUDE = """
+import gc, weakref
+from respkv.node.host.collector import Collector
+gc.disable()
+gc.freeze()
+class Cycle:
+    def __init__(self):
+        self.parts = [[self] for _ in range(1_000)]
+collector, cycle, MIB = Collector(), Cycle(), 1 << 20
+alive = weakref.ref(cycle)
+def watch(seconds, megabytes):
+    for _ in range(seconds):
+        collector.watch(megabytes * MIB, 10 * MIB)
+"""
+SCENARIOS = {
+    "a cycle that has survived collections is freed": """
+del cycle.parts[1:]
+for _ in range(10):
+    collector.tick(True, False)
+del cycle
+while alive():
+    collector.tick(True, False)
+""",
+    "a large cache is scanned once": """
+cache = [[] for _ in range(500_000)]
+collector.tick(False, False)
+assert len(gc.get_objects()) < 100
+""",
+    "only lasting growth causes a full scan": """
+gc.freeze()
+del cycle
+watch(1_000, 60), watch(30, 200), watch(1_000, 70)
+assert alive()
+watch(100, 200)
+assert not alive()
+""",
+    "growth with another cause is scanned once": """
+watch(1, 60), watch(100, 200)
+del cycle
+watch(10_000, 200)
+assert alive()
+""",
+}
+
+
+@pytest.mark.parametrize("scenario", SCENARIOS)
+def test_collections(scenario: str) -> None:
+    subprocess.run([sys.executable, "-c", PRELUDE + SCENARIOS[scenario]], check=True, timeout=60)
