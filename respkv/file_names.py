@@ -49,6 +49,7 @@ GENERATION: Final = re.compile("generation-([0-9]{8})")
 BACKUP_OBJECT: Final = re.compile(
     "generation-[0-9]{8}/(?:head|incomplete|snapshot-[0-9]{4,}-[0-9]{6,}|log-[0-9]{10})"
 )
+MERGED_OBJECT: Final = re.compile("generation-[0-9]{8}/merged-([0-9]{10})-([0-9]{10})")
 
 
 def temporary_name(name: str, salt: int) -> str:

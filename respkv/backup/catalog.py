@@ -8,15 +8,15 @@ from zlib import crc32
 from respkv.backup.errors import BackupError, Damaged
 from respkv.backup.generation import (
     Head,
-    LogHeader,
     check_objects_exist,
     find_generations,
     folder_name,
-    log_name,
     read_head,
     require_generations,
+    stored_objects,
 )
 from respkv.backup.log_range import position_of
+from respkv.backup.merging import LogReader
 from respkv.backup.objects import read_object, read_objects
 from respkv.backup.progress import progress_bar
 from respkv.backup.store.interface import Store
@@ -76,13 +76,6 @@ def read_catalog(store: Store) -> Catalog:
             if number >= require_generations(store)[0]:  # otherwise it was pruned meanwhile
                 catalog.damaged[number] = damage
     return catalog
-
-
-def read_log(store: Store, head: Head, first: int = 1) -> Iterator[tuple[LogHeader, list[bytes]]]:
-    """Yield the header and the entry blocks of each log object, from number `first` on."""
-    names = (log_name(head.number, number) for number in range(first, head.log_objects + 1))
-    for header, *blocks in read_objects(store, names):
-        yield LogHeader.decode(header), blocks
 
 
 def check_snapshots(store: Store, head: Head, progressed: Callable[[int], object]) -> None:
@@ -159,26 +152,27 @@ def verify(store: Store, catalog: Catalog) -> tuple[int, list[str]]:
     total = sum([head.total_bytes for head in catalog.heads])
     with progress_bar("verifying", total, "B") as bar:
         for head in catalog.heads:
-            count += sum(head.snapshot_parts) + head.log_objects
+            count += len(head.object_names(stored_objects(store, head.number)))
             try:
                 check_snapshots(store, head, bar.update)
                 check = ContinuityCheck(store, head)
-                for _, blocks in read_log(store, head):
+                for _, blocks in LogReader(store, head).read():
                     for block in blocks:
                         check.add(block)
                         bar.update(len(block))
                 check.finish()
             except Damaged as damage:
                 if head.number in find_generations(store)[0]:  # otherwise it was pruned meanwhile
-                    problems += _damaged_objects(store, head.object_names()) or [str(damage)]
+                    problems += _damaged_objects(store, head) or [str(damage)]
     return count, problems
 
 
-def _damaged_objects(store: Store, names: list[str]) -> list[str]:
-    problems = []
-    for name in names:
+def _damaged_objects(store: Store, head: Head) -> list[str]:
+    problems = {}
+    for name in head.object_names(stored_objects(store, head.number)):
         try:
             read_object(store, name)
         except Damaged as damage:
-            problems.append(str(damage))
-    return problems
+            problems[name] = str(damage)
+    needed = head.object_names(stored_objects(store, head.number))  # some may be merged by now
+    return [problems[name] for name in needed if name in problems]

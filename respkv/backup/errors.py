@@ -14,6 +14,10 @@ class Damaged(BackupError):
         super().__init__(f"{location} {problem}")
 
 
+class StoreFull(BackupError):
+    """The backup's disk has no space or no inodes left."""
+
+
 class OutOfRange(BackupError):
     """The requested moment is not in the stored history."""
 

@@ -5,13 +5,15 @@ The format is documented in `docs/backup-format.md`.
 """
 
 import json
+from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import asdict, dataclass, field
-from typing import Final
+from typing import Final, NamedTuple
 
 from respkv import file_names
 from respkv.backup.errors import BackupError, Damaged
 from respkv.backup.log_range import SPLIT_OFF, LogRange, Position
-from respkv.backup.objects import read_object, write_object
+from respkv.backup.objects import MERGED_VERSION, SPLIT_VERSION, read_object, write_object
 from respkv.backup.store.interface import Store
 from respkv.keyspace.slots import Layout
 
@@ -44,6 +46,7 @@ class Head:
     gap: str = ""  # why the previous generation could not be continued
     has_password: bool = False  # whether the source asked its clients for one
     initial_partitions: int = 0  # see `Layout`; 0 if no partition has split
+    allows_merging: bool = False  # this generation and earlier ones may have merged objects
 
     @property
     def layout(self) -> Layout:
@@ -60,10 +63,11 @@ class Head:
         time_ms = max([each.to_unix_ms(each.last.time_ms) for each in self.ranges])
         return time_ms if time_ms > self.end_ms + self.skew_ms + _ROUND_MS else None
 
-    def object_names(self) -> list[str]:
-        """Return the names of the snapshot objects and the log objects."""
+    def object_names(self, listed: Iterable[str]) -> list[str]:
+        """Return the names of the objects that a restore needs, given a listing of the folder."""
         names = [name for at in range(len(self.ranges)) for name in self.snapshot_names(at)]
-        return names + [log_name(self.number, at + 1) for at in range(self.log_objects)]
+        spans = log_spans(self.number, merged_spans(listed), 1, self.log_objects)
+        return names + [span.name for span in spans]
 
     def snapshot_names(self, partition: int) -> list[str]:
         """Return the names of the objects that hold a partition's snapshot."""
@@ -89,6 +93,14 @@ class LogHeader:
         return LogHeader(**json.loads(record))
 
 
+class LogSpan(NamedTuple):
+    """A log object, or a merged object that holds those from `first` to `last`."""
+
+    first: int
+    last: int
+    name: str
+
+
 def folder_name(number: int) -> str:
     """Return a generation's folder."""
     return f"generation-{number:08d}"
@@ -104,6 +116,31 @@ def log_name(number: int, sequence: int) -> str:
     return f"{folder_name(number)}/log-{sequence:010d}"
 
 
+def merged_name(number: int, first: int, last: int) -> str:
+    """Return the name of the object that replaces several log objects."""
+    return f"{folder_name(number)}/merged-{first:010d}-{last:010d}"
+
+
+def merged_spans(names: Iterable[str]) -> list[LogSpan]:
+    """Return the merged objects among these names, in order."""
+    matches = map(file_names.MERGED_OBJECT.fullmatch, names)
+    return sorted([LogSpan(int(match[1]), int(match[2]), match[0]) for match in matches if match])
+
+
+def log_spans(number: int, merged: list[LogSpan], first: int, last: int) -> list[LogSpan]:
+    """Return the objects that hold a part of the log: the merged ones, or else the originals."""
+
+    def originals(start: int, end: int) -> list[LogSpan]:
+        return [LogSpan(at, at, log_name(number, at)) for at in range(start, end)]
+
+    spans = []
+    for span in merged:
+        if max(first, span.first) <= min(last, span.last):
+            spans += [*originals(first, span.first), span]
+            first = span.last + 1
+    return spans + originals(first, last + 1)
+
+
 def _head_name(number: int) -> str:
     return f"{folder_name(number)}/head"
 
@@ -114,9 +151,12 @@ def _marker_name(number: int) -> str:
 
 def write_head(store: Store, head: Head) -> None:
     """Store a head, after all objects that it names."""
-    fields, version = asdict(head), 2 if head.initial_partitions else 1
-    if version == 1:
-        del fields["initial_partitions"]
+    fields, version = asdict(head), 1
+    for name, since in (("initial_partitions", SPLIT_VERSION), ("allows_merging", MERGED_VERSION)):
+        if fields[name]:
+            version = since
+        else:
+            del fields[name]
     write_object(store, _head_name(head.number), [json.dumps(fields).encode()], version)
 
 
@@ -138,6 +178,11 @@ def mark_complete(store: Store, number: int) -> None:
     store.delete([_marker_name(number)])
 
 
+def is_complete(store: Store, number: int) -> bool:
+    """Return whether a generation exists, and is not being created or deleted."""
+    return store.get(_marker_name(number)) is None and store.get(_head_name(number)) is not None
+
+
 def stored_objects(store: Store, number: int) -> list[str]:
     """Return the names of a generation's objects, finished or not, without the user's files."""
     names = store.objects(folder_name(number))
@@ -145,28 +190,51 @@ def stored_objects(store: Store, number: int) -> list[str]:
 
 
 def _is_object(name: str) -> bool:
+    return _shows_generation(name) or bool(file_names.MERGED_OBJECT.fullmatch(name))
+
+
+def _shows_generation(name: str) -> bool:
+    """A merged object does not: it may have been written just after `prune` deleted the rest."""
     return bool(file_names.BACKUP_OBJECT.fullmatch(name))
 
 
 def delete_generation(store: Store, number: int) -> None:
-    """Delete a generation. If that is interrupted, the rest stays marked as incomplete."""
-    marker = _marker_name(number)
-    names = stored_objects(store, number)
-    if marker not in names:
+    """Delete a generation. If that is interrupted, the next `prune` deletes the rest.
+
+    A full store may refuse the marker. So the head goes last, and still shows that it has expired.
+    """
+    marker, head = _marker_name(number), _head_name(number)
+
+    def contents() -> list[str]:
+        return [name for name in stored_objects(store, number) if name not in (marker, head)]
+
+    if store.get(marker) is None:
         try:
             mark_incomplete(store, number)
-        except BackupError:  # a second prune may just have removed the folder
-            mark_incomplete(store, number)
-    store.delete([name for name in names if name != marker])
-    store.delete([marker])
+        except BackupError:  # it is full, or a second prune has just removed the folder
+            store.delete(contents()[-1:])
+            with suppress(BackupError):
+                mark_incomplete(store, number)
+    for names in (contents(), [head], [marker]):
+        store.delete(names)
 
 
-def check_objects_exist(store: Store, head: Head) -> None:
-    """Raise `Damaged` if an object of a generation is missing. No object is read."""
-    present = set(store.objects(folder_name(head.number)))
-    for name in head.object_names():
-        if name not in present:
-            raise Damaged(f"{store.url}/{name}", "is missing")
+def delete_uncounted(store: Store, head: Head) -> None:
+    """Delete what a failed round has written beyond the stored head. The caller holds the lock."""
+    last, end = log_name(head.number, head.log_objects), log_name(head.number, 10**10 - 1)
+    names = stored_objects(store, head.number)
+    store.delete([name for name in names if last < name <= end or name.endswith(".new")])
+
+
+def check_objects_exist(store: Store, head: Head) -> set[str]:
+    """Return the listing of a generation, or raise `Damaged` if an object is missing."""
+    listed: set[str] = set()
+    for _ in range(2):  # one listing can miss both a new merged object and its originals
+        listed.update(store.objects(folder_name(head.number)))
+        missing = [name for name in head.object_names(listed) if name not in listed]
+        if not missing:
+            return listed
+    raise Damaged(f"{store.url}/{missing[0]}", "is missing")
 
 
 def refuse_data_directory(store: Store) -> None:
@@ -179,7 +247,7 @@ def refuse_data_directory(store: Store) -> None:
 
 def find_generations(store: Store) -> tuple[list[int], list[int]]:
     """Return the numbers of the complete generations and of the incomplete ones, oldest first."""
-    matches = map(file_names.GENERATION.fullmatch, store.folders(_is_object))
+    matches = map(file_names.GENERATION.fullmatch, store.folders(_shows_generation))
     found = sorted([int(match[1]) for match in matches if match])
     incomplete = [number for number in found if store.get(_marker_name(number)) is not None]
     return [number for number in found if number not in incomplete], incomplete

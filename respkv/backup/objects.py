@@ -16,7 +16,9 @@ from typing import Final
 from respkv.backup.errors import BackupError, Damaged
 from respkv.backup.store.interface import Store
 
-VERSION: Final = 2  # only the head of a cluster that has split needs more than 1
+SPLIT_VERSION: Final = 2  # of the head of a cluster that has split
+MERGED_VERSION: Final = 3  # of merged objects, and of a head that allows them
+VERSION: Final = MERGED_VERSION
 READ_AHEAD: Final = 8  # objects; hides the latency of a remote store
 _MAGIC: Final = b"RESPKVBK"
 _HEAD: Final = Struct("<8sI")

@@ -16,7 +16,7 @@ from respkv.backup.times import now_ms
 def prune(store: Store, keep_ms: int, keep_last: int, is_dry_run: bool) -> list[Head]:
     """Delete the generations that end more than `keep_ms` ago, except the newest `keep_last` ≥ 1.
 
-    Return their heads. This needs no lock: a writer changes only the newest generation and later ones.
+    Return their heads. This needs no lock: a writer only merges the older generations.
 
     Raises:
         BackupError: a head cannot be read, or the newest generation lacks an object; nothing was deleted.

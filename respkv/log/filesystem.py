@@ -9,6 +9,7 @@ from typing import Final
 
 from respkv.log.file_io import NO_DIRECT_WRITES, CachedReader, DirectFile, RealFile, read_past_cache
 from respkv.log.files import DirectoryLocked, File
+from respkv.log.spares import is_disk_full
 from respkv.system import system
 
 # How long to wait for a locked directory. If the owner is alive, wait briefly, as it may just have
@@ -30,6 +31,16 @@ def wait_for_lock(fd: int) -> str:
             return owner or "unknown"
         time.sleep(0.01)
     return ""
+
+
+def write_owner(fd: int, owner: bytes) -> None:
+    """Name the holder of a lock. The lock holds without that, so a full disk is no error."""
+    try:
+        os.ftruncate(fd, 0)
+        system.write_at(fd, owner, 0)
+    except OSError as error:
+        if not is_disk_full(error):
+            raise
 
 
 class RealFileSystem:
@@ -69,8 +80,7 @@ class RealFileSystem:
                 f"{directory} is in use by another server (process {owner} or one "
                 "of its children): stop that server, or choose another directory with --dir"
             )
-        os.ftruncate(fd, 0)
-        system.write_at(fd, b"%d\n" % os.getpid(), 0)
+        write_owner(fd, b"%d\n" % os.getpid())
         self._locks[directory] = fd
 
     def lock_descriptor(self, directory: str) -> int:
@@ -147,9 +157,11 @@ class RealFileSystem:
         file systems may need new space for any write, so on those the result is private memory
         instead. So it is where the volume refuses shared mappings, as FUSE and 9p may.
         """
-        file = RealFileSystem.open(self, path, create=True)
+        file = RealFile(system.open(path, os.O_RDWR | os.O_CREAT))
         try:
-            file.write_at(0, bytes(size))
+            file.write_at(0, bytes(size))  # in place: a full disk might not give its blocks back
+            if file.size() > size:
+                os.ftruncate(file.fd, size)
             if system.may_map(path):
                 with contextlib.suppress(OSError):
                     return memoryview(mmap.mmap(file.fd, size))

@@ -8,9 +8,13 @@ Run it once for each new format, and never change the fixture of a released one.
 import sys
 import tarfile
 import tempfile
+from dataclasses import replace
 from pathlib import Path
 
+from respkv.backup.generation import read_head, write_head
+from respkv.backup.merging import merging
 from respkv.backup.objects import VERSION
+from respkv.backup.store import open_store
 from tests.backup.deployment import Deployment
 from tests.backup.tools import Follow
 from tests.backup.workload import write_sample
@@ -45,8 +49,13 @@ def main() -> int:
                 node.call("SAVE")
             with Follow(url, deployment.port) as follow:
                 split(nodes, 4)
+                follow.wait_current()
                 write_later(deployment)
                 follow.stop()
+        store = open_store(str(url))
+        head = replace(read_head(store, 1), allows_merging=True)
+        write_head(store, head)
+        assert any(list(merging(store, head, True, print)))
         with tarfile.open(FIXTURES / f"format-{VERSION}.tar.xz", "x:xz") as archive:
             archive.add(url / "generation-00000001", "generation-00000001", filter=_anonymous)
     return 0

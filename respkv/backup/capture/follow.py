@@ -2,7 +2,6 @@
 
 import threading
 import time
-from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing, suppress
 from dataclasses import dataclass
@@ -20,9 +19,16 @@ from respkv.backup.capture.recorder import (
     RolledBack,
     Unavailable,
 )
-from respkv.backup.errors import BackupError, Damaged
-from respkv.backup.generation import Head, check_objects_exist, refuse_data_directory
-from respkv.backup.retention import prune
+from respkv.backup.capture.upkeep import Report, Upkeep
+from respkv.backup.errors import BackupError, Damaged, StoreFull
+from respkv.backup.generation import (
+    Head,
+    check_objects_exist,
+    delete_generation,
+    find_generations,
+    refuse_data_directory,
+)
+from respkv.backup.merging import MERGED_OBJECTS
 from respkv.backup.store.interface import Store
 from respkv.backup.times import format_time, now_ms
 from respkv.remote.slot_map import Address
@@ -30,13 +36,10 @@ from respkv.remote.target import Target
 
 ROUND_SECONDS: Final = 1.0
 LAST_ROUND_SECONDS: Final = 5.0  # how long a stopping process tries to store the last writes
-PRUNE_SECONDS: Final = 60
 WARNING_ROUNDS: Final = 60  # between repeated warnings
 QUIET_ROUNDS: Final = 3  # incomplete rounds before a warning: a failover is normal
 LOG_BYTES_MIN: Final = 256 << 20  # less log than this is never a reason for a new base
 _NOT_STORED: Final = "the backup lacks the current state: run respkv backup create or follow"
-
-Report = Callable[[str, str], None]  # takes the kind of an event, and a message
 
 
 @dataclass
@@ -60,13 +63,17 @@ def follow(
     with closing(Nodes(seed, [])) as nodes:
         nodes.connect()
         refuse_data_directory(store)
-        with store.lock(), ThreadPoolExecutor(2) as threads:
-            follower = Follower(store, seed, nodes, options, threads, stop, report)
-            try:
-                follower.run()
-            finally:
-                stop.set()  # ends a base that is being taken
-                follower.discard_next()
+        with store.lock():
+            while True:
+                threads = ThreadPoolExecutor(3)  # for a base, a listing and the upkeep
+                follower = Follower(store, seed, nodes, options, threads, stop, report)
+                try:
+                    with threads, closing(follower):
+                        return follower.run()
+                except StoreFull as error:
+                    if not follower.upkeep.make_room():
+                        raise
+                    report("full", f"{error}; trying again after a clean-up")
 
 
 class Follower:
@@ -93,6 +100,8 @@ class Follower:
         self._threads = threads
         self._presence = PresenceCheck(store, threads)
         self._stop = stop
+        self._cancel = threading.Event()  # ends the work of the other threads
+        self.upkeep = Upkeep(store, options.keep_ms, self._cancel, report)
         self._report = report
         self._newest = newest_head(store)
         self._current: Recorder | None = None  # None while no generation can be continued
@@ -101,11 +110,12 @@ class Follower:
         self._gap_ms = 0
         self._is_rolled_back = False  # that cause is a rollback
         self._incomplete_rounds = 0
-        self._prunes_at = 0.0
 
     def run(self) -> None:
         """Run a round every second until `stop` is set, and then store the last writes."""
         if self._newest is not None:
+            if self._newest.number + 1 in find_generations(self._store)[1]:
+                delete_generation(self._store, self._newest.number + 1)  # it may fill the disk
             self._nodes.ids = self._newest.deployment_ids
             self._current = Recorder(self._store, self._nodes, self._newest)
             self._report("resumed", f"continuing {self._store.url} {_after(self._newest)}")
@@ -114,7 +124,8 @@ class Follower:
             has_backlog = self._continue()
             if self._next is not None and self._next.done():
                 self._switch(self._next)
-            self._prune()
+            if self._current is not None:
+                self.upkeep.tick(self._current.head, self._threads)
             if self._next is None and self._needs_base():
                 self._next = self._threads.submit(self._take_base, self._nodes.addresses())
             seconds = 0 if has_backlog else max(0, began + ROUND_SECONDS - time.monotonic())
@@ -123,10 +134,12 @@ class Follower:
             else:  # there is nothing else to do, so publish the base as soon as it is complete
                 with suppress(TimeoutError):
                     self._next.exception(seconds)
+        self._cancel.set()
         self._finish()
 
-    def discard_next(self) -> None:
-        """Wait for the base that is being taken, and delete it. `stop` must be set."""
+    def close(self) -> None:
+        """End the work of the other threads, and delete the base that is being taken."""
+        self._cancel.set()
         if self._next is not None and self._next.exception() is None:
             recorder = self._next.result()
             recorder.nodes = self._nodes
@@ -144,6 +157,8 @@ class Follower:
         except (Discontinuity, Damaged) as cause:
             self._end_generation(cause, stored_ms)
             return False
+        head = recorder.head
+        head.allows_merging |= head.number > 1 or head.log_objects >= MERGED_OBJECTS
         recorder.publish(True, self._gap_ms)
         if recorder.problem:
             self._incomplete_rounds += 1
@@ -179,7 +194,7 @@ class Follower:
     def _take_base(self, addresses: list[Address]) -> Recorder:
         """Run on the second thread, with connections of its own."""
         with closing(Nodes(self._seed, self._nodes.ids, addresses)) as nodes:
-            retrier = Retrier(self._options.timeout, self._stop)
+            retrier = Retrier(self._options.timeout, self._cancel)
             return take_base(self._store, nodes, self._newest, retrier)
 
     def _switch(self, taken: "Future[Recorder]") -> None:
@@ -207,18 +222,6 @@ class Follower:
         recorder.publish(True, self._gap_ms)
         self._current, self._newest = recorder, head
         self._report("base", f"stored generation {head.number}; following {_after(head)}")
-
-    def _prune(self) -> None:
-        """Apply the retention, at most once a minute."""
-        if self._options.keep_ms is None or self._current is None or self._next is not None:
-            return
-        if time.monotonic() >= self._prunes_at:
-            self._prunes_at = time.monotonic() + min(PRUNE_SECONDS, self._options.keep_ms / 1000)
-            try:
-                for head in prune(self._store, self._options.keep_ms, 1, is_dry_run=False):
-                    self._report("pruned", f"deleted generation {head.number}")
-            except Damaged as damage:  # no reason to stop storing writes
-                self._report("damaged", f"cannot prune: {damage}; run respkv backup verify")
 
     def _finish(self) -> None:
         recorder = self._current

@@ -9,6 +9,7 @@ from respkv.backup.errors import BackupError, Damaged
 from respkv.backup.generation import (
     Head,
     check_objects_exist,
+    merged_spans,
     read_head,
     stored_objects,
     write_head,
@@ -26,27 +27,31 @@ class PresenceCheck:
         self._store = store
         self._threads = threads
         self._number = 0  # of the generation that was checked last
-        self._listing: Future[None] | None = None
+        self._listing: Future[set[str]] | None = None
         self._lists_at = 0.0
+        self._count = 0  # of objects in the last listing
 
     def run(self, head: Head) -> None:
         """Check a published head. The first check of a generation waits for its listing.
 
         Raises:
-            Damaged: an object is missing.
+            Damaged: an object is missing, or a merged one would hide the next log objects.
             BackupError: another backup has taken its place, or the store fails.
         """
         if not self._is_stored(head) or head.number != self._number:
             self._number, self._listing, self._lists_at = head.number, None, 0.0
-            check_objects_exist(self._store, head)
+            listed = check_objects_exist(self._store, head)
+            self._count = len(listed)
+            for span in merged_spans(listed):
+                if span.last > head.log_objects:  # as in a copy that was made while `follow` ran
+                    raise Damaged(f"{self._store.url}/{span.name}", "is newer than its head")
         elif self._listing is None and time.monotonic() >= self._lists_at:
-            count = head.log_objects + sum(head.snapshot_parts)
-            self._lists_at = time.monotonic() + count / OBJECTS_PER_SECOND
+            self._lists_at = time.monotonic() + self._count / OBJECTS_PER_SECOND
             self._listing = self._threads.submit(check_objects_exist, self._store, replace(head))
             wait([self._listing], WAIT_SECONDS)
         if self._listing is not None and self._listing.done():
             listing, self._listing = self._listing, None
-            listing.result()
+            self._count = len(listing.result())
 
     def _is_stored(self, head: Head) -> bool:
         try:

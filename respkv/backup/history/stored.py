@@ -12,9 +12,9 @@ from contextlib import ExitStack, closing, suppress
 from functools import partial
 from itertools import chain
 
-from respkv.backup.catalog import Catalog, ContinuityCheck, check_snapshots, read_log
+from respkv.backup.catalog import Catalog, ContinuityCheck, check_snapshots
 from respkv.backup.errors import BackupError, Damaged, OutOfRange
-from respkv.backup.generation import Head, LogHeader, folder_name, log_name
+from respkv.backup.generation import Head, folder_name
 from respkv.backup.history.cut import (
     Cut,
     cut_at,
@@ -26,7 +26,8 @@ from respkv.backup.history.cut import (
 from respkv.backup.history.flushes import FAN_OUT_MS
 from respkv.backup.history.source import History, PartitionHistory
 from respkv.backup.history.writes import WriteId
-from respkv.backup.objects import NewerFormat, read_object, read_objects
+from respkv.backup.merging import LogReader
+from respkv.backup.objects import NewerFormat, read_objects
 from respkv.backup.progress import progress_bar
 from respkv.backup.scratch import scratch_directory
 from respkv.backup.store.interface import Store
@@ -142,7 +143,7 @@ class StoredHistories:
     def _log_time_of(self, write_id: WriteId, head: Head) -> int | None:
         """Return the time of a write's entry in a generation; None if damage hides it."""
         with suppress(Damaged):
-            for _, blocks in read_log(self._store, head):
+            for _, blocks in LogReader(self._store, head).read():
                 for partition, (_, *entries) in map(unpack_block, blocks):
                     if partition == write_id.partition and write_id.entry <= entries[-1].index:
                         return entries[write_id.entry - entries[0].index].time_ms
@@ -158,7 +159,7 @@ class StoredHistories:
                 history = self._history(head, spool, head.skew_ms)
                 try:
                     first = 1 if since_ms is None else self._first_object_since(head, since_ms)
-                    for header, blocks in read_log(self._store, head, first):
+                    for header, blocks in LogReader(self._store, head).read(first):
                         for block in blocks:
                             spool.add(unpack_block(block)[0], block)
                         if until_ms is not None and header.complete_ms > until_ms + FAN_OUT_MS:
@@ -168,9 +169,10 @@ class StoredHistories:
                 yield history
 
     def _first_object_since(self, head: Head, time_ms: int) -> int:
+        reader = LogReader(self._store, head)
+
         def newest_ms(number: int) -> int:
-            header = read_object(self._store, log_name(head.number, number))[0]
-            return LogHeader.decode(header).newest_ms
+            return next(reader.read(number, number))[0].newest_ms
 
         return 1 + bisect_left(range(1, head.log_objects + 1), time_ms, key=newest_ms)
 
@@ -192,7 +194,7 @@ class StoredHistories:
         try:
             with progress_bar("reading", head.total_bytes, "B") as bar:
                 check_snapshots(store, head, bar.update)
-                for header, blocks in read_log(store, head):
+                for header, blocks in LogReader(store, head).read():
                     for block in blocks:
                         partition, entries = check.add(block)
                         spool.add(partition, block)

@@ -5,10 +5,11 @@ import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
-from respkv.backup.errors import BackupError, Busy
+from respkv.backup.errors import BackupError, Busy, StoreFull
 from respkv.backup.store.interface import LOCK, writer_name
 from respkv.backup.store.ownership import OwnerPreservingFileSystem
 from respkv.log.files import replace_file
+from respkv.log.filesystem import write_owner
 from respkv.log.spares import is_disk_full
 from respkv.system import system
 
@@ -69,11 +70,14 @@ class DirectoryStore:
 
     def objects(self, folder: str) -> list[str]:
         """Return a subdirectory's files, including unfinished ones."""
+        return sorted(self._files(folder))
+
+    def _files(self, folder: str) -> Iterator[str]:
         path = os.path.join(self.url, folder)
         with _explained("read", path), suppress(FileNotFoundError), os.scandir(path) as entries:
-            files = [entry for entry in entries if not entry.is_dir(follow_symlinks=False)]
-            return sorted([f"{folder}/{entry.name}" for entry in files])
-        return []
+            for entry in entries:
+                if not entry.is_dir(follow_symlinks=False):
+                    yield f"{folder}/{entry.name}"
 
     @contextmanager
     def lock(self) -> Iterator[None]:
@@ -91,8 +95,7 @@ class DirectoryStore:
                         f"{self._lock_path} was not written by respkv, which needs that name: "
                         "move it away, or use another directory"
                     )
-                os.ftruncate(fd, 0)
-                system.write_at(fd, writer_name().encode(), 0)
+                write_owner(fd, writer_name().encode())
             self._lock_fd = fd
             yield
         finally:
@@ -113,7 +116,8 @@ class DirectoryStore:
 
     def _may_hold(self, folder: str, is_wanted: Callable[[str], bool]) -> bool:
         try:
-            return any(map(is_wanted, self.objects(folder)))
+            has_head = os.path.isfile(os.path.join(self.url, head := f"{folder}/head"))
+            return (has_head and is_wanted(head)) or any(map(is_wanted, self._files(folder)))
         except BackupError:  # such as lost+found; only a caller that needs the folder fails
             return True
 
@@ -136,7 +140,10 @@ def _explained(action: str, path: str) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        advice = "check the path and its permissions"
+        problem = f"cannot {action} {path}: {error.strerror}"
         if is_disk_full(error):
-            advice = "the disk is full: free some space, for example with respkv backup prune"
-        raise BackupError(f"cannot {action} {path}: {error.strerror}; {advice}") from None
+            raise StoreFull(
+                f"{problem}; the disk is full: free some space or inodes, for example with respkv "
+                "backup prune"
+            ) from None
+        raise BackupError(f"{problem}; check the path and its permissions") from None

@@ -19,6 +19,7 @@ from respkv.backup.store import open_store
 from respkv.backup.times import format_duration, format_time, now_ms, parse_duration
 from respkv.cli.backup import common, log
 from respkv.cli.backup.common import option_type, show
+from respkv.log.spares import is_disk_full
 from respkv.system import system
 
 
@@ -115,7 +116,12 @@ def _follow(options: argparse.Namespace) -> int:
     def report(event: str, message: str) -> None:
         time = format_time(now_ms())
         fields = {"time": time, "event": event, "message": message}
-        print(json.dumps(fields) if options.json else f"{time} {message}", flush=True)
+        line = json.dumps(fields) if options.json else f"{time} {message}"
+        try:
+            print(f"{line}\n", end="", flush=True)  # in one piece, because two threads report
+        except OSError as error:
+            if not is_disk_full(error):
+                raise
 
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, handle_signal)

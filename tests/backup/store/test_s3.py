@@ -119,6 +119,26 @@ def test_a_backup_is_created_listed_verified_pruned_and_restored(respkv, s3, cli
     assert contents(target) == contents(source)
 
 
+def test_the_log_of_an_ended_generation_is_merged(respkv, clients):
+    (source, target), url = clients, f"s3://{BUCKET}/merged"
+
+    def objects():
+        return respkv("backup", "verify", url, "--json").result()["objects"]
+
+    follow = respkv("backup", "follow", url)
+    follow.wait_for("stored generation 1")
+    base = objects()
+    wait_until(lambda: source.incr("n") and objects() >= base + 3)
+    follow.process.terminate()
+    follow.finish()
+    respkv("backup", "create", url).finish()
+    unmerged = objects()
+    respkv("backup", "follow", url)
+    wait_until(lambda: objects() < unmerged)
+    respkv("restore", url, "--generation", 1).finish()
+    assert contents(target) == contents(source)
+
+
 def test_a_live_writer_keeps_the_lock_and_a_killed_or_paused_one_loses_it(respkv, clients):
     source, target = clients
     urls = [f"s3://{BUCKET}/killed", f"s3://{BUCKET}/paused"]  # together, to wait only once

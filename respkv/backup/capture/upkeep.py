@@ -1,0 +1,108 @@
+"""Prunes and merges a backup for `follow`, on a thread, so that neither delays the capture."""
+
+import threading
+import time
+from collections.abc import Callable
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import replace
+from typing import Final
+
+from respkv.backup import generation
+from respkv.backup.errors import BackupError, Damaged, StoreFull
+from respkv.backup.generation import Head
+from respkv.backup.merging import MERGED_OBJECTS, merging
+from respkv.backup.retention import prune
+from respkv.backup.store.interface import Store
+from respkv.backup.times import now_ms
+
+PRUNE_SECONDS: Final = 60
+
+Report = Callable[[str, str], None]  # takes the kind of an event, and a message
+
+
+class Upkeep:
+    """The clean-up of one `Follower`, which holds the lock. Merging ends once `cancel` is set."""
+
+    def __init__(
+        self, store: Store, keep_ms: int | None, cancel: threading.Event, report: Report
+    ) -> None:
+        self._store = store
+        self._keep_ms = keep_ms
+        self._cancel = cancel
+        self._report = report
+        self._job: Future[None] | None = None
+        self._prunes_at = 0.0
+        self._oldest_end_ms = 0  # until this has expired, there is nothing to prune
+        self._next_ended = 0  # the oldest generation that may need merging; 0: unknown
+        self._merged_at = (0, 0)  # the current generation, and its full groups at the last merge
+        self._has_freed = False
+
+    def tick(self, head: Head, threads: ThreadPoolExecutor) -> None:
+        """Begin the work that is due, unless some is running. `head` has just been stored."""
+        if self._job is not None:
+            if not self._job.done():
+                return
+            self._job.result()
+        self._job = threads.submit(self._work, replace(head))
+
+    def make_room(self) -> bool:
+        """Clean up a full store, once all threads have ended; return whether to try again."""
+        store = self._store
+        complete, _ = generation.find_generations(store)
+        if not complete:
+            return False
+        head = generation.read_head(store, complete[-1])
+        generation.delete_uncounted(store, head)  # a merge needs one free inode
+        self._prune()
+        with suppress(StoreFull):
+            generation.write_head(store, replace(head, allows_merging=True))
+            for number in generation.require_generations(store):
+                if not self._has_freed:  # the rest can wait until the capture runs again
+                    with suppress(Damaged):
+                        head = generation.read_head(store, number)
+                        self._has_freed = any(merging(store, head, True, self._note_damage))
+        return self._has_freed
+
+    def _work(self, head: Head) -> None:
+        if self._keep_ms is not None and time.monotonic() >= self._prunes_at:
+            self._prunes_at = time.monotonic() + min(PRUNE_SECONDS, self._keep_ms / 1000)
+            self._prune()
+        if not head.allows_merging:
+            return
+        position = head.number, (head.log_objects - 1) // MERGED_OBJECTS
+        if position != self._merged_at:
+            self._merged_at = position
+            self._merge(head.number, False)
+        if not self._next_ended:
+            self._next_ended = min([head.number, *generation.find_generations(self._store)[0]])
+        if self._next_ended < head.number:
+            self._merge(self._next_ended, True)
+            self._next_ended += 1
+
+    def _prune(self) -> None:
+        store = self._store
+        if self._keep_ms is None or self._oldest_end_ms >= now_ms() - self._keep_ms:
+            return
+        try:
+            for head in prune(store, self._keep_ms, 1, is_dry_run=False):
+                self._has_freed = True
+                self._report("pruned", f"deleted generation {head.number}")
+            oldest = generation.require_generations(store)[0]
+            self._oldest_end_ms = generation.read_head(store, oldest).end_ms
+        except Damaged as damage:  # no reason to stop storing writes
+            self._report("damaged", f"cannot prune: {damage}; run respkv backup verify")
+
+    def _merge(self, number: int, has_ended: bool) -> None:
+        try:
+            head = generation.read_head(self._store, number)
+            for has_freed in merging(self._store, head, has_ended, self._note_damage):
+                self._has_freed |= has_freed
+                if self._cancel.is_set():
+                    return
+        except BackupError as error:  # no reason to stop storing writes
+            if generation.is_complete(self._store, number):  # otherwise it was pruned
+                self._report("unmerged", f"cannot merge generation {number}: {error}")
+
+    def _note_damage(self, damage: Damaged) -> None:
+        self._report("damaged", f"cannot merge: {damage}; run respkv backup verify")
