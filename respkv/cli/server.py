@@ -25,6 +25,7 @@ from respkv.log.damage import ForeignDirectory, LogDamaged, UnknownFormat
 from respkv.log.directory import holds_data
 from respkv.log.files import DirectoryLocked
 from respkv.log.filesystem import RealFileSystem
+from respkv.log.spares import is_disk_full
 from respkv.member.multiraft.cluster_file import FILE as MEMBERSHIP_FILE
 from respkv.migration.errors import MigrationError
 from respkv.migration.first_start.phases import preparation
@@ -54,6 +55,15 @@ _NO_DESCRIPTORS = (
     "the server stops because it has too many open files. Raise the limit (ulimit -n, or "
     "LimitNOFILE under systemd), and start it again"
 )
+_NEXT_STEPS = {
+    errno.ENOSPC: "free some space or inodes on its disk (see df -h and df -i), and start again",
+    errno.EDQUOT: "raise this user's disk quota or free some of it, and start again",
+    errno.EFBIG: "raise the limit on file sizes (ulimit -f), and start again",
+    errno.EROFS: "mount its volume for writing, or choose another path",
+    errno.EIO: "check the disk and the kernel's log, and start again",
+    errno.ENOMEM: "give the server more memory, and start again",
+    errno.ENOLCK: "choose a volume that supports file locks",
+}
 # After a crash, the previous server's HTTP process needs a moment to exit and release its port.
 _HTTP_PORT_GRACE_SECONDS = 3.0
 
@@ -107,7 +117,8 @@ def server(arguments: list[str], serve: Serve = serve_node) -> int:
         print(f"respkv server: {error}", file=sys.stderr)
         return 2
     except OSError as error:
-        print(f"respkv server: logfile {error.filename}: {error.strerror}", file=sys.stderr)
+        problem = f"logfile {error.filename}: {error.strerror}"
+        print(f"respkv server: {problem}; {_next_step(error, '--logfile')}", file=sys.stderr)
         return 2
     for variable in services:
         logging.getLogger("respkv").info("ignoring Kubernetes Service variable %s", variable)
@@ -241,14 +252,22 @@ def _check_http_port(config: Config) -> None:
 def _describe_os_error(error: OSError, directory: str) -> str:
     if error.errno in NO_DESCRIPTOR_ERRNOS:
         return _NO_DESCRIPTORS
-    if error.filename is None:
-        return str(error)
-    problem = f"{error.filename}: {error.strerror}"
     directory = os.path.abspath(directory)
+    if error.filename is None:
+        is_bare = error.errno and error.strerror == os.strerror(error.errno)
+        if not (is_bare or (error.strerror and is_disk_full(error))):
+            return str(error)  # one of our own messages
+        return f"the server in {directory} stops: {error.strerror}; {_next_step(error, '--dir')}"
+    problem = f"{error.filename}: {error.strerror}"
     is_inside = f"{os.path.abspath(error.filename)}{os.sep}".startswith(directory + os.sep)
     if error.errno == errno.EACCES and is_inside and hasattr(os, "getuid"):
         return f"{problem}; {_ownership_advice(directory)}"
-    return f"{problem}; is --dir writable for this user?"
+    return f"{problem}; {_next_step(error, '--dir')}"
+
+
+def _next_step(error: OSError, option: str) -> str:
+    otherwise = f"check that path and its permissions, or choose another {option}"
+    return _NEXT_STEPS.get(error.errno or 0, otherwise)
 
 
 def _ownership_advice(directory: str) -> str:

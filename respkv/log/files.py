@@ -1,5 +1,6 @@
 """The file system interface of the WAL; tests implement it to simulate power loss."""
 
+from contextlib import closing, suppress
 from typing import Final, Protocol
 
 NOTHING_STAGED: Final = (0, memoryview(b""))
@@ -160,11 +161,15 @@ def join(directory: str, name: str) -> str:
 def replace_file(fs: FileSystem, directory: str, name: str, data: bytes) -> None:
     """Replace a file atomically and durably: a crash leaves either the old or the new contents."""
     path = join(directory, name)
-    file = fs.open(path + ".new", create=True)
     try:
-        file.write_at(0, data)
-        file.datasync()
-    finally:
-        file.close()
-    fs.rename(path + ".new", path)
+        with closing(fs.open(path + ".new", create=True)) as file:
+            file.write_at(0, data)
+            file.datasync()
+        fs.rename(path + ".new", path)
+    except OSError as error:
+        with suppress(OSError):
+            fs.remove(path + ".new")
+        if error.errno and error.filename is None:
+            error.filename = path
+        raise
     fs.sync_directory(directory)

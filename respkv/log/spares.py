@@ -10,7 +10,7 @@ touch no state of the log, so threads can run them.
 import errno
 from collections.abc import Callable
 from contextlib import closing, suppress
-from typing import Final
+from typing import Final, TypeVar
 
 from respkv import file_names
 from respkv.log.files import File, FileSystem, join
@@ -26,6 +26,8 @@ _HEAD_BYTES: Final = 512
 _UNFINISHED: Final = "spare.new"
 _UNFINISHED_SEGMENT: Final = "segment.new"
 DISK_FULL_ERRNOS: Final = (errno.ENOSPC, errno.EDQUOT)
+
+Result = TypeVar("Result")
 
 
 class DiskFull(OSError):
@@ -113,6 +115,16 @@ class Spares:
         if self.names:
             self._fs.remove(join(self._directory, self.names.pop()))
             self._fs.sync_directory(self._directory)
+
+    def make_room_for(self, call: Callable[[], Result]) -> Result:
+        """Run a step that a start cannot do without, and delete spares while the disk is too full."""
+        while True:
+            try:
+                return call()
+            except OSError as error:
+                if not (is_disk_full(error) and self.names):
+                    raise
+                self.delete_one()
 
     def begin(self) -> str | None:
         """Return the path of the next spare to `fill`, None if there are enough."""

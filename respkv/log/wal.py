@@ -364,6 +364,10 @@ class Wal:
         self._spares.delete_one()
         self._found_full()
 
+    def make_room_for(self, call: Callable[[], None]) -> None:
+        """See `Spares.make_room_for`."""
+        self._spares.make_room_for(call)
+
     def _track_record(self, added: _Added, lsn: int) -> None:
         """Apply a record to the checkpoint state, and update which segments are still needed."""
         kind, state, first, second, entries, position = added

@@ -16,6 +16,7 @@ from respkv.log.apply_marks import ApplyMarks
 from respkv.log.damage import LogDamaged, MemberDamaged
 from respkv.log.files import FileSystem, join, replace_file
 from respkv.log.script_mark import IN_SERVER, ScriptMark
+from respkv.log.spares import Result, Spares, is_disk_full
 from respkv.log.wal import SEGMENT_BYTES, Wal
 from respkv.member.coordination.coordinator import ClusterCoordinator
 from respkv.member.membership.discovery import Discovery
@@ -213,11 +214,22 @@ class LifeCycle:
         fs, directory = self._fs, self._directory
         next(self._opening)
         if runs_with_peers(self._config, fs, directory) and self.node.cluster is None:
-            self._begin_cluster()
+            self._make_room_for(self._begin_cluster)
         warn_at_start(fs, directory)
         self._apply_marks = ApplyMarks(fs, directory)
         self.node.backups.load()
         self.node.users.load_at_startup(self._users_file.read())
+
+    def _make_room_for(self, call: Callable[[], Result]) -> Result:
+        """Like `Wal.make_room_for`, while the directory is locked and its log is not open yet."""
+        try:
+            return call()
+        except OSError as error:
+            if not is_disk_full(error):
+                raise
+        spares = Spares(self._fs, self._directory, self._runtime.wal.segment_bytes)
+        spares.find()
+        return spares.make_room_for(call)
 
     def _begin_cluster(self) -> Discovery:
         self.node.cluster = self.discovery = Discovery(self.node, self._fs, self._directory)

@@ -85,17 +85,18 @@ class RollbackGuard:
         self._sent_lsn: dict[int, int] = {}  # by the number of each peer that understands reports
         self._stored = b""
         self._ticks = 0
+        wal = node.runtime.wal
         self._is_reset = FILE not in fs.names(directory)
         if self._is_reset:
             membership.forget_starts_of_peers()
-            replace_file(fs, directory, FILE, self._encode())
+            wal.make_room_for(lambda: replace_file(fs, directory, FILE, self._encode()))
         else:
             self._read()
         if self._is_removed:
             raise self._removed()
         if self._witness:
             raise self._rolled_back()
-        membership.begin_incarnation(node.runtime.wal.durable_lsn)
+        wal.make_room_for(lambda: membership.begin_incarnation(wal.durable_lsn))
 
     def start(self) -> None:
         """Protect the entries that earlier incarnations saw committed from truncation."""

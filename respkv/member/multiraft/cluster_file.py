@@ -20,7 +20,8 @@ from respkv.cluster.view import is_multi_node
 from respkv.config import Config
 from respkv.errors import InvariantViolation
 from respkv.log.damage import ForeignDirectory, LogDamaged, UnknownFormat
-from respkv.log.files import FileSystem, join, replace_file
+from respkv.log.files import FileSystem, join
+from respkv.member.multiraft.journaled_file import JournaledFile
 from respkv.semantics import DEFAULT_SEMANTICS, SEMANTICS, SPLIT_SEMANTICS
 
 FILE: Final = "cluster"
@@ -67,6 +68,7 @@ class Membership:
         self.has_requirepass = False  # when the node last ran
         self._fs = fs
         self._directory = directory
+        self._file = JournaledFile(fs, directory, FILE)
         if FILE in fs.names(directory):
             # A process that crashed during the rename may have left it in the page cache only.
             fs.sync_directory(directory)
@@ -75,6 +77,7 @@ class Membership:
             self.node_id = "".join(f"{fs.random_salt():016x}" for _ in range(3))[:40]
         self.starts += 1
         self._write(self.initial_cluster, self.is_confirmed)
+        self._file.reserve()  # for the later writes of this start
 
     @property
     def is_shared(self) -> bool:
@@ -314,7 +317,7 @@ class Membership:
                 for partition, state in self.deleted_replicas.items()
             },
         }
-        replace_file(self._fs, self._directory, FILE, json.dumps(fields).encode())
+        self._file.write(json.dumps(fields).encode())
 
 
 def runs_with_peers(config: Config, fs: FileSystem, directory: str) -> bool:
@@ -366,14 +369,11 @@ def stored_membership(fs: FileSystem, directory: str) -> tuple[str, Topology | N
 
 def _fields(fs: FileSystem, directory: str) -> dict[str, Any]:
     path = join(directory, FILE)
-    file = fs.open(path)
     try:
-        fields: dict[str, Any] = json.loads(file.read_at(0, file.size()))
+        fields: dict[str, Any] = json.loads(JournaledFile(fs, directory, FILE).read())
         return fields
     except ValueError as error:
         raise LogDamaged(path, 0, str(error)) from None
-    finally:
-        file.close()
 
 
 def is_member(fs: FileSystem, directory: str) -> bool:

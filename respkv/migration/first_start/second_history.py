@@ -4,6 +4,7 @@ import os
 import shlex
 
 from respkv.config import Config
+from respkv.log.spares import is_disk_full
 from respkv.migration.errors import MigrationError
 from respkv.server.rdb_file.record import (
     SAVED,
@@ -47,4 +48,8 @@ def refuse_second_history(config: Config) -> None:
             "also in your backup script: the old directory keeps respkv's history"
         )
     if before | now != stored:  # a copy of the directory has new times
-        write_record(directory, before | now)
+        try:
+            write_record(directory, before | now)
+        except OSError as error:
+            if not is_disk_full(error):  # otherwise the next start compares the contents again
+                raise

@@ -7,6 +7,7 @@ import time
 from typing import Final
 
 from respkv.config import Config
+from respkv.log.spares import is_disk_full
 
 _LEVELS: Final = {
     "debug": logging.DEBUG,
@@ -62,7 +63,12 @@ def _escaped(text: str) -> str:
 def _log_file(path: str) -> logging.Handler:
     from respkv.node.host.log_file import LogFile  # logging.handlers is slow to import
 
-    return LogFile(path)
+    try:
+        return LogFile(path)
+    except OSError as error:
+        if not is_disk_full(error):
+            raise
+        return LogFile(path, delay=True)  # each line tries to create it
 
 
 def start_logging(config: Config) -> None:

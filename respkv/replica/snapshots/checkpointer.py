@@ -229,7 +229,7 @@ class Checkpointer:
                 self._saved.is_suspect = True
             elif not is_shortage(error):
                 raise
-            why = "not enough disk space" if is_disk_full(error) else error
+            why = "not enough disk space or inodes" if is_disk_full(error) else error
             logger.error("checkpoint of %s failed: %s", group_name(state.partition), why)
             self._fail()
             return

@@ -380,7 +380,7 @@ class SnapshotManager:
             if isinstance(error, OSError) and not is_shortage(error):
                 raise
             is_full = isinstance(error, OSError) and is_disk_full(error)
-            why = "not enough disk space" if is_full else error
+            why = "not enough disk space or inodes" if is_full else error
             logger.error("cannot receive a snapshot of %s: %s", group_name(self.partition), why)
             self._abandon_receiver()
             self._receive_after_ms = self.replica.runtime.monotonic_ms() + RECEIVE_RETRY_MS

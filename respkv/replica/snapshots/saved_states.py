@@ -209,7 +209,7 @@ class SavedStates:
         except OSError as error:
             if not is_shortage(error):
                 raise
-            why = "not enough disk space" if is_disk_full(error) else error
+            why = "not enough disk space or inodes" if is_disk_full(error) else error
             logger.error("snapshot of %s failed: %s", group_name(state.partition), why)
             self._digest = ""
         finally:
