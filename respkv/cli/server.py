@@ -266,7 +266,7 @@ def _describe_os_error(error: OSError, directory: str) -> str:
 
 
 def _next_step(error: OSError, option: str) -> str:
-    otherwise = f"check that path and its permissions, or choose another {option}"
+    otherwise = f"is {option} writable for this user? Correct that path, or choose another"
     return _NEXT_STEPS.get(error.errno or 0, otherwise)
 
 
