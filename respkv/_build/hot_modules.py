@@ -47,7 +47,7 @@ MODULES = {
     "keyspace/types/": (
         *("collection", "document", "encoding_limits", "feed", "field_deadlines", "hash"),
         *("indexed_set", "list", "list_block", "memory_estimate", "packed", "set"),
-        *("values", "zset", "zset_index"),
+        *("shrinking", "values", "zset", "zset_index"),
     ),
     "keyspace/types/streams/": ("node", "stream"),
     "keyspace/watch/": ("recent_changes", "table"),

@@ -41,6 +41,16 @@ class Page(Container):
             other.counts, other.sizes = self.counts[start:end], self.sizes[start:end]
         return other
 
+    def extend(self, right: "Page", lowest: bytes) -> None:
+        """Append the content of the next page, for which its parent has the item `lowest`."""
+        # No descent compares the first item of an inner page, so that may be out of date.
+        items = [lowest, *right.items[1:]] if self.height else right.items
+        self.items += items
+        self.size += total_size(items)
+        self.children += right.children
+        self.counts += right.counts
+        self.sizes += right.sizes
+
     def remove(self, start: int, end: int) -> None:
         """Remove some of the items or children."""
         self.size -= total_size(self.items[start:end])

@@ -2,6 +2,8 @@
 
 from typing import Final, Generic, TypeVar
 
+from respkv.keyspace.types.shrinking import shrink_dict
+
 FIRST_ITEMS_MAX: Final = 340_000  # about what a cache of 128 MiB holds
 SHARDS: Final = 251
 # Consecutive integers share a shard. Otherwise all shards would grow at the same moment.
@@ -43,11 +45,12 @@ class ShardedDict(Generic[K, V]):
 
     def remove(self, key: K) -> None:
         """Remove a key that is present."""
-        if self._sharded and key not in self._first:
-            del self._shard(key)[key]
+        items = self._first
+        if self._sharded and key not in items:
+            items = self._shard(key)
             self._sharded -= 1
-        else:
-            del self._first[key]
+        del items[key]
+        shrink_dict(items)
 
     def compact(self) -> None:
         """Free the slots of removed items, which a dict keeps until it grows."""

@@ -8,6 +8,7 @@ from respkv.keyspace.cache.cache import CachedKey
 from respkv.keyspace.cache.page import Page, total_size
 from respkv.keyspace.cache.subtables import Subtable
 from respkv.keyspace.strings.dump_reader import DumpReader
+from respkv.storage.damage import RecordDamaged
 from respkv.storage.prefetch import Probe
 
 BYTES_PER_ITEM: Final = 64  # a page of a given size has room for at most this many items
@@ -21,7 +22,8 @@ _HEAD: Final = Struct("<8sQQ")
 class Tree:
     """Items by rank. Unless it is `UNSORTED`, they ascend by their first `key_bytes`, which differ.
 
-    Pages split, and are freed when they are empty; they never merge. An empty tree has none.
+    A full page splits, and neighbours merge when they fit into three quarters of a page. No page is
+    empty. The shape is node-local: no reply, dump or digest depends on it.
     """
 
     def __init__(self, pages: Subtable, key_bytes: int) -> None:
@@ -214,6 +216,10 @@ class Tree:
         cached = self._begin_descent()
         self.size -= self._remove_below(cached, start, stop)
         self.count -= stop - start
+        self._lower_root(cached)
+
+    def _lower_root(self, cached: CachedKey) -> None:
+        """Free the root while it is empty or has only one child."""
         while not self.count or ((page := _page(cached)).height and len(page.children) == 1):
             self.pages.free_page(self._root)
             self._root = page.children[0] if self.count else b""
@@ -231,6 +237,7 @@ class Tree:
             self.pages.resize(cached)
             return size - page.size
         size = slot = 0
+        shrunk: list[int] = []
         while stop > 0:
             count = page.counts[slot]
             low, high = max(start, 0), min(stop, count)
@@ -242,12 +249,60 @@ class Tree:
                 self.pages.resize(cached)
                 continue
             if low < high:
-                removed = self._remove_below(self.pages.page(page.children[slot]), low, high)
+                child = self.pages.page(page.children[slot])
+                length = len(_page(child).items)
+                removed = self._remove_below(child, low, high)
+                if len(_page(child).items) < length:
+                    shrunk.append(slot)
                 page.counts[slot] -= high - low
                 page.sizes[slot] -= removed
                 size += removed
             slot += 1
+        for slot in reversed(shrunk):
+            if self._merge(page, slot):
+                self.pages.resize(cached)
         return size
+
+    def _merge(self, parent: Page, slot: int) -> bool:
+        """Join a child with a neighbour if both are sparse; return whether `parent` has changed."""
+        for right in range(max(slot, 1), min(slot + 2, len(parent.children))):
+            try:
+                if self._are_sparse(parent, slot, right):
+                    self._join(parent, right)
+                    return True
+            except RecordDamaged:  # the read has reported it, and the command needs no neighbour
+                break
+        return False
+
+    def _are_sparse(self, parent: Page, slot: int, right: int) -> bool:
+        """Judge the children `right - 1` and `right`, one of which is `slot`. It reads no leaf."""
+        if parent.height == 1:
+            return (
+                4 * (parent.counts[right - 1] + parent.counts[right]) <= 3 * self.leaf_items
+                and 4 * (parent.sizes[right - 1] + parent.sizes[right]) <= 3 * self.leaf_bytes
+            )
+        if 2 * self._width(parent, slot) > self._children_max:
+            return False
+        width = self._width(parent, right - 1) + self._width(parent, right)
+        return 4 * width <= 3 * self._children_max
+
+    def _width(self, parent: Page, slot: int) -> int:
+        return len(_page(self.pages.page(parent.children[slot])).items)
+
+    def _join(self, parent: Page, right: int) -> None:
+        pages = self.pages
+        kept, freed = pages.page(parent.children[right - 1]), pages.page(parent.children[right])
+        pages.changing(kept)
+        page = _page(kept)
+        seam = len(page.items)
+        page.extend(_page(freed), parent.items[right])
+        pages.free_page(freed.key)
+        parent.counts[right - 1] += parent.counts[right]
+        parent.sizes[right - 1] += parent.sizes[right]
+        parent.remove(right, right + 1)
+        if page.height:
+            self._merge(page, seam)
+        pages.resize(kept)
 
     def _free(self, name: bytes, height: int) -> None:
         if height:
@@ -274,6 +329,7 @@ class Tree:
         self.size += growth
         siblings = self._split(page, side)
         pages.resize(cached)
+        has_shrunk = growth < 0
         while self._path:
             cached, slot = self._path.pop(), self._slots.pop()
             if added or growth or siblings:
@@ -284,6 +340,12 @@ class Tree:
             if siblings:
                 siblings = self._adopt(page, slot, siblings)
                 pages.resize(cached)
+            elif has_shrunk and self._merge(page, slot):
+                pages.resize(cached)
+            else:
+                has_shrunk = False
+        if has_shrunk:
+            self._lower_root(cached)
         while siblings:
             root = Page(page.height + 1, [b""])
             root.children, root.counts, root.sizes = [self._root], [self.count], [self.size]
@@ -305,6 +367,9 @@ class Tree:
             parent.sizes.insert(at, size)
             parent.counts[slot] -= count
             parent.sizes[slot] -= size
+        # Insertions at the edge of a full page would otherwise split off a page for each item.
+        self._merge(parent, slot + len(siblings))
+        self._merge(parent, slot)
         return self._split(parent, side)
 
     def _split(self, page: Page, side: int) -> list[tuple[bytes, Page]]:

@@ -10,6 +10,7 @@ from array import array
 from typing import Final
 
 from respkv.keyspace.types.indexed_set import IndexedSet, close_gap
+from respkv.keyspace.types.shrinking import shrink_array
 from respkv.keyspace.types.zset_index import ScoreIndex
 
 NEVER: Final = (1 << 64) - 1  # the deadline of a field that has none
@@ -97,6 +98,7 @@ class MemoryDeadlines(FieldDeadlines):
         """Follow the hash, which has removed `field` from this position."""
         self._forget(field, position)
         close_gap(self.by_position, position)
+        shrink_array(self.by_position)
 
     def earliest_ms(self) -> int:
         if not self.count:

@@ -4,6 +4,7 @@ from collections.abc import MutableSequence
 from typing import Final, TypeVar
 
 from respkv.keyspace.types.memory_estimate import positions_bytes, strings_overhead
+from respkv.keyspace.types.shrinking import shrink_dict
 
 Item = TypeVar("Item")
 
@@ -77,6 +78,7 @@ class IndexedSet:
 
     def _close(self, position: int) -> None:
         items, positions = self.items, self.positions
+        shrink_dict(positions)
         if len(items) <= ORDERED_MAX:
             del items[position]
             for moved in range(position, len(items)):

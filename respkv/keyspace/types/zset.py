@@ -27,6 +27,7 @@ from respkv.keyspace.types.packed import (
     sizes_of,
     split,
 )
+from respkv.keyspace.types.shrinking import shrink_array
 from respkv.keyspace.types.values import SMALL_ELEMENTS, SMALL_PEAK, Piece
 from respkv.keyspace.types.zset_index import Entry, ScoreIndex, ScoreOrder
 from respkv.steps import Steps
@@ -129,6 +130,7 @@ class MemoryZSet(ZSet):
         score += 0.0  # -0 becomes 0
         position = self.members.positions.get(member, -1)
         if position >= 0:
+            member = self.members.items[position]  # or the index would keep a second copy
             self._index.remove(self.scores[position], member)
             self.scores[position] = score
         else:
@@ -229,6 +231,7 @@ class MemoryZSet(ZSet):
     def _forget(self, member: bytes) -> None:
         """Remove a member that was already removed from `order`."""
         close_gap(self.scores, self.members.remove(member))
+        shrink_array(self.scores)
         self.payload_bytes -= len(member)
 
 

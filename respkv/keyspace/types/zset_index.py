@@ -13,6 +13,8 @@ from itertools import accumulate, islice
 from operator import eq
 from typing import Final
 
+from respkv.keyspace.types.shrinking import shrink_array
+
 Entry = tuple[float, bytes]
 
 ADDED_SINGLY: Final = 8  # add entries one by one if the index is already this many times larger
@@ -119,10 +121,14 @@ class ScoreIndex(ScoreOrder):
     def remove_slice(self, start: int, stop: int) -> list[bytes]:
         """Remove the entries of ranks start <= rank < stop, and return their members."""
         removed = self.members(start, stop)
-        for at, offset, end in self._parts(start, stop)[::-1]:  # an emptied block is dropped
+        parts = self._parts(start, stop)
+        for at, offset, end in parts[::-1]:  # an emptied block is dropped
             del self._scores[at][offset:end]
             del self._members[at][offset:end]
             self._note_deleted(at, offset, end - offset)
+        if parts:
+            self._merge(parts[0][0] + 1)
+            self._merge(parts[0][0])
         return removed
 
     def members(self, start: int, stop: int, reverse: bool = False) -> list[bytes]:
@@ -229,22 +235,37 @@ class ScoreIndex(ScoreOrder):
         del self._scores[at][offset]
         del self._members[at][offset]
         self._note_deleted(at, offset, 1)
+        self._merge(at)
 
     def _note_deleted(self, at: int, offset: int, count: int) -> None:
         scores, members = self._scores[at], self._members[at]
         self._count -= count
         if not members:
-            del self._scores[at]
-            del self._members[at]
-            del self._first_scores[at]
-            del self._first_members[at]
-            self._sums = []
+            self._drop_block(at)
             return
+        shrink_array(scores)
         if not offset:
             self._first_scores[at] = scores[0]
             self._first_members[at] = members[0]
         if self._sums:
             self._sums[at >> GROUP_SHIFT] -= count
+
+    def _drop_block(self, at: int) -> None:
+        del self._scores[at]
+        del self._members[at]
+        del self._first_scores[at]
+        del self._first_members[at]
+        self._sums = []
+
+    def _merge(self, at: int) -> None:
+        """Join a block with a neighbour if together they fill at most half a block."""
+        blocks = self._members
+        for right in range(max(at, 1), min(at + 2, len(blocks))):
+            if len(blocks[right - 1]) + len(blocks[right]) <= BLOCK_MAX // 2:
+                self._scores[right - 1] = self._scores[right - 1] + self._scores[right]
+                blocks[right - 1] += blocks[right]
+                self._drop_block(right)
+                return
 
     def _split(self, at: int) -> None:
         """Move the upper half of this block to a new one."""

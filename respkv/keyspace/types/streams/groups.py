@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.packed import pack_items
+from respkv.keyspace.types.shrinking import shrink_dict
 from respkv.keyspace.types.streams.sorted_ids import MemoryIds, SortedIds
 from respkv.steps import Steps, finish
 
@@ -164,6 +165,8 @@ class Group:
         delivery = self.deliveries.pop(hashed_id(entry_id), None)
         if delivery is None:
             return False
+        if isinstance(self.deliveries, dict):
+            shrink_dict(self.deliveries)
         self.pending.remove(entry_id)
         delivery.consumer.pending.remove(entry_id)
         if self._by_age is not None:
@@ -209,6 +212,7 @@ class Group:
             for entry_id in entry_ids:
                 self.acknowledge(entry_id)
         del self.consumers[name]
+        shrink_dict(self.consumers)
         return count
 
     def memory_bytes(self) -> int:

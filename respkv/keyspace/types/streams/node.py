@@ -162,6 +162,15 @@ class Node(Container):
         """Return the position of the first entry that has not been deleted."""
         return (self.deleted + 1 & ~self.deleted).bit_length() - 1
 
+    def skip_up(self, position: int) -> int:
+        """Return the next live position above one that is not the last, or else the last."""
+        above = self.deleted >> position + 1
+        return min(position + (above + 1 & ~above).bit_length(), len(self.ends) - 1)
+
+    def skip_down(self, position: int) -> int:
+        """Return the next live position below one that is not the first, or else the first."""
+        return max((~self.deleted & (1 << position) - 1).bit_length() - 1, 0)
+
     def delete(self, position: int) -> None:
         """Mark a live entry as deleted."""
         self.deleted |= 1 << position

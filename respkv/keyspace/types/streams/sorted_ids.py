@@ -99,6 +99,12 @@ class MemoryIds(SortedIds):
         if not block:
             del self._blocks[at]
             del self._firsts[at]
+        blocks = self._blocks
+        for right in range(max(at, 1), min(at + 2, len(blocks))):
+            if len(blocks[right - 1]) + len(blocks[right]) <= BLOCK_MAX // 2:
+                blocks[right - 1].extend(blocks.pop(right))
+                del self._firsts[right]
+                return
 
     def last(self) -> int:
         return self._blocks[-1][-1]

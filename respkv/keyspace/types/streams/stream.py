@@ -136,12 +136,17 @@ class Stream(Container):
         while at < self.nodes.count and len(found) < count and (bytes_max > 0 or not found):
             node = self.nodes.at(at, 1)
             ms, sequence, deleted = node.ms, node.sequence, node.deleted
-            for position in range(node.position(start), len(ms)):
+            position, last = node.position(start), len(ms) - 1
+            while position <= last:
                 entry_id = (ms[position] << 64) | sequence[position]
                 if len(found) >= count or entry_id > end:
                     return found, self.nodes.count
                 if not deleted or node.is_live(position):
                     found.append((entry_id, node.items_at(position)))
+                elif position < last:
+                    position = node.skip_up(position)
+                    continue
+                position += 1
             at, bytes_max = at + 1, bytes_max - node.memory_bytes()
         return found, at
 
@@ -152,12 +157,17 @@ class Stream(Container):
         while at >= 0 and len(found) < count:
             node = self.nodes.at(at, -1)
             above = node.position(end + 1) if node.last > end else len(node.ends)
-            for position in range(above - 1, -1, -1):
+            position = above - 1
+            while position >= 0:
                 entry_id = node.id_at(position)
                 if entry_id < start or len(found) >= count:
                     return found
                 if node.is_live(position):
                     found.append((entry_id, node.items_at(position)))
+                elif position:
+                    position = node.skip_down(position)
+                    continue
+                position -= 1
             at -= 1
         return found
 

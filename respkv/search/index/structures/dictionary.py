@@ -80,6 +80,20 @@ class Dictionary:
         if not leaf and self._bounds:
             del self._leaves[rank], self._leaf_entries[rank], self._bounds[max(rank - 1, 0)]
             self._leaf_ids.release(self._leaf_order.pop(rank))
+        elif len(leaf) <= LEAF_MAX // 4:
+            self._merge(rank)
+
+    def _merge(self, rank: int) -> None:
+        """Join a leaf with a neighbour if together they fill at most half a leaf."""
+        leaves, entries = self._leaves, self._leaf_entries
+        for left in range(max(rank - 1, 0), min(rank + 1, len(self._bounds))):
+            if len(leaves[left]) + len(leaves[left + 1]) <= LEAF_MAX // 2:
+                self._leaf_of.values[entries[left + 1]] = self._leaf_order[left]
+                leaves[left] += leaves.pop(left + 1)
+                entries[left] += entries.pop(left + 1)
+                del self._bounds[left]
+                self._leaf_ids.release(self._leaf_order.pop(left + 1))
+                return
 
     def with_prefix(self, prefix: bytes) -> Iterator[tuple[list[bytes], "array[int]"]]:
         """Yield the strings that start with `prefix`, and their IDs, in order and in batches."""

@@ -51,6 +51,16 @@ class SortedNumbers:
             del self._values[leaf], self._documents[leaf], self._bounds[max(leaf - 1, 0)]
         elif len(values).bit_count() == 1:  # deleting single items never shrinks an array
             self._values[leaf], self._documents[leaf] = values[:], documents[:]
+            self._merge(leaf)
+
+    def _merge(self, leaf: int) -> None:
+        """Join a leaf with a neighbour if together they fill at most half a leaf."""
+        for left in range(max(leaf - 1, 0), min(leaf + 1, len(self._bounds))):
+            if len(self._values[left]) + len(self._values[left + 1]) <= LEAF_MAX // 2:
+                self._values[left] += self._values.pop(left + 1)
+                self._documents[left] += self._documents.pop(left + 1)
+                del self._bounds[left]
+                return
 
     def span(self, low: float, high: float) -> tuple[Span, int]:
         """Return where the values from `low` to `high` are, and roughly how many."""
