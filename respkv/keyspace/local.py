@@ -115,6 +115,7 @@ class IndexMemory:
 
     def __init__(self) -> None:
         self.used_bytes: int = 0
+        self.building_bytes: int = 0  # the part of that in unfinished builds
         self.evicted_bytes: int = 0  # of evicted keys, until the indexes are current again
         self.key_bytes: list[tuple[tuple[bytes, ...], int]] = []  # each index's prefixes and mean
 

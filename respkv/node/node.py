@@ -357,7 +357,7 @@ class Node:
         client.inbox.close()
         self.end_blocking(client)
         self.router.forget(client)
-        self.tracking.disable(client)
+        self.tracking.forget(client)
         self.pubsub.forget(client)
         self.monitors.forget(client)
         self.replication_waits.forget(client)
@@ -503,7 +503,7 @@ class Node:
         if self.notifications.configure(config["notify-keyspace-events"]):
             self.tracking.update_watching()
         self.environment.configure(config.__getitem__)
-        self.tracking.evict_surplus()
+        self.tracking.fit(self.memory_limit.tracking_bytes_max())
         self._apply_memory_config()
         for replica in self.replicas():
             self._configure(replica)

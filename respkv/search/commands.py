@@ -13,7 +13,7 @@ from respkv.search.aggregation.replies import aggregated, next_part
 from respkv.search.arguments import Arguments, parse_count, quoted, unsupported
 from respkv.search.definitions import checked_schema, index_name
 from respkv.search.documents import Sources
-from respkv.search.indexer import Indexer, LocalIndex
+from respkv.search.indexer import NO_MEMORY, Indexer, LocalIndex
 from respkv.semantics import AGGREGATE_SEMANTICS, SEARCH_SEMANTICS
 from respkv.storage.damage import RecordLost
 from respkv.wire.reply import OK, Reply, SteppedReply
@@ -60,6 +60,8 @@ def cursor(keyspace: Keyspace, argv: Argv) -> Reply:
 def info(keyspace: Keyspace, argv: Argv) -> Reply:
     indexer, local = _find(keyspace, argv)
     counted = indexer.previous.get(argv[1], local)
+    if local.is_stopped:
+        return counted.index.info(None, len(local.cursors))
     if not local.is_in_long_build():
         counted = _current(keyspace, argv)
     return counted.index.info(local.fraction_indexed(), len(local.cursors))
@@ -97,6 +99,8 @@ def _current(keyspace: Keyspace, argv: Argv) -> LocalIndex:
         local = previous
     elif indexer.make_current(local):
         return local
+    if local.is_stopped:
+        raise CommandError(NO_MEMORY)
     progress = b"%d keys are left" % local.backlog_size()
     if local.is_building:
         progress = b"%d %% of the index is built" % (100 * local.fraction_indexed())

@@ -35,7 +35,13 @@ INLINE_BUILD_KEYS: Final = 1_000  # a command itself builds an index over a data
 CAUGHT_UP_KEYS: Final = 100  # an altered index takes over with a backlog at most this much longer
 RETRY_TICKS: Final = 10  # until an index is built again after a read error; doubles each time
 RETRY_TICKS_MAX: Final = 3_000
+SHRUNK_FACTOR: Final = 4  # an index this many times smaller than at its peak is built again,
+SHRUNK_BYTES_MIN: Final = 4 << 20  # if that frees this much
 
+NO_MEMORY: Final = (
+    b"ERR this index does not fit into the memory limit of this node. Raise that limit, delete "
+    b"documents, or drop an index; the node then builds it again"
+)
 INCOMPLETE: Final = (
     b"ERR this node could not index every document, and its log says why. Search on another node, "
     b"or drop the index and create it again"
@@ -90,30 +96,32 @@ class LocalIndex:
         keyspace: Keyspace,
         index: "Index",
         arguments: list[bytes],
-        walk: Walk,
+        walk: Walk | None,
         cursors: Cursors,
     ) -> None:
+        """Without a `walk`, it stays empty, in place of an index that does not fit into memory."""
         self.arguments = arguments
         self.schema = index.schema
         self.index = index
         self.cursors = cursors
-        self.walk: Walk | None = walk
-        self.is_building = True
+        self.walk = walk
+        self.is_stopped = walk is None
+        self.is_building = not self.is_stopped
         self.is_loading = False  # its build waits for `end_loading`
-        self.has_failed = False
+        self.has_failed = self.is_stopped
         self.has_met_read_error = False
         self.is_dropped = False
         self.changes = 0  # grows before each change of the built index
         self.work_done = 0
+        self.peak_bytes = 0
         self.backlog: dict[bytes, None] = {}
         self.deadlines = DocumentDeadlines()
         self._keyspace = keyspace
         self._database = keyspace.databases[0]
-        self._is_large = walk.total > INLINE_BUILD_KEYS
+        self._is_large = walk is not None and walk.total > INLINE_BUILD_KEYS
         self._found: deque[bytes] = deque()  # by the walk, and not yet indexed
         self._found_count = 0
         self._job: Steps[None] | None = None  # a change of the index that has paused
-        index.begin_build()
 
     def add_found(self, keys: list[bytes]) -> None:
         self._found += keys
@@ -126,6 +134,16 @@ class LocalIndex:
             self.index, saved = saved, self.index
         while saved is not None and saved.free_some():
             pass
+
+    def memory_bytes(self) -> int:
+        """Return the estimated memory of its live entries."""
+        return self.index.memory_bytes() + self.deadlines.memory_bytes
+
+    def has_shrunk(self) -> bool:
+        """Return whether most of its memory is space that removed documents have left."""
+        size = self.memory_bytes()
+        is_sparse = self.peak_bytes > max(SHRUNK_FACTOR * size, size + SHRUNK_BYTES_MIN)
+        return is_sparse and not (self.is_building or self.has_failed)
 
     def is_changing(self) -> bool:
         """Return whether a change of the index has paused midway."""
@@ -250,7 +268,8 @@ class LocalIndex:
 class Indexer:
     """The indexes of one database. It reads the keyspace, and changes neither it nor its cache.
 
-    `free` gets what is to be freed incrementally, and `added` each new index.
+    `free` gets what is to be freed incrementally, and `added` each new index, whose build it must
+    begin. `counted` is called after `count_memory`, and may `stop` an index.
     """
 
     def __init__(
@@ -260,9 +279,10 @@ class Indexer:
         new_cursors: Callable[[], Cursors],
         free: Callable[[FreeSome], None],
         added: Callable[[LocalIndex], None],
+        counted: "Callable[[Indexer], None]",
     ) -> None:
         self.by_name: dict[bytes, LocalIndex] = {}
-        # The indexes from before FT.ALTER. Each is kept current until its successor takes over.
+        # The indexes from before FT.ALTER or `rebuild`, kept current until their successors take over.
         self.previous: dict[bytes, LocalIndex] = {}
         self._keyspace = keyspace
         self._database = keyspace.databases[0]
@@ -270,6 +290,7 @@ class Indexer:
         self._new_cursors = new_cursors
         self._free = free
         self._added = added
+        self._counted = counted
         self._version = 0  # of the definitions
         self._turn = 0
         self._failed_ticks = 0
@@ -297,6 +318,35 @@ class Indexer:
         local.changes += 1
         self._free(local.free_some)
 
+    def stop(self, local: LocalIndex) -> None:
+        """Free an index that does not fit into memory. Its searches fail until `rebuild`."""
+        name = local.index.name
+        previous = self.previous.get(name)
+        if previous and previous.arguments is local.arguments:  # itself, or its larger original
+            self._drop(self.previous.pop(name))
+        else:
+            empty = self._new(name, local.schema)
+            self.by_name[name] = LocalIndex(
+                self._keyspace, empty, local.arguments, None, local.cursors
+            )
+            local.is_stopped = True
+            self._drop(local)
+        self.count_memory()
+
+    def rebuild(self, name: bytes) -> None:
+        """Build an index anew. Unless it has failed, it answers searches meanwhile."""
+        old = self.by_name[name]
+        if old.has_failed:
+            self._drop(old)
+        else:
+            self.previous[name] = old
+        self._add(name, old.arguments, Walk(self._keyspace), old.cursors)
+
+    def _add(self, name: bytes, arguments: list[bytes], walk: Walk, cursors: Cursors) -> None:
+        index = self._new(name, parse_schema(arguments))
+        self.by_name[name] = LocalIndex(self._keyspace, index, arguments, walk, cursors)
+        self._added(self.by_name[name])
+
     def previous_for(self, argv: list[bytes]) -> LocalIndex | None:
         """Return the index from before FT.ALTER, if that is to answer a call."""
         if not self.previous or argv[0].upper() not in (b"FT.SEARCH", b"FT.AGGREGATE"):
@@ -307,12 +357,16 @@ class Indexer:
     def count_memory(self) -> None:
         """Update the estimated memory of all indexes, which counts toward `maxmemory`."""
         memory = self._keyspace.local.index_memory
-        memory.used_bytes, memory.key_bytes = 0, []
+        memory.used_bytes, memory.building_bytes, memory.key_bytes = 0, 0, []
         for local in self._all():
-            memory.used_bytes += local.index.memory_bytes() + local.deadlines.memory_bytes
+            size = local.memory_bytes()
+            local.peak_bytes = max(local.peak_bytes, size)
+            memory.used_bytes += size
+            memory.building_bytes += size * local.is_building
             memory.key_bytes.append((local.schema.prefixes, local.index.mean_document_bytes()))
         if not any([local.backlog for local in self.by_name.values()]):
             memory.evicted_bytes = 0
+        self._counted(self)
 
     # --- finding work ------------------------------------------------------------------------
 
@@ -324,7 +378,7 @@ class Indexer:
             changed = sorted(self._touched)  # so that a simulation does not depend on the hash seed
             self._touched.clear()
             for local in self._all():
-                prefixes = local.schema.prefixes
+                prefixes = () if local.is_stopped else local.schema.prefixes
                 local.backlog |= {key: None for key in changed if key.startswith(prefixes)}
         if self._version != self._keyspace.indexes.version:
             self._adopt_definitions()
@@ -337,8 +391,11 @@ class Indexer:
                 self._drop(self.previous.pop(name))
 
     def tick(self) -> None:
-        """After a pause, drop the indexes that a read error has left incomplete, to build them anew."""
+        """Rebuild the indexes that have shrunk, and after a pause those that met a read error."""
         self.collect()  # no definition may change while only its previous index exists
+        for name, local in self.by_name.items():
+            if local.has_shrunk() and name not in self.previous:
+                self.rebuild(name)
         failed = [name for name, local in self.by_name.items() if local.has_met_read_error]
         self._failed_ticks = self._failed_ticks + 1 if failed else 0
         if self._failed_ticks >= self._retry_ticks:
@@ -364,10 +421,8 @@ class Indexer:
                         self._drop(self.previous.pop(name))
         for name, arguments in definitions.by_name.items():
             if name not in self.by_name:
-                index = self._new(name, parse_schema(arguments))
                 kept = cursors[name] if name in cursors else self._new_cursors()
-                self.by_name[name] = LocalIndex(keyspace, index, arguments, walk, kept)
-                self._added(self.by_name[name])
+                self._add(name, arguments, walk, kept)
         self._version = definitions.version
 
     def _keep_previous(self, local: LocalIndex, schema: Schema, walk: Walk) -> None:
@@ -409,7 +464,7 @@ class Indexer:
         return walk.advance([local for local in self.by_name.values() if local.walk is walk])
 
     def make_current(self, local: LocalIndex) -> bool:
-        """Make the index equal to the keyspace; return False if that would take too long.
+        """Make the index equal to the keyspace; return False if that takes too long, or it stops.
 
         A script or a speculative batch can pause, so it indexes any number of changed keys.
 
@@ -417,7 +472,7 @@ class Indexer:
             CommandError: indexing has failed.
             LogTimeBehind: a document has expired only by the leader's clock.
         """
-        if local.is_in_long_build():
+        if local.is_stopped or local.is_in_long_build():
             return False
         work_left = math.inf if is_running() else INLINE_WORK_MAX
         if local.backlog_size() * KEY_WORK > work_left:
@@ -429,6 +484,8 @@ class Indexer:
                 self._walk_on(local.walk)
             work_left -= local.advance()
             self.count_memory()
+            if local.is_dropped:
+                return False
         if local.has_failed:
             raise CommandError(INCOMPLETE)
         if local.deadlines.count_before(self._keyspace.context.leader_ms):

@@ -423,7 +423,10 @@ class LifeCycle:
             self._disk_space.replenish_spares()
 
     def _fit_memory(self) -> None:
-        self.node.memory_limit.fit(self.node.replicas, self.node.memory)
+        node, limit = self.node, self.node.memory_limit
+        limit.tracking_bytes = node.tracking.memory_bytes
+        limit.fit(node.replicas, node.memory)
+        node.tracking.fit(limit.tracking_bytes_max())
 
     def _turn_delay(self) -> float:
         """Slow writers down more as the log nears its limit, so that a checkpoint can catch up."""

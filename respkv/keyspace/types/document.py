@@ -188,11 +188,12 @@ class _ParsedDocuments:
     def __init__(self) -> None:
         self._sizes: dict[Document, int] = {}  # the least recently used first
         self._bytes = 0
+        self.bytes_max = PARSED_BYTES_MAX
 
     def use(self, document: Document) -> None:
         sizes = self._sizes
         self._bytes -= sizes.pop(document, 0)
-        while len(sizes) >= PARSED_MAX or self._bytes > PARSED_BYTES_MAX:
+        while len(sizes) >= PARSED_MAX or self._bytes > self.bytes_max:
             oldest = next(iter(sizes))
             self._bytes -= sizes.pop(oldest)
             oldest.drop_tree()
@@ -201,6 +202,11 @@ class _ParsedDocuments:
 
 
 _parsed: Final = _ParsedDocuments()
+
+
+def limit_parsed(text_bytes: int) -> None:
+    """Keep at most this much text parsed, besides the document that was used last."""
+    _parsed.bytes_max = min(text_bytes, PARSED_BYTES_MAX)
 
 
 def loading(dump: DumpReader) -> Steps[Document]:

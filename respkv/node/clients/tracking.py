@@ -8,10 +8,12 @@ changed without an invalidation.
 from collections import OrderedDict
 from collections.abc import Callable
 from functools import partial
+from sys import getsizeof
 from typing import Final, Protocol
 
 from respkv.commands.table import READONLY, SCRIPT, Command, Handler, keys_of
 from respkv.config import Config
+from respkv.keyspace.cache.cache import UNLIMITED
 from respkv.keyspace.local import Change
 from respkv.node.clients.session import AppliedTracking, ClientTracking, Session
 from respkv.node.clients.tracking_prefixes import PrefixIndex
@@ -25,6 +27,11 @@ from respkv.wire.run import Argv
 
 INVALIDATE: Final = b"invalidate"
 INVALIDATION_CHANNEL: Final = b"__redis__:invalidate"
+KEY_BYTES: Final = 200  # measured: a string's header, and its entry in a table with steady turnover
+CLOSED_SHARE: Final = 4  # of the items: when closed clients have more, a sweep removes theirs
+STEP_ITEMS: Final = 200
+
+Readers = int | set[int]  # most keys have one reader, and a set would double their memory
 
 
 class _Runtime(Protocol):
@@ -42,6 +49,14 @@ def _tracks(state: ClientTracking, command: Command) -> bool:
     return command.flags & (READONLY | SCRIPT) != 0 and state.tracks_next_read()
 
 
+def _ids(readers: Readers) -> list[int]:
+    return [readers] if isinstance(readers, int) else sorted(readers)
+
+
+def _set_bytes(readers: Readers) -> int:
+    return 0 if isinstance(readers, int) else getsizeof(readers)
+
+
 class TrackingTable:
     """One node's tracking table: the ids of the clients that have read each key."""
 
@@ -56,10 +71,15 @@ class TrackingTable:
     ) -> None:
         """`push` sends an invalidation behind the replies to the client's commands that have run."""
         # In a plain dict, finding the oldest key scans the slots of all keys deleted before it.
-        self.readers: OrderedDict[bytes, set[int]] = OrderedDict()
+        self.readers: OrderedDict[bytes, Readers] = OrderedDict()
         self.items = 0  # total number of (key, reader) pairs
+        self.memory_bytes = 0  # of `readers`
         self.prefixes = PrefixIndex()
         self.tracking_clients = 0
+        self._bytes_max = UNLIMITED
+        self._items_of: dict[int, int] = {}  # by the id of an open client
+        self._closed_items = 0
+        self._is_shrinking = False
         self._requests = 0  # the serial number of the last CLIENT TRACKING
         self._config = config
         self._runtime = runtime
@@ -145,6 +165,11 @@ class TrackingTable:
         self.request(client, None, [])
         self.apply_requests(client)
 
+    def forget(self, client: Session) -> None:
+        """Like `disable`, for a client that has closed. `fit` removes its entries."""
+        self.disable(client)
+        self._closed_items += self._items_of.pop(client.id, 0)
+
     # --- reads -------------------------------------------------------------------------------
 
     def with_tracking(self, client: Session, command: Command) -> Command:
@@ -174,30 +199,79 @@ class TrackingTable:
     def _track_keys(self, client: Session, keys: list[bytes]) -> None:
         if not client.is_tracking:
             return
+        reader, added = client.id, 0
         for key in keys:
             readers = self.readers.get(key)
             if readers is None:
-                self.readers[key] = {client.id}
-                self.items += 1
-            elif client.id not in readers:
-                readers.add(client.id)
-                self.items += 1
-        while self._has_surplus():
-            self._invalidate(0, next(iter(self.readers)))
+                self.readers[key] = reader
+                self.memory_bytes += KEY_BYTES + len(key)
+            elif isinstance(readers, int):
+                if readers == reader:
+                    continue
+                both = self.readers[key] = {readers, reader}
+                self.memory_bytes += getsizeof(both)
+            elif reader in readers:
+                continue
+            else:
+                self.memory_bytes -= getsizeof(readers)
+                readers.add(reader)
+                self.memory_bytes += getsizeof(readers)
+            added += 1
+        self.items += added
+        self._items_of[reader] = self._items_of.get(reader, 0) + added
+        self.fit(self._bytes_max)
+
+    # --- the size of the table ---------------------------------------------------------------
 
     def _has_surplus(self) -> bool:
-        keys_max = self._config["tracking-table-max-keys"]
-        return bool(0 < keys_max < len(self.readers))
+        keys_max: int = self._config["tracking-table-max-keys"]
+        return 0 < keys_max < len(self.readers) or self.memory_bytes > self._bytes_max
 
-    def evict_surplus(self) -> None:
-        """Invalidate the oldest keys incrementally if tracking-table-max-keys was lowered."""
-        if self._has_surplus():
-            self._runtime.run_steps(self._evict_surplus_steps())
+    def _needs_sweep(self) -> bool:
+        return CLOSED_SHARE * self._closed_items > self.items
 
-    def _evict_surplus_steps(self) -> Steps[None]:
-        while self._has_surplus():
-            self._invalidate(0, next(iter(self.readers)))
+    def fit(self, bytes_max: int) -> None:
+        """Remove closed clients, and invalidate the oldest keys beyond the limits, in steps.
+
+        Those run later: within a read, the invalidation of its own key would precede its reply.
+        """
+        self._bytes_max = bytes_max
+        if not self._is_shrinking and (self._needs_sweep() or self._has_surplus()):
+            self._is_shrinking = True
+            self._runtime.run_steps(self._shrinking())
+
+    def _shrinking(self) -> Steps[None]:
+        yield 0  # a runtime may take the first step at once
+        # Listing the keys in their order would look up each of them.
+        keys = list(dict.keys(self.readers)) if self._needs_sweep() else []
+        size = self.memory_bytes
+        while keys or self._has_surplus():
+            work = 0
+            while keys and work < STEP_ITEMS:
+                work += self._remove_closed(keys.pop())
+            # Each step also takes back the growth since the last one, so no reader can outpace it.
+            least_bytes = min(size, self.memory_bytes) - STEP_ITEMS * KEY_BYTES
+            while self.memory_bytes > least_bytes and self._has_surplus():
+                self._invalidate(0, next(iter(self.readers)))
+            size = self.memory_bytes
             yield 0
+        self._is_shrinking = False
+
+    def _remove_closed(self, key: bytes) -> int:
+        """Remove the closed readers of a key, and return the work that this took."""
+        readers = self.readers.get(key)
+        if readers is None:
+            return 1
+        ids = _ids(readers)
+        kept = [reader for reader in ids if reader in self._items_of]
+        if not kept:
+            self._invalidate(0, key)
+        elif removed := len(ids) - len(kept):
+            self.readers[key] = kept[0] if len(kept) == 1 else set(kept)
+            self.memory_bytes += _set_bytes(self.readers[key]) - _set_bytes(readers)
+            self.items -= removed
+            self._closed_items -= removed
+        return len(ids)
 
     # --- invalidation ------------------------------------------------------------------------
 
@@ -220,7 +294,8 @@ class TrackingTable:
 
     def _forget_all(self) -> None:
         self.readers.clear()
-        self.items = 0
+        self._items_of.clear()
+        self.items = self._closed_items = self.memory_bytes = 0
 
     def invalidate_all(self) -> None:
         """Send a null invalidation to every tracking client: any key may have changed."""
@@ -231,8 +306,13 @@ class TrackingTable:
 
     def _invalidate(self, writer: int, key: bytes) -> None:
         readers = self.readers.pop(key)
-        self.items -= len(readers)
-        for reader in sorted(readers):
+        self.memory_bytes -= KEY_BYTES + len(key) + _set_bytes(readers)
+        for reader in _ids(readers):
+            self.items -= 1
+            if reader not in self._items_of:
+                self._closed_items -= 1
+                continue
+            self._items_of[reader] -= 1
             client = self._clients.get(reader)
             state = _applied_options(client)
             if client is None or state is None or state.bcast:

@@ -3,8 +3,9 @@
 A process that exceeds the limit is killed, and again at each start if the index is what exceeds it.
 
 The index, the search indexes and the pinned values cannot be evicted, so the cache gets what they
-leave. Writes are refused only when they alone fill the limit. All of these sizes are estimates, and
-memory that the cache frees may not suit what needs it, so `ResidentMemory` checks the process too.
+leave, less the tracking table. Writes are refused only when those three fill the limit; a search
+index that is still being built stops instead. All of these sizes are estimates, and memory that the
+cache frees may not suit what needs it, so `ResidentMemory` checks the process too.
 
 Nothing here affects replicated state: a follower shrinks its cache, and applies every entry.
 """
@@ -16,6 +17,7 @@ from typing import Final, NamedTuple
 from respkv.config import Config
 from respkv.config.options import OPTIONS
 from respkv.keyspace.cache.cache import UNLIMITED
+from respkv.keyspace.types.document import limit_parsed
 from respkv.replica.admission.refusals import PENDING_BYTES_MAX
 from respkv.replica.maxmemory import MemoryGuard
 from respkv.replica.node_storage import SHRUNK_BYTES_MAX
@@ -35,6 +37,9 @@ MACHINE_SHARE: Final = 8  # of the machine's memory: the default cache without a
 MACHINE_CACHE_BYTES_MAX: Final = 1024 * MIB
 CACHE_SHARE_MIN: Final = 32  # of the usable memory, which the index may not take
 BUFFER_SHARE: Final = 16  # of the usable memory, for each queue
+TRACKING_SHARE: Final = 3  # of what the index leaves
+PARSED_SHARE: Final = 64  # of the usable memory, for the text of the JSON documents that have trees
+BUILD_GAPS: Final = 2  # a search index stops building this far below the mark that refuses writes
 UPDATES_SHARE: Final = 16  # the last part of the index's memory is kept for existing keys
 PINNED_STEP_BYTES: Final = 2 * MIB  # clients can pin 50 MB within a tick, so this causes a check
 GROWTH_FACTOR: Final = 4  # a step evicts this multiple of the growth, to outpace the writers
@@ -162,6 +167,26 @@ class ResidentMemory:
             size = self._host.resident_bytes()
         return highest - size
 
+    def is_measured(self) -> bool:
+        """Return whether the size of the process is known, and says something."""
+        return self.size_bytes > 0 and not self._was_beyond
+
+    def exceeds(self, mark_bytes: int) -> bool:
+        """Return whether the process is above a mark, even after it has released its free heap."""
+        if not self.is_measured() or self._host.resident_bytes() <= mark_bytes:
+            return False
+        self._host.release()
+        # Without this margin, every step near the mark would pay for a release.
+        return self._host.resident_bytes() > mark_bytes - self._gap_bytes // 2
+
+    def build_mark_bytes(self) -> int:
+        """Return the size up to which work that can be abandoned may grow the process."""
+        return self._refuse_above - BUILD_GAPS * self._gap_bytes
+
+    def last_mark_bytes(self) -> int:
+        """Return the size above which a kill is imminent."""
+        return self._limit_bytes - self._gap_bytes // 2
+
     def _release(self) -> None:
         self._host.release()
         self.size_bytes = self._host.resident_bytes()
@@ -176,6 +201,7 @@ class MemoryLimit:
         self.limit_bytes = 0  # of all nodes of `processes` together
         self.cache_bytes_max = 0  # `cache-memory`, or less while memory is short
         self.index_bytes_max = 0  # together with the search indexes and the pinned values
+        self.tracking_bytes = 0  # set by the tracking table's owner
         self._config = config
         self._host = host
         self._has_own_limit = host.has_own_limit()
@@ -183,6 +209,8 @@ class MemoryLimit:
         self._resident = ResidentMemory(host)
         self._usable_bytes = 0
         self._unevictable_bytes = 0
+        self._search_bytes = 0  # the part of that in search indexes
+        self._building_bytes = 0  # and in their unfinished builds
         self._divided = (0, 0, -1)  # the limit, the usable memory and `cache-memory`
         self._is_index_full = False
         self._is_fitting = False
@@ -214,6 +242,7 @@ class MemoryLimit:
         self._usable_bytes = usable // self._host.scale
         self._runtime.storage.pending_bytes_max = self._buffer_bytes(PENDING_BYTES_MAX)
         self._runtime.storage.budget.is_tight = limit > 0
+        limit_parsed(usable // PARSED_SHARE)
         if limit:
             # Without the HTTP process. A limit that is too low counts as the lowest one.
             spare = max(self.share_bytes(), SERVER_BYTES + usable) // SPARE_SHARE
@@ -251,7 +280,47 @@ class MemoryLimit:
 
     def cache_room_bytes(self) -> int:
         """Return the most that the cache could take now, whatever `cache-memory` is."""
-        return max(self._usable_bytes - self._unevictable_bytes, self._least_cache_bytes())
+        room = self._usable_bytes - self._unevictable_bytes - self.tracking_bytes
+        return max(room, self._least_cache_bytes())
+
+    def tracking_bytes_max(self) -> int:
+        """Return the memory that the tracking table may take now."""
+        room = self._usable_bytes - self._unevictable_bytes
+        return max(room, self._usable_bytes // CACHE_SHARE_MIN) // TRACKING_SHARE
+
+    def gap_bytes(self) -> int:
+        """Return the size below which freeing something would make no difference."""
+        return self.share_bytes() // GAP_SHARE
+
+    def search_bytes_max(self) -> int:
+        """Return the estimated size that all search indexes together may have."""
+        others = self._unevictable_bytes - self._search_bytes
+        return self.index_bytes_max - others if self.limit_bytes else UNLIMITED
+
+    def may_build(self, search_bytes: int) -> bool:
+        """Return whether a build may go on, when all search indexes have this estimated size."""
+        return search_bytes <= self.search_bytes_max() and not self.is_exhausted()
+
+    def may_keep(self, search_bytes: int, has_grown: bool) -> bool:
+        """Like `may_build`, for complete indexes. They may also take the spare memory."""
+        if not self._resident.is_measured():
+            return search_bytes <= self.search_bytes_max() + self._usable_bytes // SPARE_SHARE
+        mark = self._resident.last_mark_bytes() + self._runtime.storage.budget.used_bytes
+        return not (has_grown and self._resident.exceeds(mark))
+
+    def is_exhausted(self) -> bool:
+        """Return whether the process would be near the limit even without its cache."""
+        cache = self._runtime.storage.budget.used_bytes
+        return self._resident.exceeds(self._resident.build_mark_bytes() + cache)
+
+    def release(self) -> None:
+        """Return the free heap to the system."""
+        self._host.release()
+
+    def is_near(self) -> bool:
+        """Return whether a thread must abandon work that grows the process. Any thread may ask."""
+        resident = self._resident
+        return resident.is_measured() and self._host.resident_bytes() > resident.build_mark_bytes()
 
     def command_room_bytes(self, wanted_bytes: int) -> int:
         """Return the memory that a command may take.
@@ -333,6 +402,9 @@ class MemoryLimit:
         budget, cache = storage.budget, storage.budget.used_bytes
         used, earlier_size = unevictable_bytes(replicas, self._host.scale), resident.size_bytes
         growth, self._unevictable_bytes = used - self._unevictable_bytes, used
+        search = [replica.keyspace.local.index_memory for replica in replicas]
+        self._search_bytes = sum([each.used_bytes for each in search])
+        self._building_bytes = sum([each.building_bytes for each in search])
         resident.measure(cache, used, _largest_value_bytes(replicas), self._runtime.monotonic_ms())
         if not earlier_size:  # the first measurement under this limit, or the simulator
             growth = 0
@@ -348,7 +420,7 @@ class MemoryLimit:
         threshold = self.index_bytes_max - self.index_bytes_max // UPDATES_SHARE
         # A checkpoint frees the index's journal, which must not end the refusal for a moment.
         margin = self._is_index_full * (threshold // (2 * UPDATES_SHARE))
-        self._is_index_full = used > threshold - margin
+        self._is_index_full = used - self._building_bytes > threshold - margin
         if not has_shrunk:
             resident.check_full()
         self._update_refusal(guard)
@@ -363,7 +435,8 @@ class MemoryLimit:
             logger.warning("writes that add keys: %s", refusal or "accepted again")
         elif not refusal:
             return
-        has_room = self._unevictable_bytes <= self.index_bytes_max and not self._resident.is_full
+        used = self._unevictable_bytes - self._building_bytes
+        has_room = used <= self.index_bytes_max and not self._resident.is_full
         guard.refuse_new_keys(refusal.encode(), has_room)
 
 

@@ -1,6 +1,7 @@
 """Cursors: the results of aggregations, which one node hands out in parts."""
 
 from collections import deque
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -55,8 +56,10 @@ class Cursor:
 class Cursors:
     """Those of one index. IDs are random, so that another node never knows a lost one."""
 
-    def __init__(self, clock: Clock, rng: Rng) -> None:
-        self._clock, self._rng = clock, rng
+    def __init__(
+        self, clock: Clock, rng: Rng, fits: Callable[[int], bool] = lambda _: True
+    ) -> None:
+        self._clock, self._rng, self._fits = clock, rng, fits
         self._by_id: dict[int, Cursor] = {}
 
     def __len__(self) -> int:
@@ -78,6 +81,8 @@ class Cursors:
             size = sum([each.size() for each in self._by_id.values()], cursor.size())
             if len(self) >= CURSORS_MAX or size > HELD_BYTES_MAX:
                 raise invalid("this index has too many open cursors; end some with FT.CURSOR DEL")
+            if self._by_id and not self._fits(size):
+                raise invalid("open cursors fill the memory limit; end some with FT.CURSOR DEL")
             cursor.number = 1 + self._rng.below(2**53 - 1)  # JavaScript has no larger integers
             self._by_id[cursor.number] = cursor
         self.renew(cursor)

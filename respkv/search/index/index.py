@@ -1,5 +1,6 @@
 """One search index, as the server uses it. It knows no keyspace, node or clock."""
 
+import sys
 from typing import Final
 
 from pyroaring import BitMap
@@ -73,10 +74,14 @@ class Index:
         request = Aggregation(arguments, self.schema, self._stopwords)
         return request, Aggregate(self._documents, request, load).rows()
 
-    def begin_build(self) -> None:
-        """Index in batches. Until `end_build`, each key is put at most once, and none is searched."""
-        for index in self._texts():
-            index.begin_batches()
+    def begin_build(self, scratch_bytes: int = sys.maxsize) -> None:
+        """Index in batches. Until `end_build`, each key is put at most once, and none is searched.
+
+        `scratch_bytes` bounds the memory that the batches take.
+        """
+        texts = self._texts()
+        for index in texts:
+            index.begin_batches(scratch_bytes // len(texts))
 
     def begin_confirming(self) -> None:
         """Begin the build of a saved index. `end_build` removes each document that was not put."""
@@ -100,7 +105,8 @@ class Index:
     def _texts(self) -> list[TextIndex]:
         return [each for each in self._documents.fields.values() if isinstance(each, TextIndex)]
 
-    def info(self, fraction_indexed: float, cursors: int) -> Reply:
+    def info(self, fraction_indexed: float | None, cursors: int) -> Reply:
+        """Answer FT.INFO. The fraction is None if the index does not fit into memory."""
         return describe(
             self.name, self.schema, self._documents, self.memory_bytes(), fraction_indexed, cursors
         )

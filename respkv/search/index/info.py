@@ -23,7 +23,7 @@ def describe(
     schema: Schema,
     documents: Documents,
     size: int,
-    fraction_indexed: float,
+    fraction_indexed: float | None,
     cursors: int,
 ) -> Reply:
     failures, stopwords = documents.failures, schema.stopwords
@@ -34,8 +34,8 @@ def describe(
         "num_terms": sum(len(index.terms.ids) for index in documents.text_fields),
         **dict.fromkeys(_FOREIGN, 0),
         "hash_indexing_failures": len(failures),
-        "indexing": int(fraction_indexed < 1),
-        "percent_indexed": _double(fraction_indexed),
+        "indexing": int(fraction_indexed is not None and fraction_indexed < 1),
+        "percent_indexed": _double(fraction_indexed or 0.0),
         "gc_stats": {"bytes_collected": 0},
         "cursor_stats": {
             "global_idle": cursors,
@@ -49,6 +49,7 @@ def describe(
             "indexing failures": len(failures),
             "last indexing error": reason,
             "last indexing error key": key,
+            **({"background indexing status": b"OOM failure"} if fraction_indexed is None else {}),
         },
     }
     return PerProtocol(partial(_shape, name, schema, state))

@@ -68,6 +68,17 @@ class _Writer:
             os.fsync(self._file.fileno())
 
 
+class _Reader:
+    def __init__(self, file: IO[bytes], lacks_memory: Callable[[], bool]) -> None:
+        self.readline = file.readline
+        self._file, self._lacks_memory = file, lacks_memory
+
+    def read(self, size: int) -> bytes:
+        if self._lacks_memory():
+            raise MemoryError("loading it would exceed the memory limit")
+        return self._file.read(size)
+
+
 class _Pickler(pickle.Pickler):
     def reducer_override(self, value: Any) -> Any:
         if isinstance(value, JsonPath):
@@ -103,11 +114,12 @@ def save(index: Index, file: IO[bytes], syncs: bool, is_wanted: Callable[[], boo
     file.write(writer.checksum.digest())
 
 
-def load(file: IO[bytes]) -> Index:
+def load(file: IO[bytes], lacks_memory: Callable[[], bool] = lambda: False) -> Index:
     """Return a saved index, for a build that confirms each of its documents.
 
     Raises:
         ValueError: the file is damaged.
+        MemoryError: `lacks_memory` has returned True.
     """
     checksum, left = xxh3_128(), os.fstat(file.fileno()).st_size - _CHECKSUM_BYTES
     while left > 0 and (part := file.read(min(left, 1 << 20))):
@@ -116,6 +128,6 @@ def load(file: IO[bytes]) -> Index:
     if file.read() != checksum.digest():
         raise ValueError("its checksum is wrong")
     file.seek(0)
-    index: Index = _Unpickler(file).load()
+    index: Index = _Unpickler(_Reader(file, lacks_memory)).load()
     index.begin_confirming()
     return index

@@ -12,6 +12,7 @@ from respkv.replica.runtime import Runtime
 from respkv.search.aggregation.cursors import Cursors
 from respkv.search.indexer import FreeSome, Indexer, LocalIndex, NewIndex
 from respkv.server.search.extra import NOT_LOADED, import_index
+from respkv.server.search.memory import IndexBudget
 from respkv.server.search.saved_indexes import SavedIndexes
 from respkv.steps import Prefetch, Steps
 
@@ -31,6 +32,7 @@ class Indexing:
         runtime: Runtime,
         keyspace: Callable[[], Keyspace],
         stepped: Callable[[], None],
+        budget: IndexBudget,
         saved: SavedIndexes | None,
     ) -> None:
         self.index_class: NewIndex | bytes | None = None  # the result of `import_index`
@@ -38,7 +40,9 @@ class Indexing:
         self._runtime = runtime
         self._keyspace = keyspace
         self._stepped = stepped
+        self._budget = budget
         self._saved = saved
+        self._freeing = 0  # the number of indexes that are being freed
         self._is_running = False
         self._import_after_ms = 0
 
@@ -57,9 +61,10 @@ class Indexing:
             indexer = self.indexer = Indexer(
                 keyspace,
                 new,
-                partial(Cursors, self._runtime, self._runtime.rng),
+                partial(Cursors, self._runtime, self._runtime.rng, self._budget.fits_cursors),
                 self._free,
                 self._added,
+                self._counted,
             )
         indexer.collect()
         return indexer
@@ -115,8 +120,22 @@ class Indexing:
             keyspace.local.index_memory = IndexMemory()
 
     def _added(self, local: LocalIndex) -> None:
+        local.index.begin_build(self._budget.scratch_bytes())
         if self._saved is not None:
             self._saved.restore(local, self.start)
 
     def _free(self, free_some: FreeSome) -> None:
-        self._runtime.run_steps(0 for _ in iter(free_some, False))
+        self._freeing += 1
+        self._runtime.run_steps(self._free_steps(free_some))
+
+    def _free_steps(self, free_some: FreeSome) -> Steps[None]:
+        yield 0
+        while free_some():
+            yield 0
+        self._freeing -= 1
+        self._budget.freed()
+
+    def _counted(self, indexer: Indexer) -> None:
+        # Freeing outpaces indexing, and until it ends the process is larger than its indexes need.
+        if not self._freeing and indexer.follows(self._keyspace()):
+            self._budget.check(indexer)

@@ -39,7 +39,7 @@ class BuildLog:
                 self._due_ms = now_ms + LINE_MS
                 logger.info("%s", describe_builds(indexer))
         elif self._began_ms is not None:
-            logger.info(
-                "the search indexes are built, after %.1f s", (now_ms - self._began_ms) / 1000
-            )
+            if not (indexer and any([local.is_stopped for local in indexer.by_name.values()])):
+                seconds = (now_ms - self._began_ms) / 1000
+                logger.info("the search indexes are built, after %.1f s", seconds)
             self._began_ms = None

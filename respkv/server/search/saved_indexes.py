@@ -45,6 +45,7 @@ class SavedIndexes:
     """The files of one node. Only one is written at a time."""
 
     def __init__(self, runtime: Runtime, directory: str) -> None:
+        self.lacks_memory: Callable[[], bool] = lambda: False  # ends a save or a load
         self._runtime, self._directory = runtime, directory
         self._states: dict[LocalIndex, _State] = {}
         found: set[str] = set()
@@ -85,7 +86,7 @@ class SavedIndexes:
 
         try:
             with open(os.path.join(self._directory, name), "rb") as file:
-                loaded.append(load(file))
+                loaded.append(load(file, self.lacks_memory))
         except Exception as error:
             logger.warning("%s is unusable, so its search index is built anew: %s", name, error)
 
@@ -127,7 +128,8 @@ class SavedIndexes:
         from respkv.server.search.index_file import Abandoned, save
 
         def is_wanted() -> bool:
-            return local.changes == changes and time.monotonic() < self._deadline
+            is_current = local.changes == changes and time.monotonic() < self._deadline
+            return is_current and not self.lacks_memory()
 
         path = os.path.join(self._directory, state.file_name)
         state.quiet_seconds *= 2

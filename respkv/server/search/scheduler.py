@@ -28,6 +28,7 @@ from respkv.server.search.array_replies import with_array_replies
 from respkv.server.search.backpressure import Backpressure
 from respkv.server.search.drop import SteppedDrop
 from respkv.server.search.indexing import Indexing
+from respkv.server.search.memory import IndexBudget
 from respkv.server.search.progress import BuildLog, describe_builds
 from respkv.server.search.saved_indexes import SavedIndexes
 
@@ -46,7 +47,12 @@ class SearchScheduler:
 
     def __init__(self, node: Node, saved: SavedIndexes | None) -> None:
         self._saved = saved
-        self.indexing = Indexing(node.runtime, lambda: node.replica.keyspace, self._stepped, saved)
+        if saved is not None:
+            saved.lacks_memory = node.memory_limit.is_near
+        self._budget = IndexBudget(node)
+        self.indexing = Indexing(
+            node.runtime, lambda: node.replica.keyspace, self._stepped, self._budget, saved
+        )
         self._node = node
         self._backpressure = Backpressure(node)
         self._is_polling = False
@@ -59,6 +65,9 @@ class SearchScheduler:
     def tick(self) -> None:
         if self.indexing.indexer and self.indexing.indexer.follows(self._node.replica.keyspace):
             self.indexing.indexer.tick()
+            self._budget.tick(self.indexing.indexer)
+        elif self.indexing.indexer is None:
+            self._budget.tick(None)
         if self.indexing.indexer or not (self._node.in_cluster_mode or self._node.loading):
             self.indexing.start()
         if self._waiting or self._node.throttles_indexed:  # also if the last index has gone

@@ -31,6 +31,7 @@ from respkv.search.schema import Field, Schema
 
 Parsed = tuple[bytes, list[list[bytes]]]  # the value to sort by, and the words of each value
 _BATCH_WORDS: Final = 1 << 19  # sorting this many takes about ten milliseconds
+_BATCHED_WORD_BYTES: Final = 200  # while a batch of new words is added
 _SPLIT_BYTES: Final = 64 << 10
 _UNESCAPED_BREAK: Final = re.compile(rb"(?<!\\)[\s,.;]")
 _STEMMED_BYTES_MAX: Final = 128
@@ -119,6 +120,7 @@ class TextIndex(FieldIndex[Parsed]):
         self.top_frequencies = Column(memory, np.uint32)  # of each document's most frequent word
         self.total_length = 0
         self._batch: _Batch | None = None
+        self._batch_words = _BATCH_WORDS
         self._stems = Dictionary(memory)
         self._inflections = Postings(memory)  # for each stem, its terms other than itself
         self._sort_strings = Dictionary(memory)  # with SORTABLE
@@ -137,7 +139,8 @@ class TextIndex(FieldIndex[Parsed]):
 
     def add(self, document: int, parsed: Parsed) -> None:
         sort_value, texts = parsed
-        terms = _TermIds(self._term_of) if self._batch is None else self._batch.terms
+        batch = self._batch if sum(map(len, texts)) < self._batch_words else None
+        terms = _TermIds(self._term_of) if batch is None else batch.terms
         sequence = array("I")
         for words in paced(texts):
             ids = [terms[word] for word in paced(words)]
@@ -147,14 +150,14 @@ class TextIndex(FieldIndex[Parsed]):
                 ids = list(filter(None, ids))
             sequence.fromlist(ids)
             sequence.append(0)
-        if self._batch is None or len(sequence) > _BATCH_WORDS:
+        if batch is None:
             self._add_postings(document, sequence)
         else:
-            self._batch.add(document, sequence)
-            if len(self._batch.words) > _BATCH_WORDS:
-                self._add_batch(self._batch)
+            batch.add(document, sequence)
+            if len(batch.words) > self._batch_words:
+                self._add_batch(batch)
                 self._batch = _Batch(
-                    terms if len(terms) < _BATCH_WORDS else _TermIds(self._term_of)
+                    terms if len(terms) < self._batch_words else _TermIds(self._term_of)
                 )
         self.sequences.set(document, sequence.tobytes())
         self.lengths.set(document, len(sequence) - len(texts))
@@ -178,8 +181,9 @@ class TextIndex(FieldIndex[Parsed]):
                 for postings in self._repeats_of(frequency):
                     postings.add(term, document)
 
-    def begin_batches(self) -> None:
+    def begin_batches(self, scratch_bytes: int) -> None:
         """Add postings many at a time. Until `end_batches`, documents are only added."""
+        self._batch_words = min(scratch_bytes // _BATCHED_WORD_BYTES, _BATCH_WORDS)
         self._batch = _Batch(_TermIds(self._term_of))
 
     def end_batches(self, keeps: bool = True) -> None:
