@@ -1,6 +1,6 @@
 """What the comparison measures, and how it repeats single rows of each scenario."""
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from dataclasses import replace
 from functools import partial
 from itertools import product
@@ -16,19 +16,25 @@ from bench.applications.scenarios import (
 from bench.cliffs.cost_table import TOTALS, cost_table, row_name
 from bench.cliffs.families import FAMILIES, Family
 from bench.cliffs.scenario import CASES, case_name, cliffs
+from bench.cpu.instructions import instructions
+from bench.fixtures import fixtures
 from bench.harness.bench import Bench
 from bench.latency.scenarios import latency
 from bench.overload.rows import ROWS
 from bench.overload.scenario import MODES, SIZES, overload
 from bench.regressions.verdict import Group
 from bench.report import Figure
+from bench.tools.backup import backup
+from bench.tools.migration import migration
 
 APPLICATIONS = "applications"
 APPLICATION_ROUNDS = 3
 APPLICATION_SECONDS = 0.7
 OVERLOAD_SECONDS = 2
 LATENCY_ROUNDS = 3
-LATENCY_SECONDS = 3  # long enough for the log to begin a new segment
+FIXTURE_ROUNDS = 5
+INSTRUCTIONS_TOLERANCE = 0.02
+LOAD_SECONDS = 3  # long enough for the log to begin a new segment
 COMMAND_SIZE_MAX = 1_000  # the families have the larger collections
 
 
@@ -65,8 +71,14 @@ def _applications(mode: Mode, bench: Bench, repeated: Collection[str]) -> list[F
     return [each for each in applications(mode, bench) if each.unit]  # not the counts of snapshots
 
 
-def _latency(bench: Bench, _: Collection[str]) -> list[Figure]:
-    return latency(replace(bench, rounds=LATENCY_ROUNDS, seconds=LATENCY_SECONDS))
+def _instructions(bench: Bench, _: Collection[str]) -> list[Figure]:
+    return instructions(bench, WORKLOAD_NAMES)
+
+
+def _whole(
+    scenario: Callable[[Bench], list[Figure]], rounds: int, bench: Bench, _: Collection[str]
+) -> list[Figure]:
+    return scenario(replace(bench, rounds=rounds, seconds=LOAD_SECONDS))
 
 
 GROUPS = [
@@ -84,5 +96,9 @@ GROUPS = [
         Group(f"{APPLICATIONS}/{mode.name}", partial(_applications, mode))
         for mode in (STANDALONE, REPLICATED, CLUSTER)
     ],
-    Group("latency", _latency),
+    Group(f"{APPLICATIONS}/instructions", _instructions, tolerance=INSTRUCTIONS_TOLERANCE),
+    Group("latency", partial(_whole, latency, LATENCY_ROUNDS)),
+    Group("tools/backup", partial(_whole, backup, 1)),
+    Group("tools/migration", partial(_whole, migration, 1)),
+    Group("fixtures", partial(_whole, fixtures, FIXTURE_ROUNDS)),
 ]

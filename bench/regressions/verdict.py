@@ -30,6 +30,7 @@ class Group(NamedTuple):
     name: str
     measure: Callable[[Bench, Collection[str]], list[Figure]]
     is_interleaved: bool = True  # otherwise each build runs, and fails, on its own
+    tolerance: float = TOLERANCE
 
 
 @dataclass
@@ -41,6 +42,7 @@ class Row:
     old: list[float | None] = field(default_factory=list)
     new: list[float | None] = field(default_factory=list)
     error: str = ""
+    tolerance: float = TOLERANCE
 
     def verdict(self) -> Verdict:
         """Judge the last measurement. All earlier ones were worse, or it would not exist."""
@@ -50,7 +52,7 @@ class Row:
         if old is None:
             return Verdict.NO_BASELINE
         loss = old - new if self.figure.is_higher_better else new - old
-        if loss > TOLERANCE * abs(old):
+        if loss > self.tolerance * abs(old):
             return Verdict.WORSE if loss > self.figure.resolution else Verdict.UNRESOLVED
         return Verdict.UNSTEADY if len(self.new) == MEASUREMENTS_MAX else Verdict.FINE
 
@@ -101,7 +103,10 @@ def _measure(bench: Bench, group: Group, repeated: list[Row]) -> list[Row]:
         except (Exception, SystemExit) as error:  # the other groups are still worth measuring
             errors.append(f"{type(error).__name__}: {error}")
     nothing = Figure(f"all rows of {group.name}", "")
-    rows = repeated or [Row(group.name, figure) for figure in figures.values() or [nothing]]
+    rows = repeated or [
+        Row(group.name, figure, tolerance=group.tolerance)
+        for figure in figures.values() or [nothing]
+    ]
     for row in rows:
         figure = figures.get(row.figure.name, nothing)
         row.old.append(figure.median(BASELINE))
