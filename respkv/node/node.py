@@ -164,7 +164,12 @@ class Node:
         self.stalls = Stalls(runtime, self.clients)
         self.polling_hosts: Callable[[], set[str]] = lambda: set()  # see SentinelPort
         self.replication_waits = ReplicationWaits(
-            loop, self.clients, self._written_indexes, self._count_acks, self._answer
+            loop,
+            self.clients,
+            self._written_indexes,
+            self._count_acks,
+            self._ask_for_acks,
+            self._answer,
         )
         self.fsync_checks = FsyncChecks(
             runtime, loop, self.replicas, self._reachable_peers, self._call_peers
@@ -479,6 +484,9 @@ class Node:
         view = self.cluster.view  # it wrote nothing: count the peers that could hold a replica
         peers = sum([node.up for number, node in view.nodes.items() if number != view.own_number])
         return min(view.replication_factor - 1, peers) if self.in_cluster_mode else peers, True
+
+    def _ask_for_acks(self) -> bool:
+        return isinstance(self.router, Replica) and self.router.request_replication_progress()
 
     def count_rejected(self, command: Command | None) -> None:
         """Count a command that was refused before it ran. None stands for an unknown command."""

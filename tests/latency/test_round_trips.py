@@ -65,6 +65,14 @@ def test_scripts_and_writes_do_not_queue_behind_each_other(every) -> None:
     assert max(median(times), median(times[::every])) < 1.8 * LIMIT_MS
 
 
+def test_wait_for_all_nodes_at_a_follower_takes_round_trips_and_no_tick() -> None:
+    with Zones() as zones:
+        for _ in range(10):
+            zones.advance(0.013)
+            elapsed_ms = zones.time_ms(zones.followers()[0], "SET a 1", "WAIT 2 0")
+            assert elapsed_ms < 3 * ROUND_TRIP_MS + SYNC_MS
+
+
 def test_reads_do_not_wait_for_other_clients_writes() -> None:
     with Zones() as zones:
         times = zones.open_loop(150, 1, lambda number: ["SET a 1" if number % 2 else "GET a"])

@@ -5,6 +5,7 @@ from functools import partial
 from typing import Final
 
 from respkv.commands.common.blocking import UNBLOCKED
+from respkv.consensus.election_timer import TICK_MS
 from respkv.errors import Unblocked
 from respkv.node.clients.session import Session
 from respkv.node.waiting import reasons
@@ -14,6 +15,7 @@ from respkv.wire.reply import Reply
 
 Progress = Callable[[], tuple[Reply, bool]]  # returns the reply so far, and whether it is final
 
+ASK_SECONDS_MIN: Final = 0.001
 _MAY_BE_LOST: Final = (
     b"UNBLOCKED earlier writes of this connection may have been lost in a failover"
 )
@@ -34,9 +36,16 @@ class ReplicationWaits:
         clients: dict[int, Session],
         written_indexes: Callable[[Session], dict[int, int]],
         count_acks: Callable[[Session], tuple[int, bool]],
+        ask_leader: Callable[[], bool],
         answer: Callable[[Session, Reply], None],
     ) -> None:
-        """`count_acks` returns how many peers have a client's writes, and whether more may."""
+        """`count_acks` returns how many peers have a client's writes, and whether more may.
+
+        `ask_leader` requests those counts anew, and returns False if this node sees them itself.
+        """
+        self._ask_leader = ask_leader
+        self._ask_timer: Timer | None = None
+        self._ask_seconds = 0.0  # of that timer
         self._loop = loop
         self._clients = clients
         self._written_indexes = written_indexes
@@ -94,7 +103,19 @@ class ReplicationWaits:
 
     def begin(self, client: Session, wanted: int, timeout_ms: int) -> Wait:
         """Reply once `wanted` peers have acknowledged, or after `timeout_ms` (0: no timeout)."""
-        return self.block(client, partial(self._acknowledged, client, wanted), timeout_ms)
+        wait = self.block(client, partial(self._acknowledged, client, wanted), timeout_ms)
+        if wait.is_pending and self._ask_seconds != ASK_SECONDS_MIN:  # else a request follows soon
+            self._ask(ASK_SECONDS_MIN)
+        return wait
+
+    def _ask(self, seconds: float) -> None:
+        """Ask the leader now, and then at growing intervals until the ticks take over."""
+        if self._ask_timer is not None:
+            self._ask_timer.cancel()
+        self._ask_timer, self._ask_seconds = None, 0.0
+        if self._calls and self._ask_leader() and seconds < TICK_MS / 2000:
+            self._ask_seconds = seconds
+            self._ask_timer = self._loop.call_later(seconds, partial(self._ask, 1.5 * seconds))
 
     def _acknowledged(self, client: Session, wanted: int) -> tuple[Reply, bool]:
         count, may_grow = self.count_acks(client)

@@ -222,12 +222,13 @@ class ReadPath(ReplicaBase):
             self._move_reads(client)
             client.batch_serial = self.proposals.current.serial
 
-    def request_replication_progress(self) -> None:
-        """Ask the leader which entries all replicas hold, for clients in WAIT on a follower."""
+    def request_replication_progress(self) -> bool:
+        """Ask the leader which entries all replicas hold, for WAIT; return False on the leader."""
         if self.leading_term == 0:
             with suppress(NotLeader):
                 self.raft.ask_read_index()
                 self.log_writer.touch(self)
+        return self.leading_term == 0
 
     def _submit_read(
         self, client: Client, handler: Handler, argvs: list[Argv], is_watch: bool = False
