@@ -2,7 +2,7 @@
 
 import os
 from contextlib import suppress
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 from typing import Final
 
 _ABSENT: Final = (FileNotFoundError, NotADirectoryError, PermissionError)
@@ -18,7 +18,7 @@ def cgroup_memory_limits(root: Path = Path("/"), with_ancestors: bool = True) ->
         OSError: a file exists, but cannot be read at the moment.
     """
     try:
-        lines = (root / "proc/self/cgroup").read_text(errors="surrogateescape").splitlines()
+        lines = os.fsdecode(_read(f"{root}/proc/self/cgroup")).splitlines()
     except _ABSENT:
         return []
     limits = []
@@ -30,20 +30,20 @@ def cgroup_memory_limits(root: Path = Path("/"), with_ancestors: bool = True) ->
             names = ["memory.limit_in_bytes"]
         else:
             continue
-        mount, group = root / "sys/fs/cgroup" / controllers, PurePosixPath(path.lstrip("/"))
-        directories = [mount / each for each in (group, *group.parents)]
+        mount, parts = f"{root}/sys/fs/cgroup/{controllers}", path.rstrip("/").split("/")
+        directories = [mount + "/".join(parts[:end]) for end in range(len(parts), 0, -1)]
         if not with_ancestors:
             directories = [each for each in directories if os.path.isdir(each)][:1]
         for directory in directories:
             for name in names:
                 with suppress(*_ABSENT, ValueError):  # a group without a limit has "max"
-                    limits.append(int((directory / name).read_bytes()))
+                    limits.append(int(_read(f"{directory}/{name}")))
         if controllers and with_ancestors:
             limits += _inherited_limit(directories)
     return limits
 
 
-def _inherited_limit(directories: list[Path]) -> list[int]:
+def _inherited_limit(directories: list[str]) -> list[int]:
     """Return the limit that version 1 reports for the innermost visible group, if there is one.
 
     It includes the ancestors that a container cannot see, such as its task on ECS. Version 2 has no
@@ -51,6 +51,12 @@ def _inherited_limit(directories: list[Path]) -> list[int]:
     """
     for directory in directories:
         with suppress(*_ABSENT, ValueError):
-            lines = map(bytes.split, (directory / "memory.stat").read_bytes().splitlines())
+            lines = map(bytes.split, _read(f"{directory}/memory.stat").splitlines())
             return [int(each[-1]) for each in lines if each[:1] == [b"hierarchical_memory_limit"]]
     return []
+
+
+def _read(path: str) -> bytes:
+    """A server reads these files every second, and `pathlib` costs more than the reading."""
+    with open(path, "rb", buffering=0) as file:
+        return file.readall()

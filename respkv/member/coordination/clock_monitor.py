@@ -62,6 +62,7 @@ class ClockMonitor:
         self._jump_ends_ms = 0
         self._skewed_since_ms: int | None = None
         self._restarted_ms: int | None = None
+        self._calm: Reading | None = None  # this node's at the last comparison, if all was well
         calls.handlers[CLOCK] = self._handle_request
         self._time.await_agreement()
 
@@ -76,7 +77,15 @@ class ClockMonitor:
             if number not in self._asked_ms or now_ms - self._asked_ms[number] >= interval_ms:
                 self._asked_ms[number] = now_ms
                 self._calls.call([number], argv, partial(self._handle_replies, now_ms))
-        self._compare()
+        if self._may_have_changed(now_ms):
+            self._compare()
+
+    def _may_have_changed(self, now_ms: int) -> bool:
+        """Return False if all clocks agreed at the last replies, and this one has not jumped since."""
+        last = self._calm
+        if last is None or now_ms - last.taken_ms > POLL_INTERVAL_MS:
+            return True
+        return abs(self._clock.now_ms() - now_ms - last.wall_ms) > 1
 
     def restart(self, moved_ms: int) -> None:
         """Discard all readings, also those in flight, because all wall clocks have been moved."""
@@ -111,6 +120,7 @@ class ClockMonitor:
                         cluster_ms - middle_ms if cluster_ms else None,
                         before_jump_ms - middle_ms if before_jump_ms else None,
                     )
+        self._calm = None
         if len(self._readings) <= PROMPT_READINGS_MAX:
             self._compare()
 
@@ -139,6 +149,8 @@ class ClockMonitor:
         )
         time.recent_jump_ms = self._recent_jump_ms(now_ms)
         self._report(self._skew(readings, confirmed, best), now_ms)
+        is_calm = len(confirmed) == len(view.nodes) and not time.recent_jump_ms
+        self._calm = own if is_calm else None
 
     def _agree(self, origin_ms: int, is_own: bool, now_ms: int) -> None:
         old_ms = self._time.now_ms() - now_ms
