@@ -156,7 +156,7 @@ def mget(keyspace: Keyspace, argv: Argv) -> Reply:
         if value is None or isinstance(value, Container):
             replies.append(None)
         else:
-            string = bytes(value)
+            string = value if type(value) is bytes else bytes(value)
             size += len(string)
             replies.append(string)
     return stepped_if_large(replies, size)
@@ -356,7 +356,8 @@ class StringOptions:
         """
         if not self.time_option:
             return None
-        unit_ms, relative = TIME_OPTIONS[self.time_option]
+        option = self.time_option  # compiled, a comparison is cheaper than the lookup
+        unit_ms, relative = (1000, True) if option == b"EX" else TIME_OPTIONS[option]
         return parse_deadline(keyspace, self._raw_time, unit_ms, relative, command_name)
 
     def allows(self, keyspace: Keyspace, key: bytes) -> bool:

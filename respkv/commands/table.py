@@ -10,6 +10,7 @@ from typing import Any, Final, TypeVar
 from respkv.commands.key_specs import KeySpec, positions
 from respkv.commands.unsupported import explained
 from respkv.errors import CommandError, WrongArity, quoted
+from respkv.keyspace.command_stats import number_of
 from respkv.wire.reply import Reply
 from respkv.wire.scan import intern_name
 
@@ -109,6 +110,7 @@ class Command:
     ) -> None:
         self.name: bytes = name.encode()  # upper case; "OBJECT|FREQ" for a subcommand
         self.display_name: str = name.lower()
+        self.stats_number = number_of(self.display_name)
         self.handler: Handler = handler
         self.arity = arity
         self.flags = flags
@@ -151,7 +153,7 @@ class Command:
             self.former_arity,
             self.check,
         )
-        other.display_name = self.display_name
+        other.display_name, other.stats_number = self.display_name, self.stats_number
         other.inner, other.inner_at = self.inner, self.inner_at
         other.is_deterministic = self.is_deterministic
         return other

@@ -170,7 +170,7 @@ class Connection:
         runtime.current_client = session
         inbox.begin_dispatch()
         self._dispatcher.begin_input()
-        parsed_bytes = self._parse(data, arrived_ms) if data else 0
+        parsed_bytes = self._parse(data, arrived_ms) if len(data) else 0
         self._dispatch()
         while inbox.parser.held and inbox.wait is None and inbox.state != CLOSED:
             parsed_bytes += self._parse(b"", arrived_ms)  # the last command may have been AUTH

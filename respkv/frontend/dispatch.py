@@ -180,7 +180,7 @@ class Dispatcher:
 
     def _count(self, command: Command, calls: int) -> None:
         self._session.last_command = command.display_name
-        self._node.command_stats.call(command.display_name, calls)
+        self._node.command_stats.call(command.stats_number, calls)
 
     def _submit_ordinary(self, command: Command, argvs: list[Argv], raw: bytes) -> bool:
         """Submit or queue a run of an ordinary command. Return False if each call needs `_run`."""

@@ -84,7 +84,7 @@ class FastPath:
                 argv[1] = record
             raw = b"".join([encode_command(argv) for argv in argvs])
         session.last_command = command.display_name
-        node.command_stats.call(command.display_name, len(argvs))
+        node.command_stats.call(command.stats_number, len(argvs))
         node.router.submit_write(session, _wrapper_of(command, True), argvs, raw)
         return True
 

@@ -189,11 +189,12 @@ class Segment:
 
 def _has_own_flags(command: Command) -> bool:
     """Return whether its flags describe a command, unlike those of EXEC, a wrapper or a container."""
-    return not (command.flags & (CONNECTION | INTERNAL) or command is _ONCE or command.subcommands)
+    is_special = command.flags & (CONNECTION | INTERNAL) != 0 or command is _ONCE
+    return not is_special and len(command.subcommands) == 0
 
 
 def _is_plain(command: Command) -> bool:
-    return not (command.flags & _NOT_PLAIN or command.subcommands)
+    return command.flags & _NOT_PLAIN == 0 and len(command.subcommands) == 0
 
 
 def _has_other_subcommand(argvs: list[Argv]) -> bool:

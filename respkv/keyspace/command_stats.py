@@ -15,11 +15,12 @@ SLOW_NEVER: Final = 1e9
 SPELLINGS_MAX: Final = 1_024  # of command names, cached for handlers that are wrapped
 
 
-class Counter:
-    """A number that changes in place: compiled, an integer in a list or dict is allocated anew."""
+_numbers: Final[dict[str, int]] = {}
 
-    def __init__(self) -> None:
-        self.value: int = 0
+
+def number_of(name: str) -> int:
+    """Return the number under which a command's calls are counted in this process."""
+    return _numbers.setdefault(name, len(_numbers))
 
 
 class CommandTimes:
@@ -70,6 +71,7 @@ class CommandStats:
     ) -> None:
         self.clock = clock
         self.counts_durations = False
+        self.total_calls: i64 = 0
         self._slow_seconds = SLOW_NEVER
         self._on_slow_call: Callable[[Any, list[bytes], float, object], None] = lambda *_: None
         # Receives calls, their replies and their client; None unless large replies are logged.
@@ -78,7 +80,7 @@ class CommandStats:
         self._quick = frozenset(quick)
         self._by_handler: dict[Any, CommandTimes] = {}
         self._by_spelling: dict[bytes, CommandTimes] = {}
-        self._calls: dict[str, Counter] = {}
+        self._calls = vec[i64]()  # indexed by `number_of`
         self.rejected: dict[str, int] = {}  # calls that were refused before they ran
         self.failed: dict[str, int] = {}
         self.spent: dict[str, CommandTimes] = {}
@@ -91,20 +93,22 @@ class CommandStats:
         """Pass the handler, arguments, duration and client of each call this slow to `report`."""
         self._slow_seconds, self._on_slow_call = seconds, report
 
-    def call(self, name: str, calls: int = 1) -> None:
-        """Count calls."""
-        counter = self._calls.get(name)
-        if counter is None:
-            counter = self._calls[name] = Counter()
-        counter.value += calls
+    def call(self, number: i64, calls: i64 = 1) -> None:
+        """Count calls of the command with this number."""
+        if number >= len(self._calls):
+            self._calls = extend(self._calls, [0] * (number + 1 - len(self._calls)))
+        self._calls[number] += calls
+        self.total_calls += calls
 
     def retract(self, name: str, calls: int = 1) -> None:
         """Take back calls that have not run, and are counted again when they do."""
-        self.call(name, -calls)
+        self.call(number_of(name), -calls)
 
     def calls(self) -> dict[str, int]:
         """Return the number of calls of each command that has any."""
-        return {name: counter.value for name, counter in self._calls.items() if counter.value}
+        return {
+            name: calls for name, calls in zip(_numbers, list(self._calls), strict=False) if calls
+        }
 
     def reject(self, name: str) -> None:
         """Count a call that is refused before it runs."""
@@ -185,7 +189,8 @@ class CommandStats:
         """Reset all counts and times (CONFIG RESETSTAT)."""
         self._by_handler.clear()
         self._by_spelling.clear()
-        self._calls, self.rejected, self.failed, self.spent = {}, {}, {}, {}
+        self._calls, self.total_calls = vec[i64](), 0
+        self.rejected, self.failed, self.spent = {}, {}, {}
         self.waits = {kind: CommandTimes() for kind in self.waits}
 
     def _times_of(self, handler: Any, argv: list[bytes]) -> CommandTimes:

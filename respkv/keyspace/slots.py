@@ -10,8 +10,20 @@ SLOTS: Final = 16384
 PARTITIONS_MAX: Final = 1024
 _OPEN: Final = 0x7B  # "{"; searching for an int is faster than for bytes
 _CLOSE: Final = 0x7D
+_PREFIX_BYTES_MAX: Final = 256
 _TAG_LETTERS: Final = (digits + ascii_uppercase + ascii_lowercase).encode()
 _crc16: Final = crc_hqx  # compiled code would look it up for each key
+
+
+class _Tagged:
+    """A key up to the end of its hash tag. All keys that begin like that have one slot."""
+
+    def __init__(self, prefix: bytes, tag: bytes) -> None:
+        self.prefix = prefix
+        self.slot: int = _crc16(tag, 0) & 16383
+
+
+_last: Final = [_Tagged(b"{a}", b"a")]  # replaced as a whole, since clients' threads share it
 
 
 def slot_of(key: bytes) -> int:
@@ -20,11 +32,17 @@ def slot_of(key: bytes) -> int:
     The tag is the text between the first `{` and the first `}` after it, unless it is empty. Keys
     with the same tag have the same slot.
     """
+    last = _last[0]
+    if key.startswith(last.prefix):  # as for most keys of a script
+        return last.slot
     if _OPEN in key:
         start = key.find(_OPEN) + 1
         end = key.find(_CLOSE, start)
         if end > start:
-            key = key[start:end]
+            last = _Tagged(key[: end + 1], key[start:end])
+            if end < _PREFIX_BYTES_MAX:
+                _last[0] = last
+            return last.slot
     return _crc16(key, 0) & 16383
 
 

@@ -142,7 +142,9 @@ class NodeRuntime(Runtime):
         elif self._inputs_in_a_row < LONE_INPUTS_MIN:
             self._inputs_in_a_row += 1
         else:
-            self._ends_with_input = not (self._turn_requested or self._in_turn or self.turn_seconds)
+            self._ends_with_input = not (
+                self._turn_requested or self._in_turn or self.turn_seconds > 0
+            )
 
     def end_input(self) -> None:
         """End the turn of a lone client."""

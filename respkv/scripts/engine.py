@@ -43,6 +43,10 @@ class Engine:
         self._scripts_bytes = 0
         self._next_seed = 0
 
+    def prepare(self) -> None:
+        """Create a state, so that the first script does not keep other clients waiting for that."""
+        self._idle.append(self._acquire_state())
+
     def script(self, source: bytes) -> Script:
         """Return a script ready to run.
 
@@ -248,5 +252,5 @@ def engine() -> Engine:
 
 
 def memory_bytes() -> int:
-    """Return the memory used by Lua in this process; 0 before the first script."""
+    """Return the memory used by Lua in this process."""
     return 0 if _engine is None else _engine.memory_bytes()

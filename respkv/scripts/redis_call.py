@@ -161,7 +161,7 @@ class Caller:
             check_fits(self._keyspace, command, argv)
         if self._on_read is not None and command.flags & READONLY:
             self._on_read(keys_of(command, argv))
-        self._keyspace.node.command_stats.call(command.display_name)
+        self._keyspace.node.command_stats.call(command.stats_number)
         if command.flags & WRITE:
             return self._write(command, argv)
         return command.handler(self._keyspace, argv)
@@ -178,7 +178,7 @@ class Caller:
         if flags & MAY_REPLICATE and self._read_only:
             raise CommandError(READ_ONLY)
         if command.name == b"TIME":
-            keyspace.node.command_stats.call(command.display_name)
+            keyspace.node.command_stats.call(command.stats_number)
             if self._time is None:  # as in Redis 7.2, the time is constant within a script
                 self._time = keyspace.time_reply()
             return self._time
@@ -186,11 +186,11 @@ class Caller:
         if local is not None:
             if command.keys[0] and self._slot is not None:
                 self._check_slot(command, argv)
-            keyspace.node.command_stats.call(command.display_name)
+            keyspace.node.command_stats.call(command.stats_number)
             return local(keyspace, argv)
         if flags & CONNECTION:
             answer = keyspace.node.services.run_for_script(command, keyspace, argv)
-            keyspace.node.command_stats.call(command.display_name)
+            keyspace.node.command_stats.call(command.stats_number)
             return answer
         if flags & BLOCKING and _has_block_option(argv):
             message = b"ERR %b command is not allowed with BLOCK option from scripts" % argv[0]
@@ -213,7 +213,7 @@ class Caller:
             _plain[argv[0]] = command
         if self._on_read is not None and flags & READONLY:
             self._on_read(keys_of(command, argv))
-        self._keyspace.node.command_stats.call(command.display_name)
+        self._keyspace.node.command_stats.call(command.stats_number)
         if is_logged(command, argv):
             if not flags & HOST_DEPENDENT:
                 return self._write(command, argv)

@@ -15,7 +15,7 @@ from librt.strings import BytesWriter
 from respkv.errors import FrameError
 
 # Larger frames come from a busy node, which has no CPU to spare and sends few headers for each call.
-COMPRESSED_BODY_BYTES_MAX: Final = 8 << 10
+COMPRESSED_BODY_BYTES_MAX: Final = 3 << 10
 _WORDS: Final = 1024
 _WORD_BYTES_MAX: Final = 96
 _STORE: Final = _WORDS

@@ -28,13 +28,13 @@ class CannotPreload(Exception):
 
 
 def preload() -> None:
-    """Import the modules, compile the Lua files, and check how msgspec prints JSON.
+    """Import the modules, create a Lua state, and check how msgspec prints JSON.
 
     Raises:
         CannotPreload: it names what has failed.
     """
     from respkv.keyspace.types.document import load_codec
-    from respkv.scripts import lua_state
+    from respkv.scripts.engine import engine
 
     subject = ""
     try:
@@ -45,7 +45,7 @@ def preload() -> None:
         subject = "the JSON codec"
         load_codec()
         subject = "the Lua sandbox"
-        lua_state.sandbox_chunks()
+        engine().prepare()
         legacy_lua_state.sandbox_chunks()
     except Exception as error:  # a damaged module may raise anything
         raise CannotPreload(

@@ -12,6 +12,18 @@ NOLOOP needs, nor whether a read came before or after a write.
 import struct
 from typing import Final
 
+from librt.strings import (
+    BytesWriter,
+    read_i32_le,
+    read_u32_le,
+    read_u64_le,
+    write_i32_le,
+    write_u32_le,
+    write_u64_le,
+)
+
+from respkv.buffers import COPIED_BYTES_MAX
+from respkv.commands.arguments import parse_int64
 from respkv.commands.common.blocking import BlockedReply
 from respkv.commands.table import AS_USER, PUBSUB, READONLY, SCRIPT, Argv, lookup
 from respkv.errors import CommandError, InvariantViolation
@@ -45,9 +57,9 @@ BLOCKED: Final = 0  # kinds of results
 REPLIES: Final = 1
 QUEUED: Final = 2  # replies to a transaction's commands, except its connection-local ones
 CHANGES: Final = 3  # precedes the item's other result
-# Kind, number of replies or position, timeout or `Transaction.is_repeat`, database
-_RESULT: Final = struct.Struct("<BIQi")
-_REPLY: Final = struct.Struct("<?I")  # whether it is an error, bytes
+# Kind u8, number of replies or position u32, timeout or `Transaction.is_repeat` u64, database i32
+_RESULT_BYTES: Final = 17
+_REPLY_BYTES: Final = 5  # whether it is an error u8, its size u32
 
 ONE_KEY: Final = 0  # kinds of changes
 ALL_KEYS: Final = 1
@@ -76,7 +88,8 @@ def encode_items(
     replaced by its number, counted from 0, and is added there.
     """
     parts: list[bytes] = []
-    previous: object = None
+    previous: Item | None = None
+    header, encoded_as = b"", -1  # most items have the same header as the one before
     for item in items:
         client, handler, argvs = item.client, item.handler, item.argvs
         db, kind, principal = item.db, item.kind, item.principal
@@ -91,13 +104,15 @@ def encode_items(
             if handler.ticket is not None:
                 watches.append(encode_command(handler.ticket))
             argvs = [argv for _, argv, local in handler.commands if not local]
-        words = [name, b"%d" % db, b"%d" % kind, b"%d" % resp, *principal.words()]
-        if may_track and client is not None and client.is_tracking:
-            words.append(_TRACKING)
-        if client is not None and client is previous:
-            words.append(_SAME_CLIENT)
-        previous = client
-        parts.append(encode_command(words))
+        is_tracking = may_track and client is not None and client.is_tracking
+        is_same = previous is not None and client is not None and client is previous.client
+        fields = db << 9 | kind << 5 | resp << 3 | (name is _ITEM) << 2 | is_tracking << 1 | is_same
+        if previous is None or fields != encoded_as or not principal.equals(previous.principal):
+            words = [name, b"%d" % db, b"%d" % kind, b"%d" % resp, *principal.words()]
+            words += [_TRACKING] * is_tracking + [_SAME_CLIENT] * is_same
+            header, encoded_as = encode_command(words), fields
+        previous = item
+        parts.append(header)
         parts += watches
         for argv in argvs:
             parts.append(encode_command(argv if numbers is None else _numbered(argv, numbers)))
@@ -109,12 +124,14 @@ def _numbered(argv: Argv, numbers: dict[bytes, bytes]) -> Argv:
     if not at:
         return argv
     numbered = argv.copy()  # the batch may be sent again, or run here
-    numbered[at] = numbers.setdefault(argv[at], b"%d" % len(numbers))
+    numbered[at] = numbers.get(argv[at]) or numbers.setdefault(argv[at], b"%d" % len(numbers))
     return numbered
 
 
 def _source_at(argv: Argv) -> int:
     """Return the position of a script's source among a command's words, or 0."""
+    if argv[0] == b"EVAL" and len(argv) >= 3:
+        return 1
     call = unwrapped(argv)
     if len(call) < 3 or len(call[0]) not in (4, 7) or call[0].upper() not in (b"EVAL", b"EVAL_RO"):
         return 0
@@ -135,19 +152,22 @@ def read_items(payload: bytes, batch: Batch, sources: list[bytes] | None) -> Non
     items, batch.versions, batch.continues = batch.items, [], []
     transaction: Transaction | None = None
     principal = NODE
-    is_tracking = False
-    for argvs, _ in parser.feed_logged(payload):
+    is_tracking = continues = False
+    db = kind = resp = 0
+    header = b""  # as last decoded
+    for argvs, raw in parser.feed_logged(payload):
         for argv in argvs:
             if sources is not None and (at := _source_at(argv)):
-                argv[at] = sources[int(argv[at])]
+                argv[at] = sources[parse_int64(argv[at])]
             name = argv[0]
             if name in (_ITEM, _TRANSACTION):
-                db, kind, resp = map(int, argv[1:4])
-                principal = read_principal(argv[4:])
-                is_tracking = len(argv) > 6 and argv[6] == _TRACKING
+                if raw != header or len(argvs) > 1:
+                    db, kind, resp = map(int, argv[1:4])
+                    header, principal = raw, read_principal(argv[4:])
+                    is_tracking, continues = _TRACKING in argv[6:], _SAME_CLIENT in argv[6:]
                 batch.reports_changes |= is_tracking
                 batch.versions.append(resp)
-                batch.continues.append(_SAME_CLIENT in argv[6:])
+                batch.continues.append(continues)
                 transaction = Transaction() if name == _TRANSACTION else None
                 handler: Handler | None = transaction
                 called = [[b"EXEC"]] if transaction else []
@@ -160,10 +180,8 @@ def read_items(payload: bytes, batch: Batch, sources: list[bytes] | None) -> Non
                 handler = _handler(argv, principal.name, is_tracking)
                 transaction.commands.append((handler, argv, False))
             else:
-                called, db, kind = items[-1].argvs, items[-1].db, items[-1].kind
-                called.append(argv)
-                handler = _handler(argv, principal.name, is_tracking)
-                items[-1] = Item(None, handler, called, db, kind, principal)
+                items[-1].argvs.append(argv)
+                items[-1].handler = _handler(argv, principal.name, is_tracking)
 
 
 def _unknown(_: object, argv: Argv) -> Reply:
@@ -171,11 +189,11 @@ def _unknown(_: object, argv: Argv) -> Reply:
 
 
 def _handler(argv: Argv, user: bytes, is_tracking: bool) -> Handler:
-    if argv[0].upper() == b"SELECT":
-        return select_in_transaction
     command = lookup(argv[0])
     if command is None:
         raise InvariantViolation(f"unknown command in a forwarded batch: {argv[0]!r}")
+    if command.name == b"SELECT":
+        return select_in_transaction
     if command.name == b"TIME":
         return time_in_pipeline
     if command.flags & PUBSUB:
@@ -209,7 +227,14 @@ def tracked_reads(items: list[Item]) -> list[Track]:
     return [track for track in found if track is not None]
 
 
-def _encode_changes(outcome: Outcome, semantics: int) -> bytes:
+def _write_result(out: BytesWriter, kind: int, count: int, timeout_ms: int, db: int) -> None:
+    out.append(kind)
+    write_u32_le(out, count)
+    write_u64_le(out, timeout_ms)
+    write_i32_le(out, db)
+
+
+def _write_changes(out: BytesWriter, outcome: Outcome, semantics: int) -> None:
     numbers = {id(argv): number for number, (_, argv) in enumerate(_calls_of(outcome.item))}
     parts: list[bytes] = []
     listed: set[bytes] = set()  # the keys since the last read
@@ -225,28 +250,29 @@ def _encode_changes(outcome: Outcome, semantics: int) -> bytes:
         elif isinstance(change, bytes) and change not in listed:
             parts.append(_CHANGE.pack(ONE_KEY, len(change)) + change)
             listed.add(change)
-    header: bytes = _RESULT.pack(CHANGES, len(parts), 0, 0)
-    return header + b"".join(parts)
+    _write_result(out, CHANGES, len(parts), 0, 0)
+    out.write(b"".join(parts))
 
 
 def encode_results(outcomes: list[Outcome], batch: Batch, semantics: int) -> bytes:
     """Encode the replies of a forwarded batch, each in its client's RESP version."""
-    parts: list[bytes] = []
+    out = BytesWriter()
+    parts: list[bytes] = []  # what precedes `out`; a large reply is copied only once
     bytes_left = RESULTS_BYTES_MAX
     for outcome, resp in zip(outcomes, batch.versions, strict=False):
         if batch.reports_changes:
-            parts.append(_encode_changes(outcome, semantics))
+            _write_changes(out, outcome, semantics)
         handler = outcome.item.handler
         replies = outcome.replies
         if outcome.blocked is not None:
             position, blocked = outcome.blocked
-            parts.append(_RESULT.pack(BLOCKED, position, blocked.timeout_ms, 0))
+            _write_result(out, BLOCKED, position, blocked.timeout_ms, 0)
             continue
         if isinstance(handler, Transaction) and type(replies[0]) is DeferredReply:
             replies = handler.replies
-            parts.append(_RESULT.pack(QUEUED, len(replies), handler.is_repeat, handler.last_db))
+            _write_result(out, QUEUED, len(replies), int(handler.is_repeat), handler.last_db)
         else:
-            parts.append(_RESULT.pack(REPLIES, len(replies), 0, 0))
+            _write_result(out, REPLIES, len(replies), 0, 0)
         for reply in replies:
             if bytes_left <= 0:
                 reply = CommandError(TOO_LONG)
@@ -255,8 +281,14 @@ def encode_results(outcomes: list[Outcome], batch: Batch, semantics: int) -> byt
             bytes_left -= len(encoded)
             if bytes_left < 0 and not is_error:
                 is_error, encoded = True, TOO_LONG
-            parts += (_REPLY.pack(is_error, len(encoded)), encoded)
-    return b"".join(parts)
+            out.append(int(is_error))
+            write_u32_le(out, len(encoded))
+            if len(encoded) <= COPIED_BYTES_MAX:
+                out.write(encoded)
+            else:
+                parts += (out.getvalue(), encoded)
+                out.truncate(0)
+    return b"".join([*parts, out.getvalue()])
 
 
 class Results:
@@ -272,8 +304,8 @@ class Results:
 
     def pop_changes(self, item: Item) -> list[Change]:
         """Return the next item's changes and tracked reads; call it before `pop` if `has_changes`."""
-        count = _RESULT.unpack_from(self._payload, self._at)[1]
-        self._at += _RESULT.size
+        count = int(read_u32_le(self._payload, self._at + 1))
+        self._at += _RESULT_BYTES
         calls = _calls_of(item)
         changes: list[Change] = []
         reader = 0
@@ -300,8 +332,10 @@ class Results:
     def pop(self, item: Item) -> tuple[list[Reply], tuple[int, BlockedReply] | None]:
         """Return the next item's replies, and the position of its last call if that blocked."""
         handler = item.handler
-        kind, count, timeout_ms, db = _RESULT.unpack_from(self._payload, self._at)
-        self._at += _RESULT.size
+        payload, at = self._payload, self._at
+        kind, count = payload[at], int(read_u32_le(payload, at + 1))
+        timeout_ms, db = int(read_u64_le(payload, at + 5)), int(read_i32_le(payload, at + 13))
+        self._at += _RESULT_BYTES
         if kind == BLOCKED:
             return [], (count, BlockedReply(timeout_ms))
         replies = [self._reply() for _ in range(count)]
@@ -313,8 +347,8 @@ class Results:
         return replies, None
 
     def _reply(self) -> Reply:
-        is_error, size = _REPLY.unpack_from(self._payload, self._at)
-        start = self._at + _REPLY.size
+        is_error, size = self._payload[self._at], int(read_u32_le(self._payload, self._at + 1))
+        start = self._at + _REPLY_BYTES
         self._at = start + size
         encoded = self._payload[start : self._at]
         return CommandError(encoded) if is_error else EncodedReply(encoded)

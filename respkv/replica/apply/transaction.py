@@ -387,7 +387,7 @@ class Transaction:
     def uncount(self, usage: CommandStats) -> None:
         """Subtract the queued commands from the command statistics, as they will not run."""
         for _, argv, _ in self.commands:
-            usage.call(resolve(argv).display_name, -1)
+            usage.retract(resolve(argv).display_name)
 
     def _watch_broken(self, keyspace: Keyspace) -> bool:
         if not self.watches:

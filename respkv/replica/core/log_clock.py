@@ -46,6 +46,7 @@ class LogClock:
         self._monotonic_ms = 0
         self._tenths_ms = 0
         self._latest_ms = 0  # that `now_ms` has returned
+        self._cluster_ms = 0  # cluster time without the offset, as `now_ms` last read it
         self._offset_ms = 0
         self._offset_index = 0  # of the last offset that this leader has proposed
         self._inherited_index = 0  # of the last entry before this leader's term
@@ -63,7 +64,7 @@ class LogClock:
         if not self.is_set:
             return max(self._estimate_ms(), self._raft.log_time_ms)
         monotonic_ms = self._clock.fast_monotonic_ms()
-        cluster_ms = self.cluster_time.now_ms() - self._offset_ms
+        cluster_ms = self._cluster_ms = self.cluster_time.now_ms() - self._offset_ms
         elapsed_ms = monotonic_ms - self._monotonic_ms
         if elapsed_ms > 0:
             self._monotonic_ms = monotonic_ms
@@ -139,7 +140,7 @@ class LogClock:
                 return False
             self._set(self._estimate_ms())
         now_ms = self.now_ms()
-        jump_ms = self.cluster_time.now_ms() - self._offset_ms - now_ms
+        jump_ms = self._cluster_ms - now_ms
         if (
             abs(jump_ms) > SLEW_MAX_MS
             and self._has_offsets()

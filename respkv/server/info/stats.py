@@ -30,7 +30,7 @@ def take_sample(node: Node) -> None:
 def _totals(node: Node) -> Totals:
     peers = None if node.cluster is None else node.cluster.counters
     received, sent = (0, 0) if peers is None else (peers.bytes_received, peers.bytes_sent)
-    commands = sum(node.command_stats.calls().values())
+    commands = node.command_stats.total_calls
     return Totals(commands, node.stats.input_bytes, node.stats.output_bytes, received, sent)
 
 
