@@ -49,8 +49,7 @@ class Editor:
     def __init__(self, document: Document, path: Path, budget: Budget | None = None) -> None:
         self.has_changed = False
         self._document = document
-        self._holder = document.holder()
-        self.tree: Any = self._holder[0]
+        self.tree: Any = document.holder()[0]  # this and `matches` may miss later changes
         self.budget = budget = budget or Budget()
         self.matches: dict[Location, Any] = dict(path.matches(self.tree, budget))
         budget.charge(CHANGE_WORK * len(self.matches))
@@ -88,7 +87,7 @@ class Editor:
         self._grow(-name_bytes - size_of(parent.pop(at)) - min(len(parent), 1))
 
     def splice(self, array: list[Any], start: int, end: int, items: list[Any]) -> None:
-        """Replace a range of an array that is still a part of the document."""
+        """Replace a range of an array that `writable` has just returned."""
         removed, had_any = array[start:end], min(len(array), 1)
         if removed or items:
             array[start:end] = items
@@ -96,12 +95,13 @@ class Editor:
             growth = (size_of(items) - 1 if items else 0) - (size_of(removed) - 1 if removed else 0)
             self._grow(growth + had_any - min(len(array), 1))
 
+    def writable(self, location: Location) -> Any:
+        """Return the array or object at a location, which no copy of the document shares."""
+        return self._document.writable((0, *location))
+
     def _parent_of(self, location: Location) -> tuple[Any, Any]:
-        parent: Any = self._holder
-        at: Any = 0
-        for step in location:
-            parent, at = parent[at], step
-        return parent, at
+        steps = (0, *location)
+        return self._document.writable(steps[:-1]), steps[-1]
 
     def _grow(self, growth: int) -> None:
         self._document.changed(growth)

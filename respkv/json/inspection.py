@@ -29,7 +29,11 @@ declare_help("JSON.DEBUG", group="json")
 
 @read_command("DEBUG|MEMORY", -3, keys=(2, 2, 1))
 def memory(keyspace: Keyspace, argv: Argv) -> Reply:
-    return _inspect(keyspace, [argv[0], *argv[2:]], _sizes)
+    path = compile_path(argv[3]) if len(argv) == 4 else LEGACY_ROOT
+    if len(argv) > 4 or not path.is_root:
+        return _inspect(keyspace, [argv[0], *argv[2:]], _sizes)
+    document = find_document(keyspace, argv[2])
+    return _sizes(path, None) if document is None else _reply(path, [document.size])
 
 
 def _sizes(path: Path, values: Values) -> Reply:

@@ -37,7 +37,7 @@ def get(keyspace: Keyspace, argv: Argv) -> Reply:
 def evaluated(document: Document, paths: list[Path], read: Callable[[Document], Reply]) -> Reply:
     """Return the reply of a read. If it may take long, it gets a copy and runs in steps."""
     if _is_long(document, paths):
-        return _in_steps(partial(read, document.copy()))
+        return _in_steps(partial(read, document.fork()))
     return read(document)
 
 
@@ -75,7 +75,7 @@ def get_many(keyspace: Keyspace, argv: Argv) -> Reply:
         if isinstance(value, Document):
             documents[key] = value
     if any([_is_long(each, [path]) for each in documents.values()]):
-        copies = {key: each.copy() for key, each in documents.items()}
+        copies = {key: each.fork() for key, each in documents.items()}
         return _in_steps(partial(_texts_of, keys, copies, path))
     return _texts_of(keys, documents, path)
 

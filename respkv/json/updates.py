@@ -38,10 +38,10 @@ class _Update(Editor):
                 f"does not exist or not {article} {TYPE_NAMES[types[0]].decode()}"
             )
 
-    def apply(self, change: Callable[[Location, Any], Any]) -> Any:
+    def apply(self, change: Callable[[Location], Any]) -> Any:
         """Return the result for each match; for a legacy path, that for the last target."""
         # Inner values first, while their locations are still valid.
-        results = {at: change(at, self.targets[at]) for at in sorted(self.targets, reverse=True)}
+        results = {at: change(at) for at in sorted(self.targets, reverse=True)}
         report(self._keyspace, self._argv, self)
         if self.path.is_legacy:
             return results[next(reversed(self.targets))]
@@ -53,7 +53,7 @@ class _Update(Editor):
         freed_bytes = size_of(list(self.targets.values())) - size_of(list(computed.values()))
         self.check_room([], b"", freed_bytes)
 
-        def change(at: Location, _: Any) -> Any:
+        def change(at: Location) -> Any:
             self.put(at, computed[at])
             return result(computed[at])
 
@@ -158,7 +158,8 @@ def _insert(keyspace: Keyspace, argv: Argv, index: int | None, values: Argv) -> 
     if index and any([abs(index) > len(array) for array in update.targets.values()]):
         raise CommandError(b"ERR index out of bounds")
 
-    def change(_: Location, array: list[Any]) -> int:
+    def change(location: Location) -> int:
+        array = update.writable(location)
         at = len(array) if index is None else index
         update.splice(array, at, at, parse_json(text))
         return len(array)
@@ -173,7 +174,8 @@ def pop(keyspace: Keyspace, argv: Argv) -> Reply:
     index = parse_int64(argv[3]) if len(argv) > 3 else -1
     update = _Update(keyspace, argv, list)
 
-    def change(_: Location, array: list[Any]) -> bytes | None:
+    def change(location: Location) -> bytes | None:
+        array = update.writable(location)
         if not array:
             return None
         at = max(0, len(array) + index) if index < 0 else min(index, len(array) - 1)
@@ -189,7 +191,8 @@ def trim(keyspace: Keyspace, argv: Argv) -> Reply:
     first, last = parse_int64(argv[3]), parse_int64(argv[4])
     update = _Update(keyspace, argv, list)
 
-    def change(_: Location, array: list[Any]) -> int:
+    def change(location: Location) -> int:
+        array = update.writable(location)
         start, stop = [max(0, len(array) + at) if at < 0 else at for at in (first, last)]
         update.splice(array, stop + 1, len(array), [])
         update.splice(array, 0, start, [])

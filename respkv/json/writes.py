@@ -54,7 +54,7 @@ def set_values(keyspace: Keyspace, argv: Argv) -> Reply:
             changed[key] = _new_document(path, text)
             continue
         if key not in changed:
-            changed[key] = document.copy()
+            changed[key] = document.fork()
         editor = Editor(changed[key], path, budget)
         _set_inside(editor, path, text)
         if not editor.has_changed:

@@ -15,6 +15,7 @@ from respkv import is_compiled
 from respkv.config import Config
 from respkv.errors import CommandError, LogFailed
 from respkv.frontend.connection import Connection
+from respkv.keyspace.types.document import TREES
 from respkv.log.damage import ForeignDirectory
 from respkv.log.files import FileSystem
 from respkv.member.replicated.sentinel.port import SentinelPort
@@ -340,6 +341,7 @@ class Process(LifeCycle):
         is_new_second = ticks % TICKS_PER_SECOND == 0
         if is_new_second:
             data_bytes = budget.used_bytes + unevictable_bytes(node.replicas())
+            data_bytes += TREES.memory_bytes()
             self._heap.tick(data_bytes)
             self._collector.watch(system.current_resident_bytes(), data_bytes)
             libraries = [replica.keyspace.libraries for replica in node.replicas()]

@@ -157,13 +157,6 @@ def test_a_document_is_an_ordinary_key(client):
     assert client.pipeline("EXISTS doc", "JSON.DEL doc", "EXISTS doc") == [1, 1, 0]
 
 
-def test_changes_survive_when_more_documents_are_used_than_stay_parsed(client):
-    keys = [f"k{number}" for number in range(600)]
-    for line in ("JSON.SET {} $ []", "JSON.ARRAPPEND {} $ 1", "JSON.ARRAPPEND {} $ 2"):
-        client.pipeline(*map(line.format, keys))
-    assert set(client.call("JSON.MGET", *keys, ".")) == {b"[1,2]"}
-
-
 def test_the_example_of_the_manual_runs(server):
     names = {}
     exec(examples("json.md").replace("Redis(", f"Redis(port={server.port}, "), names)

@@ -7,7 +7,7 @@ import pytest
 
 from respkv.json.editing import Editor
 from respkv.json.paths import ROOT
-from respkv.keyspace.types.document import PARSED_BYTES_MAX, Document
+from respkv.keyspace.types.document import PARSED_BYTES_MIN, TREES, Document
 from tests.harness.client import InlineClient
 
 
@@ -91,6 +91,7 @@ def test_overlapping_matches_are_limited_across_keys(client):
 
 
 def test_documents_that_grow_do_not_all_stay_parsed():
+    TREES.fit(0)
     documents = [Document(b"{}") for _ in range(48)]
     tracemalloc.start()
     try:
@@ -101,4 +102,4 @@ def test_documents_that_grow_do_not_all_stay_parsed():
         traces = tracemalloc.take_snapshot().filter_traces([only_trees]).traces
     finally:
         tracemalloc.stop()
-    assert sum(trace.size for trace in traces) < 1.5 * PARSED_BYTES_MAX
+    assert sum(trace.size for trace in traces) < 1.5 * PARSED_BYTES_MIN

@@ -157,7 +157,7 @@ BUGS = [
     PlantedBug(
         "json: a change of the same size keeps the old text",
         "keyspace/types/document.py",
-        [('self._text = b""', 'self._text = b"" if growth else self._text')],
+        [('version.text = b""', 'version.text = b"" if growth else version.text')],
         test="tests/json/test_commands.py::test_replies_and_effects",
     ),
 ]

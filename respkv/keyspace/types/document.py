@@ -6,6 +6,7 @@ which RESPKV.ONCE stores. The commands are in the package `respkv.json`.
 
 import sys
 from array import array
+from collections import OrderedDict
 from itertools import accumulate
 from typing import Any, ClassVar, Final
 
@@ -19,9 +20,13 @@ from respkv.steps import Steps
 DEPTH_MAX: Final = 128
 BYTES_MAX: Final = 32 << 20
 DOCUMENT_BYTES: Final = 120  # of memory, besides the text
-# The documents of a process that are kept parsed, and their total size as text
-PARSED_MAX: Final = 256
-PARSED_BYTES_MAX: Final = 16 << 20
+TREE_FACTOR: Final = 5  # a tree takes about this many times the memory of its text
+VALUE_BYTES: Final = 64  # of memory; many short values exceed that factor
+# However small its cache is, a process keeps this many documents parsed, with this much text.
+PARSED_MIN: Final = 256
+PARSED_BYTES_MIN: Final = 16 << 20
+SURCHARGE_BYTES: Final = 4 << 10  # for each tree, since that of a small document saves little
+DROPPED_BYTES: Final = 1 << 20  # of text in one step, which takes a few milliseconds
 
 INVALID: Final = (
     b"ERR invalid JSON: expected value in UTF-8, with strings in double quotes and finite numbers"
@@ -125,10 +130,45 @@ def _least_bytes(text: bytes) -> int:
     return 0 if numbers and b"0" * 20 in shapes else size - _NUMBER_BYTES_MAX * numbers
 
 
-class Document(Container):
-    """The text, the tree, or both. Which of them it has is node-local, and no reply depends on it."""
+class _Version:
+    """The text, the tree, or both. It does not change while several documents use it."""
 
-    __slots__ = ("_text", "_tree", "size")
+    __slots__ = ("excess", "holder", "private", "text", "users")
+
+    def __init__(self, text: bytes, holder: list[Any] | None) -> None:
+        self.text = text  # empty after a change to the tree
+        self.holder = holder
+        self.users = 0
+        self.excess = 0  # the tree counts as if its text were this much longer
+        # The id() of arrays and objects that are in no other version's tree. None: all are.
+        self.private: set[int] | None = None
+
+    def dump(self) -> bytes:
+        if not self.text and self.holder is not None:
+            self.text = print_json(self.holder[0])
+        return self.text
+
+
+class _Use:
+    """A document's reference to its version. `TREES` has none to the document, which can be freed."""
+
+    __slots__ = ("_unused", "version")
+
+    def __init__(self, version: _Version) -> None:
+        self.version = version
+        self._unused = TREES.unused  # at exit, the module may be cleared first
+        version.users += 1
+
+    def __del__(self) -> None:
+        self.version.users -= 1
+        if not self.version.users and self.version.holder is not None:
+            self._unused.append(self.version)
+
+
+class Document(Container):
+    """Whether it is parsed is node-local, and no reply depends on it."""
+
+    __slots__ = ("_text", "_use", "size")
 
     type_code: ClassVar[int] = 8
     type_name: ClassVar[str] = "ReJSON-RL"
@@ -136,33 +176,65 @@ class Document(Container):
     def __init__(self, text: bytes) -> None:
         super().__init__()
         self.size: int = len(text)  # always that of the current text
-        self._text: bytes = text  # empty after a change to the tree
-        self._tree: list[Any] | None = None
+        self._text: bytes = text  # until it has a version
+        self._use: _Use | None = None
+
+    def _current(self) -> _Version:
+        return self._adopt(_Version(self._text, None)) if self._use is None else self._use.version
+
+    def _adopt(self, version: _Version) -> _Version:
+        self._text, self._use = b"", _Use(version)
+        return version
 
     def holder(self) -> list[Any]:
-        """Return a list whose only item is the tree. It is valid until this is called for another."""
-        tree = self._tree
-        if tree is None:
-            tree = self._tree = [parse_json(self._text)]
-        _parsed.use(self)
-        return tree
+        """Return a list whose only item is the tree. Only `writable` parts may be changed."""
+        version = self._current()
+        holder = version.holder
+        if holder is None:
+            values = self.unparsed_values() if TREES.is_tight else 0
+            version.excess = max((self.size + VALUE_BYTES * values) // TREE_FACTOR - self.size, 0)
+            holder = version.holder = [parse_json(version.text)]
+        TREES.use(version, self.size)
+        return holder
+
+    def fork(self) -> "Document":
+        """Return a copy in constant time. The two share all parts that neither has changed."""
+        other = Document(b"")
+        other.size = self.size
+        other._adopt(self._current())
+        return other
+
+    def writable(self, steps: tuple[Any, ...]) -> Any:
+        """Return the array or object to which these steps lead from the holder, for a change."""
+        version = self._current()
+        part: Any = version.holder or self.holder()
+        if version.users > 1:
+            part, excess, version.private = part.copy(), version.excess, set()
+            version = self._adopt(_Version(version.text, part))
+            version.excess, version.private = excess, set()
+            TREES.use(version, self.size)
+        private = version.private
+        if private is not None and len(private) > self.size // 16:  # some may have been deleted
+            private.clear()
+        for step in steps:
+            if private is not None and id(part[step]) not in private:
+                part[step] = part[step].copy()
+                private.add(id(part[step]))
+            part = part[step]
+        return part
 
     def unparsed_values(self) -> int:
         """Return about how many values `holder` would have to create."""
-        if self._tree is not None:
+        if self._use is not None and self._use.version.holder is not None:
             return 0
-        return sum([self._text.count(mark) for mark in (b",", b"[", b"{")])
+        return sum([self.dump().count(mark) for mark in (b",", b"[", b"{")])
 
     def changed(self, growth: int) -> None:
         """Record a change to the tree that makes its text this much longer."""
+        version = self._current()
         self.size += growth
-        self._text = b""
-        _parsed.use(self)  # with its new size
-
-    def drop_tree(self) -> None:
-        """Keep only the text."""
-        self.dump()
-        self._tree = None
+        version.text = b""
+        TREES.use(version, self.size)
 
     def __len__(self) -> int:
         return 1
@@ -177,36 +249,62 @@ class Document(Container):
         return Document(self.dump())
 
     def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
-        if not self._text and self._tree is not None:
-            self._text = print_json(self._tree[0])
-        return self._text
+        return self._text if self._use is None else self._use.version.dump()
 
 
-class _ParsedDocuments:
-    """Bounds the trees in memory, which take about five times as much as their text."""
+class Trees:
+    """Bounds the parsed documents of a process. Sizes are those of their texts."""
 
     def __init__(self) -> None:
-        self._sizes: dict[Document, int] = {}  # the least recently used first
+        self.unused: list[_Version] = []  # of documents that were deleted, replaced or evicted
+        self._sizes: OrderedDict[_Version, int] = OrderedDict()  # the least recently used first
         self._bytes = 0
-        self.bytes_max = PARSED_BYTES_MAX
+        self._bytes_max = 0
+        self.bytes_min: int = PARSED_BYTES_MIN  # a memory limit may lower it
+        self.is_tight = False  # there is such a limit, so the values of a tree are counted
 
-    def use(self, document: Document) -> None:
-        sizes = self._sizes
-        self._bytes -= sizes.pop(document, 0)
-        while len(sizes) >= PARSED_MAX or self._bytes > self.bytes_max:
-            oldest = next(iter(sizes))
-            self._bytes -= sizes.pop(oldest)
-            oldest.drop_tree()
-        sizes[document] = document.size
-        self._bytes += document.size
+    def memory_bytes(self) -> int:
+        """Return the estimated memory of the trees."""
+        return TREE_FACTOR * self._bytes
+
+    def fit(self, memory_bytes: int) -> None:
+        """Set the memory that the trees may take, and approach it by one step."""
+        self._bytes_max = memory_bytes // TREE_FACTOR
+        self._drop(DROPPED_BYTES)
+
+    def use(self, version: _Version, size: int) -> None:
+        """Note that a tree is used now, and make room if it is new or has grown."""
+        size += version.excess
+        earlier = self._sizes.pop(version, 0)
+        self._sizes[version] = size
+        self._bytes += size - earlier
+        if size > earlier:
+            self._drop(size - earlier + DROPPED_BYTES)
+
+    def _drop(self, bytes_max: int) -> None:
+        while bytes_max > 0:
+            version = self.unused.pop() if self.unused else self._victim()
+            if version is None:
+                return
+            if version.users:
+                version.dump()
+            version.holder = version.private = None
+            size = self._sizes.pop(version, 0)
+            self._bytes -= size
+            bytes_max -= size + SURCHARGE_BYTES
+
+    def _victim(self) -> _Version | None:
+        """Return the oldest tree if the others fill the limit, so a small one evicts no large one."""
+        others = len(self._sizes) - 1
+        if others <= 0:
+            return None
+        oldest = next(iter(self._sizes))
+        size = self._bytes - self._sizes[oldest]
+        is_little = others < PARSED_MIN and size <= self.bytes_min
+        return None if is_little or size + SURCHARGE_BYTES * others <= self._bytes_max else oldest
 
 
-_parsed: Final = _ParsedDocuments()
-
-
-def limit_parsed(text_bytes: int) -> None:
-    """Keep at most this much text parsed, besides the document that was used last."""
-    _parsed.bytes_max = min(text_bytes, PARSED_BYTES_MAX)
+TREES: Final = Trees()
 
 
 def loading(dump: DumpReader) -> Steps[Document]:

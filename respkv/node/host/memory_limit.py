@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 from respkv.config import Config
 from respkv.config.options import OPTIONS
 from respkv.keyspace.cache.cache import UNLIMITED
-from respkv.keyspace.types.document import limit_parsed
+from respkv.keyspace.types.document import PARSED_BYTES_MIN, TREE_FACTOR, TREES
 from respkv.replica.admission.refusals import PENDING_BYTES_MAX
 from respkv.replica.maxmemory import MemoryGuard
 from respkv.replica.node_storage import SHRUNK_BYTES_MAX
@@ -38,7 +38,7 @@ MACHINE_CACHE_BYTES_MAX: Final = 1024 * MIB
 CACHE_SHARE_MIN: Final = 32  # of the usable memory, which the index may not take
 BUFFER_SHARE: Final = 16  # of the usable memory, for each queue
 TRACKING_SHARE: Final = 3  # of what the index leaves
-PARSED_SHARE: Final = 64  # of the usable memory, for the text of the JSON documents that have trees
+PARSED_SHARE: Final = 64  # of the usable memory: so much JSON text may always stay parsed
 BUILD_GAPS: Final = 2  # a search index stops building this far below the mark that refuses writes
 UPDATES_SHARE: Final = 16  # the last part of the index's memory is kept for existing keys
 PINNED_STEP_BYTES: Final = 2 * MIB  # clients can pin 50 MB within a tick, so this causes a check
@@ -208,6 +208,7 @@ class MemoryLimit:
         self._runtime = runtime
         self._resident = ResidentMemory(host)
         self._usable_bytes = 0
+        self._tree_bytes_max = 0  # of parsed JSON documents
         self._unevictable_bytes = 0
         self._search_bytes = 0  # the part of that in search indexes
         self._building_bytes = 0  # and in their unfinished builds
@@ -240,9 +241,12 @@ class MemoryLimit:
             return
         self._divided = limit, usable, cache
         self._usable_bytes = usable // self._host.scale
+        servers = max(config["processes"], 1) * config["servers-per-host"]
+        affordable = self._host.machine_bytes // MACHINE_SHARE // servers or UNLIMITED
+        self._tree_bytes_max = min(TREE_FACTOR * cache, max(cache, affordable))
         self._runtime.storage.pending_bytes_max = self._buffer_bytes(PENDING_BYTES_MAX)
         self._runtime.storage.budget.is_tight = limit > 0
-        limit_parsed(usable // PARSED_SHARE)
+        TREES.bytes_min, TREES.is_tight = min(usable // PARSED_SHARE, PARSED_BYTES_MIN), limit > 0
         if limit:
             # Without the HTTP process. A limit that is too low counts as the lowest one.
             spare = max(self.share_bytes(), SERVER_BYTES + usable) // SPARE_SHARE
@@ -383,6 +387,7 @@ class MemoryLimit:
         """Resize the cache, and refuse writes if that is not enough; call it between turns."""
         if not self.limit_bytes:
             self.cache_bytes_max = self._config["cache-memory"]
+            TREES.fit(self._tree_bytes_max)
             self._is_index_full = False
             self._update_refusal(guard)
         elif not self._is_fitting:
@@ -416,7 +421,10 @@ class MemoryLimit:
         self.cache_bytes_max = min(self._config["cache-memory"], room, resident.cache_bytes_max)
         step = min(SHRUNK_BYTES_MAX + GROWTH_FACTOR * max(growth, 0), STEP_BYTES_MAX)
         storage.trim_cache(self.cache_bytes_max, step)
-        has_shrunk = budget.used_bytes < cache
+        trees = TREES.memory_bytes()  # they get half of what the cache leaves
+        spare = min(room, resident.cache_bytes_max + trees) - budget.used_bytes
+        TREES.fit(min(self._tree_bytes_max, spare // 2))
+        has_shrunk = budget.used_bytes < cache or TREES.memory_bytes() < trees
         threshold = self.index_bytes_max - self.index_bytes_max // UPDATES_SHARE
         # A checkpoint frees the index's journal, which must not end the refusal for a moment.
         margin = self._is_index_full * (threshold // (2 * UPDATES_SHARE))
