@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import Final
 
 from respkv.network.acceptor import AcceptLimit, SocketAcceptor
+from respkv.network.descriptors import DescriptorBudget
 from respkv.system import system
 
 WILDCARD_HOSTS: Final = {"*": "0.0.0.0", "::*": "::"}
@@ -25,7 +26,9 @@ class ListeningPorts:
         options: str,
         backlog: int = 100,
         limit: AcceptLimit | None = None,
+        budget: DescriptorBudget | None = None,
     ) -> None:
+        self._budget = budget
         self._limit = limit
         self._factory = factory
         self._options = options  # the options that set the address, for error messages
@@ -98,7 +101,9 @@ class ListeningPorts:
 
     def _serve(self, sockets: list[socket.socket]) -> None:
         self._sockets = sockets
-        self._servers = [SocketAcceptor(opened, self._factory, self._limit) for opened in sockets]
+        self._servers = [
+            SocketAcceptor(opened, self._factory, self._limit, self._budget) for opened in sockets
+        ]
 
 
 def check_can_listen(address: str, port: int, options: str) -> None:
@@ -112,7 +117,11 @@ def check_can_listen(address: str, port: int, options: str) -> None:
 
 
 def listen_at_path(
-    factory: Callable[[], asyncio.BaseProtocol], path: str, permissions: int, backlog: int
+    factory: Callable[[], asyncio.BaseProtocol],
+    path: str,
+    permissions: int,
+    backlog: int,
+    budget: DescriptorBudget,
 ) -> SocketAcceptor:
     """Listen on a Unix socket, removing a stale socket file first.
 
@@ -136,4 +145,4 @@ def listen_at_path(
         listener.close()
         why = os.strerror(error.errno) if error.errno else str(error)
         raise OSError(f"cannot listen on {path}: {why}; choose another --unixsocket") from None
-    return SocketAcceptor(listener, factory)
+    return SocketAcceptor(listener, factory, budget=budget)

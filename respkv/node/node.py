@@ -21,6 +21,7 @@ from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import Change, KeyStats, NodeEnvironment
 from respkv.keyspace.lru_lfu import AccessTracker
+from respkv.network.descriptors import TOO_MANY_CLIENTS, DescriptorBudget
 from respkv.network.peer.fault_hook import FaultHook
 from respkv.node.acl.access_control import AccessControl
 from respkv.node.acl.conditional import ConditionalCommands
@@ -220,6 +221,8 @@ class Node:
         self.admission = AdmissionQueue(
             runtime, self.replicas, self.memory, self.command_stats, self.ready, self._is_paused
         )
+        self.descriptors = DescriptorBudget(self._count_refusal)
+        self.descriptors.sessions.append(self.clients)
         self.connection_growth = ConnectionGrowth(
             runtime, self.admission, self.stalls, self.replicas
         )
@@ -317,9 +320,9 @@ class Node:
     def admit(self, client: Session, is_local: bool) -> bytes:
         """Register a new connection and return b"", or return the error that refuses it."""
         self.stats.connections_received += 1
-        if len(self.clients) >= self.config["maxclients"]:
+        if len(self.clients) >= self.config["maxclients"] or not self.descriptors.admits_session():
             self.stats.connections_rejected += 1
-            return b"ERR max number of clients reached"
+            return TOO_MANY_CLIENTS
         if self.protected_mode_refuses(is_local):
             self.stats.connections_rejected += 1
             return PROTECTED_MODE_ERROR
@@ -327,6 +330,10 @@ class Node:
         self.clients[client.id] = client
         self.users.assign_default_user(client)  # from now on, ACL changes apply to this client
         return b""
+
+    def _count_refusal(self) -> None:
+        self.stats.connections_received += 1
+        self.stats.connections_rejected += 1
 
     def protected_mode_refuses(self, is_local: bool) -> bool:
         """Return whether protected mode refuses a client. The rule holds for every port."""

@@ -31,7 +31,12 @@ from respkv.node.host.listeners import ClientPorts
 from respkv.node.host.loading_progress import LoadingProgress
 from respkv.node.host.logging_setup import apply_log_level
 from respkv.node.host.memory_limit import HostMemory, unevictable_bytes
-from respkv.node.host.open_files import fit_clients, record_files_max
+from respkv.node.host.open_files import (
+    client_sockets_max,
+    clients_possible,
+    fit_clients,
+    record_files_max,
+)
 from respkv.node.host.preparation import Preparation, run_preparation
 from respkv.node.host.systemd import ServiceManager
 from respkv.node.host.watchdog import note_progress, rearm, watch
@@ -98,7 +103,11 @@ class Process(LifeCycle):
         super().__init__(config, environment)
         node, storage = self.node, runtime.storage
         self._ports = ClientPorts(
-            self._connection, config, node.certificates.tls_server, node.connection_growth
+            self._connection,
+            config,
+            node.certificates.tls_server,
+            node.connection_growth,
+            node.descriptors,
         )
         self._exports = ExportProcesses(storage.volume, self.spawn, node.checkpoints)
         self._heap = HeapTrimmer()
@@ -128,9 +137,14 @@ class Process(LifeCycle):
     def on_config_changed(self) -> None:
         """Also apply the log level, the limit of open files and the HTTP options."""
         apply_log_level(self._config)
-        self._runtime.storage.volume.open_files_max = record_files_max(self._config)
+        self._divide_descriptors()
         super().on_config_changed()
         self._http.changed()
+
+    def _divide_descriptors(self) -> None:
+        config, budget = self._config, self.node.descriptors
+        budget.clients_max = client_sockets_max(config)
+        self._runtime.storage.volume.open_files_max = record_files_max(config, budget.count_open())
 
     def on_leader_changed(self) -> None:
         """Notify Sentinel clients of a new leader."""
@@ -265,6 +279,7 @@ class Process(LifeCycle):
                 path,
                 int(self._config["unixsocketperm"], 8),
                 self._config["tcp-backlog"],
+                self.node.descriptors,
             )
         elif not self._ports.numbers:
             raise OSError(
@@ -277,6 +292,7 @@ class Process(LifeCycle):
         Raises:
             OSError: an address cannot be bound. The message names the options that change it.
         """
+        self._divide_descriptors()
         self._ports.listen()
         self._sentinel.listen()
         if self.member is not None:
@@ -288,6 +304,8 @@ class Process(LifeCycle):
         except (ForeignDirectory, OSError) as error:
             raise CommandError(os.fsencode(f"ERR {error}")) from None
         super().grow()
+        clients_possible(self._config)  # raises the limit for the peers
+        self._divide_descriptors()
 
     def _close_listeners(self) -> None:
         self._ports.close()

@@ -30,12 +30,20 @@ def clients_possible(config: Config) -> int:
     own = reserved_files(config)
     needed = own + int(config["maxclients"])
     system.allow_files(needed + OPEN_FILES_MAX)
+    # If possible, as many again for Sentinel clients, TLS handshakes and MIGRATE.
+    system.allow_files(2 * needed + OPEN_FILES_MAX)
     return min(needed, system.files_max()) - own
 
 
-def record_files_max(config: Config) -> int:
-    """Return how many record files may be open at once."""
-    unused = system.files_max() - reserved_files(config) - int(config["maxclients"])
+def client_sockets_max(config: Config) -> int:
+    """Return how many descriptors the clients of all ports may take together."""
+    borrowed = record_files_max(config, 0) - RECORD_FILES_MIN
+    return system.files_max() - reserved_files(config) - borrowed
+
+
+def record_files_max(config: Config, sockets: int) -> int:
+    """Return how many record files may be open. `sockets` may exceed a lowered maxclients."""
+    unused = system.files_max() - reserved_files(config) - max(int(config["maxclients"]), sockets)
     return min(RECORD_FILES_MIN + max(unused, 0), OPEN_FILES_MAX)
 
 

@@ -174,7 +174,14 @@ class MigrationTask:
             dumped_keys = await self._dump_keys()
             if not dumped_keys:
                 return "NOKEY"
-            sent, refusal = await self._send(dumped_keys)
+            budget = self._session.node.descriptors
+            if not budget.room(1):
+                raise CommandError(b"IOERR error or timeout connecting to the client")
+            budget.outgoing += 1
+            try:
+                sent, refusal = await self._send(dumped_keys)
+            finally:
+                budget.outgoing -= 1
             if not self._options.is_copy:
                 refusal = await self._delete(sent) or refusal
             return refusal or OK

@@ -12,6 +12,9 @@ import pytest
 import redis
 
 from respkv.log.spares import SPARES_TARGET
+from tests.harness.certificates import Authority
+from tests.harness.client import Client
+from tests.harness.ports import listening_port
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
@@ -65,6 +68,42 @@ def test_connections_cannot_use_the_descriptors_that_the_log_needs(
             assert idle[0].recv(100) == b"+PONG\r\n"
         wait_until(lambda: client.info("clients")["connected_clients"] == 1)
         assert server.ask(b"PING") == b"+PONG\r\n"
+
+
+@pytest.mark.parametrize("kind", ["sentinel", "tls", "migrate"])
+def test_all_ports_share_one_budget(tmp_path: Path, kind: str) -> None:
+    own = Authority(tmp_path).issue("node")
+    ports = {"sentinel": listening_port(), "tls": listening_port()}
+    options = ["--tls-cert-file", own.cert, "--tls-key-file", own.key, "--tls-auth-clients", "no"]
+    options += ["--sentinel-port", str(ports["sentinel"]), "--tls-port", str(ports["tls"])]
+    with server_with(tmp_path, 128, 128, *options) as server, Client(server.port) as client:
+        assert client.call("SET", "moved", "1") == b"OK"
+        with (
+            socket.create_server(("127.0.0.1", 0)) as silent,
+            connections(("127.0.0.1", server.port), 70) as ordinary,
+            connections(("127.0.0.1", ports.get(kind, server.port)), 90) as others,
+        ):
+            assert others[-1].recv(100) == REFUSAL
+            for each in ordinary if kind == "migrate" else ():
+                with contextlib.suppress(OSError):
+                    each.sendall(
+                        b"MIGRATE 127.0.0.1 %d moved 0 60000\r\n" % silent.getsockname()[1]
+                    )
+            for number in range(40):  # more than a segment of the log
+                assert client.call("SET", f"k{number}", bytes(1_000_000)) == b"OK"
+            assert client.call("SAVE") == b"OK"
+        wait_until(lambda: server.ask(b"PING") == b"+PONG\r\n")
+
+
+def test_sentinel_clients_take_nothing_from_maxclients_if_files_suffice(tmp_path: Path) -> None:
+    port = listening_port()
+    options = "--maxclients", "100", "--sentinel-port", str(port)
+    with (
+        server_with(tmp_path, 64, 1_000, *options) as server,
+        connections(("127.0.0.1", port), 100) as sentinel,
+        connections(("127.0.0.1", server.port), 99) as ordinary,
+    ):
+        assert {Client(each).call("PING") for each in sentinel + ordinary} == {b"PONG"}
 
 
 def test_a_lack_of_descriptors_is_not_taken_for_damage(tmp_path: Path) -> None:

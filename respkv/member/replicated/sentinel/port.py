@@ -28,7 +28,10 @@ class SentinelPort:
         self._sessions: dict[int, SentinelSession] = {}
         self._ids = count(1)
         self._instances: list[Instance | None] = []  # at the last tick, without and with TLS
-        self._ports = ListeningPorts(self._accept, "--sentinel-port or --bind")
+        self._ports = ListeningPorts(
+            self._accept, "--sentinel-port or --bind", budget=node.descriptors
+        )
+        node.descriptors.sessions.append(self._sessions)
         node.polling_hosts = self._polling_hosts
 
     def listen(self) -> None:

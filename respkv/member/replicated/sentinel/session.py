@@ -24,6 +24,7 @@ from respkv.member.replicated.sentinel.login import Login
 from respkv.member.replicated.sentinel.subcommands import answer_sentinel, subcommand_of
 from respkv.member.replicated.sentinel.subscriptions import Subscriptions
 from respkv.network.addresses import is_loopback_client, keep_alive, local_address, remote_address
+from respkv.network.descriptors import TOO_MANY_CLIENTS
 from respkv.node.clients.client_info import checked_name
 from respkv.node.node import PROTECTED_MODE_ERROR, Node
 from respkv.wire.reply import OK, Reply, encode, one_line
@@ -96,8 +97,11 @@ class SentinelSession:
             return _NEEDS_TLS
         if node.protected_mode_refuses(is_loopback_client(self.host)):
             return PROTECTED_MODE_ERROR
-        if len(self._sessions) >= node.config["maxclients"]:
-            return b"ERR max number of clients reached"
+        if (
+            len(self._sessions) >= node.config["maxclients"]
+            or not node.descriptors.admits_session()
+        ):
+            return TOO_MANY_CLIENTS
         return b""
 
     def data_received(self, data: bytes) -> None:
