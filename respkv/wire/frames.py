@@ -5,6 +5,7 @@ Bodies are at most 256 KiB, so that a heartbeat never waits behind more than one
 message is sent in chunks, with MORE on all but the last, and other frames may be interleaved.
 """
 
+from io import BytesIO
 from typing import Final
 from zlib import crc32
 
@@ -125,7 +126,7 @@ class ChunkJoiner:
 
     def __init__(self, bytes_max: int = JOINED_BYTES_MAX) -> None:
         self.bytes_max = bytes_max
-        self._chunks: list[bytes] = []
+        self._joined = BytesIO()  # grows in place; joining a list would need the memory twice
         self._held = 0
 
     def add(self, flags: int, body: bytes) -> bytes | None:
@@ -136,14 +137,17 @@ class ChunkJoiner:
         """
         self._held += len(body)
         if self._held > self.bytes_max:
-            self._chunks = []
+            self._joined = BytesIO()
             raise FrameError(f"a message of more than {self.bytes_max} bytes")
         if not body:
             raise FrameError("an empty chunk")  # endless empty chunks would never reach the bound
-        self._chunks.append(body)
+        if self._held == len(body) and not flags & MORE:
+            self._held = 0
+            return body
+        self._joined.write(body)
         if flags & MORE:
             return None
-        message = body if len(self._chunks) == 1 else b"".join(self._chunks)
-        self._chunks = []
+        message = self._joined.getvalue()
+        self._joined = BytesIO()
         self._held = 0
         return message

@@ -32,14 +32,18 @@ def intern_name(name: bytes) -> None:
     _names[slot] = _names[slot] or name
 
 
-def parse_by_scanning(data: bytes, runs: list[Run], is_lenient: bool = False) -> int:
-    """Parse commands up to the first incomplete or unusual one; return the bytes consumed.
+def parse_by_scanning(
+    data: bytes, runs: list[Run], is_lenient: bool = False, offset: int = 0, keeps_raw: bool = True
+) -> int:
+    """Parse commands up to the first incomplete or unusual one; return where that begins.
+
+    It starts at `offset`. Without `keeps_raw`, the runs get no copy of their bytes.
 
     With `is_lenient`, any byte from "0" up may start a length, so that "$:" means 10. Compiled
     builds before 0.3.0 accepted such requests, and logged them.
     """
-    start: i64 = 0
-    run_start: i64 = 0
+    start: i64 = offset
+    run_start: i64 = offset
     end: i64 = len(data)
     run = _NO_RUN
     name = key = b""  # of the last command
@@ -72,7 +76,7 @@ def parse_by_scanning(data: bytes, runs: list[Run], is_lenient: bool = False) ->
                 break
             if len(argv) != count or argv[0] != name:
                 if run:
-                    runs.append((run, data[run_start:start]))
+                    runs.append((run, data[run_start:start] if keeps_raw else b""))
                     run_start = start
                 run = [argv]
                 name, count = argv[0], len(argv)
@@ -83,7 +87,9 @@ def parse_by_scanning(data: bytes, runs: list[Run], is_lenient: bool = False) ->
             start = at
     except IndexError:  # the last command is incomplete
         pass
-    if run:
+    if run and not keeps_raw:
+        runs.append((run, b""))
+    elif run:
         runs.append((run, data[run_start:start] if run_start or start < end else data))
     return start
 

@@ -21,7 +21,7 @@ from respkv.replica.apply.unblock import serve_ready
 from respkv.replica.batch import Handler, select_in_transaction
 from respkv.replica.legacy.script_marks import ScriptMarks
 from respkv.replica.principal import NODE, PRINCIPAL_COMMAND, read_principal
-from respkv.replica.protocol.forward import commands_of
+from respkv.replica.protocol.forward import commands_of, commands_offset
 from respkv.scripts import commands as _scripts  # noqa: F401 - declares EVAL
 from respkv.search import commands as _search  # noqa: F401 - declares FT.*
 from respkv.semantics import SEMANTICS
@@ -29,18 +29,24 @@ from respkv.wire.request import RequestParser
 from respkv.wire.run import Argv, Run
 from respkv.wire.scan import parse_by_scanning
 
+COPIED_BYTES_MAX: Final = 4 << 20  # `RequestParser` makes two more copies of a payload
+
 # cache, keyed by the command name as spelled in the log
 _handlers: Final[dict[bytes, Handler]] = {}
 
 
 def parse_entry(entry: Entry) -> list[Run] | None:
-    """Return the commands of an entry; None if its payload is not RESP."""
+    """Return the commands of an entry, perhaps without their bytes; None if its payload is not RESP."""
     if entry.kind not in (COMMANDS, FORWARDED) or not entry.payload:
         return []
-    payload = commands_of(entry)
+    payload = entry.payload
     runs: list[Run] = []
-    if COMPILED and parse_by_scanning(payload, runs) == len(payload):
+    scans = COMPILED or len(payload) > COPIED_BYTES_MAX
+    if scans and parse_by_scanning(payload, runs, False, commands_offset(entry), False) == len(
+        payload
+    ):
         return runs
+    payload = commands_of(entry)
     # The current request size limit does not apply: the entry may predate a lower limit.
     parser = RequestParser(len(payload))
     runs = parser.feed_logged(payload)

@@ -227,10 +227,15 @@ def has_results(entry: Entry) -> bool:
 
 def commands_of(entry: Entry) -> bytes:
     """Return an entry's commands, without the origin header of a forwarded entry."""
+    offset = commands_offset(entry)
+    return entry.payload[offset:] if offset else entry.payload
+
+
+def commands_offset(entry: Entry) -> int:
+    """Return where `commands_of` begins in the payload."""
     if entry.kind != FORWARDED:
-        return entry.payload
-    size = _ORIGIN.unpack_from(entry.payload)[4]
-    return entry.payload[_ORIGIN.size + size :]
+        return 0
+    return _ORIGIN.size + int(read_u32_le(entry.payload, _RESULTS_LENGTH_AT))
 
 
 class Sender:
