@@ -117,6 +117,7 @@ def http(arguments: list[str]) -> int:
     config.ssl = certificates.https
     server = AnnouncingServer(config)
     gc.freeze()
+    gc.set_threshold(10_000)  # the requests of one turn alone exceed the default of 700 objects
     gc.enable()
     try:
         with contextlib.suppress(KeyboardInterrupt):

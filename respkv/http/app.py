@@ -10,6 +10,7 @@ from fastapi.exceptions import RequestValidationError
 from redis.exceptions import ResponseError
 from starlette.exceptions import HTTPException
 from starlette.responses import Response
+from starlette.types import ASGIApp, Receive, Scope, Send
 
 from respkv import __version__
 from respkv.http.backend.client import Nodes
@@ -52,6 +53,19 @@ from respkv.http.routes import (
 from respkv.http.routes.common import require_admin, require_info
 
 
+class _Application(FastAPI):
+    """Puts our middleware before that of FastAPI, which `/kv/KEY` then never reaches."""
+
+    def guard(self, protected: bool) -> None:
+        inner = KvFastPath(HeadAndPreconditions(super().__call__))
+        guarded = AccessGuard(PrefixedLocation(Idempotency(inner)), protected)
+        self._outermost: ASGIApp = Shutdown(Limits(LateWrites(guarded)))
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        scope["app"] = self
+        await self._outermost(scope, receive, send)
+
+
 def create_app(
     host: str,
     port: int,
@@ -84,7 +98,7 @@ def create_app(
         app.state.users.close()
         monitor.close()
 
-    app = FastAPI(
+    app = _Application(
         title="respkv",
         version=__version__,
         description="HTTP API of respkv, a durable, Raft-replicated Redis Cluster.",
@@ -111,14 +125,7 @@ def create_app(
         app.include_router(part.router, dependencies=[Depends(require_info)])
     if dev_control:
         app.include_router(dev.router, dependencies=[Depends(require_admin)])
-    app.add_middleware(HeadAndPreconditions)  # the innermost
-    app.add_middleware(KvFastPath)
-    app.add_middleware(Idempotency)
-    app.add_middleware(PrefixedLocation)
-    app.add_middleware(AccessGuard, protected=protected)
-    app.add_middleware(LateWrites)
-    app.add_middleware(Limits)
-    app.add_middleware(Shutdown)
+    app.guard(protected)
     describe = app.openapi
     app.openapi = cache(lambda: with_header(describe()))  # type: ignore[method-assign]
     return app

@@ -1,27 +1,35 @@
 """Reads the credentials of a request: Basic, Bearer, `_token` in the query, or a session."""
 
 import base64
+from collections.abc import Mapping
 from urllib.parse import unquote_to_bytes
 
 from starlette.requests import Request
+from starlette.types import Scope
 
 from respkv.http.backend.client import Nodes
 from respkv.http.backend.connection import DEFAULT_USER, Login
 from respkv.http.backend.users import Claim, Users
 
 
-async def authenticate(request: Request) -> Nodes:
+def first_headers(scope: Scope) -> dict[str, str]:
+    """Return the first value of each header, as `Request.headers` does, which is slow for absent ones."""
+    headers = reversed(scope["headers"])
+    return {name.decode("latin-1"): value.decode("latin-1") for name, value in headers}
+
+
+async def authenticate(request: Request, headers: Mapping[str, str]) -> Nodes:
     """Return the client of the request's user; raises as `Users.identify` does."""
     users: Users = request.app.state.users
     if (token := query_token(request)) is not None:
         spellings = [unquote_to_bytes(each) for each in (token, token.replace(b"+", b" "))]
         return await users.identify(_token_claim(spellings))
-    scheme, _, given = request.headers.get("authorization", "").encode("latin-1").partition(b" ")
+    scheme, _, given = headers.get("authorization", "").encode("latin-1").partition(b" ")
     scheme, given = scheme.lower(), given.strip(b" \t")
     if scheme == b"bearer":  # percent-encoding allows what a header cannot hold
         return await users.identify(_token_claim([_utf8(given), given, unquote_to_bytes(given)]))
     # Before Basic, which a browser keeps sending once it has asked for a password.
-    if login := session_login(request):
+    if "cookie" in headers and (login := session_login(request)):
         return await users.log_in(login)
     return await users.identify(_basic_claim(given) if scheme == b"basic" else Claim())
 
@@ -43,8 +51,6 @@ def session_cookie(request: Request) -> str:
 
 def session_login(request: Request) -> Login | None:
     """Return the login of the request's session, if it has one."""
-    if "cookie" not in request.headers:
-        return None
     token = request.cookies.get(session_cookie(request), "")
     login: Login | None = request.app.state.sessions.find(token)
     return login

@@ -1,6 +1,7 @@
 """The path prefix that a reverse proxy has removed, and that links in responses need."""
 
 import re
+from collections.abc import Awaitable
 from typing import Final
 
 from starlette.datastructures import MutableHeaders
@@ -24,14 +25,14 @@ class PrefixedLocation:
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
 
-    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+    def __call__(self, scope: Scope, receive: Receive, send: Send) -> Awaitable[None]:
         """Pass the request on, and rewrite the response's header."""
 
-        async def send_rewritten(message: Message) -> None:
+        def send_rewritten(message: Message) -> Awaitable[None]:
             if message.get("status", 200) != 200:
                 headers = MutableHeaders(scope=message)
                 if location := headers.get("location"):
                     headers["location"] = prefix_of(scope) + _ORIGIN.sub("/", location)
-            await send(message)
+            return send(message)
 
-        await self._app(scope, receive, send_rewritten)
+        return self._app(scope, receive, send_rewritten)

@@ -59,6 +59,8 @@ _EMPTY_SCRIPTS: Final = {
     for suffix in (b"", b"_RO")
 }
 
+_Gets = list[tuple[Argv, asyncio.Future[Any]]]
+
 
 class Nodes:
     """A client for one node or for its whole cluster, with the permissions of `login`."""
@@ -71,6 +73,8 @@ class Nodes:
         self.permitted: dict[str, bool] = {}  # the nodes' last verdict, by command name
         self.scripts_denied_until = 0.0  # by the monotonic clock; see `store._write`
         self.tickets: Tickets | None = None
+        self._gets: dict[int, _Gets] = {}  # that are not sent yet, by partition
+        self._senders: set[asyncio.Task[None]] = set()
         self._is_linearizable = False  # otherwise reads follow the node's `replica-reads`
 
     def linearizable(self) -> "Nodes":
@@ -97,6 +101,35 @@ class Nodes:
             ResponseError: the node replied with an error.
         """
         return checked((await self._send([_words(argv)], is_own_script=is_own_script))[0])
+
+    async def get(self, key: bytes) -> Any:
+        """Like `call` for GET. The plain reads of one turn and partition share a round trip."""
+        topology = self.topology
+        if topology.partitions and self.tickets is None and not self._is_linearizable:
+            loop = asyncio.get_running_loop()
+            partition = topology.partition_of(slot_of(key)) if topology.is_cluster else 0
+            if partition not in self._gets:
+                self._gets[partition] = []
+                sender = loop.create_task(self._send_gets(partition))
+                self._senders.add(sender)
+                sender.add_done_callback(self._senders.discard)
+            arrival = loop.create_future()
+            self._gets[partition].append(([b"GET", key], arrival))
+            reply = await arrival
+            # `_deliver` retries only the refusals at the end of a pipeline.
+            if not (isinstance(reply, ResponseError) and may_resend(reply, False)):
+                return checked(reply)
+        return await self.call("GET", key)
+
+    async def _send_gets(self, partition: int) -> None:
+        gets = self._gets.pop(partition)  # a later request may have to see a later write
+        try:
+            replies = await self._send([argv for argv, _ in gets])
+        except Exception as error:
+            replies = [error] * len(gets)
+        for (_, arrival), reply in zip(gets, replies, strict=True):
+            if not arrival.cancelled():
+                arrival.set_result(reply)
 
     async def pipeline(self, commands: Sequence[Sequence[Word]]) -> list[Any]:
         """Run commands in order; return for each the reply, or the error that `call` would raise.

@@ -112,7 +112,7 @@ async def read(nodes: Nodes, key: bytes) -> Stored | None:
     """Return a key's value, or None if the key does not exist."""
     while True:
         try:
-            data = await nodes.call("GET", key)
+            data = await nodes.get(key)
         except ResponseError as error:
             if not str(error).startswith("WRONGTYPE"):
                 raise

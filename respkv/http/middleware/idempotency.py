@@ -3,6 +3,7 @@
 import hashlib
 import json
 import os
+from collections.abc import Awaitable
 from contextlib import suppress
 from typing import Any, Final
 
@@ -40,16 +41,18 @@ class Idempotency:
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
 
-    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+    def __call__(self, scope: Scope, receive: Receive, send: Send) -> Awaitable[None]:
         """Pass the request on, or send its stored response.
 
         Raises:
             Problem: the key is invalid, has expired, or belongs to another request.
         """
         keys = [value for name, value in scope.get("headers", ()) if name == b"idempotency-key"]
-        if not (keys and _is_writing_route(scope)):
-            await self._app(scope, receive, send)
-            return
+        if keys and _is_writing_route(scope):
+            return self._once(keys, scope, receive, send)
+        return self._app(scope, receive, send)
+
+    async def _once(self, keys: list[bytes], scope: Scope, receive: Receive, send: Send) -> None:
         key = keys[0].strip(b'" \t')
         if len(keys) > 1 or not 0 < len(key) <= KEY_BYTES_MAX:
             raise Problem(400, f"Send one Idempotency-Key of 1 to {KEY_BYTES_MAX} bytes")

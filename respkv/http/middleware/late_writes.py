@@ -1,5 +1,7 @@
 """Makes the client of a request known to the code that sends its writes."""
 
+from collections.abc import Awaitable
+
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from respkv.http.backend.caller import Caller, current_caller
@@ -13,8 +15,8 @@ class LateWrites:
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
 
-    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+    def __call__(self, scope: Scope, receive: Receive, send: Send) -> Awaitable[None]:
         """Pass the request on."""
         is_guarded = CLOSED in scope and scope["path"].startswith(DATA_PATHS)
         current_caller.set(Caller(scope[CLOSED]) if is_guarded else None)
-        await self._app(scope, receive, send)
+        return self._app(scope, receive, send)

@@ -13,6 +13,23 @@ HEADER_SECONDS: Final = 20.0
 CLOSED: Final = "respkv.closed"  # in a scope: a future that is done once the client has closed
 
 
+class _JoinedWrites:
+    """The transport of a response whose body follows its headers at once. Both share a packet."""
+
+    def __init__(self, transport: asyncio.Transport) -> None:
+        self._transport = transport
+        self._head = b""
+
+    def write(self, data: bytes) -> None:
+        if self._head:
+            self._transport.writelines((self._head, data) if data else (self._head,))
+        else:
+            self._head = data
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._transport, name)
+
+
 class BoundedProtocol(HttpToolsProtocol):
     """HTTP/1.1 with a limit on the size of the headers, and on the time to send them."""
 
@@ -52,6 +69,8 @@ class BoundedProtocol(HttpToolsProtocol):
         self._stop_timer()
         cast(dict[str, Any], self.scope)[CLOSED] = self._closed
         super().on_headers_complete()
+        if self.scope["method"] == "GET" and self.scope["path"].startswith("/kv/"):
+            self.cycle.transport = cast(asyncio.Transport, _JoinedWrites(self.transport))
 
     def on_body(self, body: bytes) -> None:
         """Pass on a piece of the body, which `Limits` counts."""

@@ -8,7 +8,7 @@ from typing import Final
 from starlette.requests import Request
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from respkv.http.authentication import authenticate, query_token
+from respkv.http.authentication import authenticate, first_headers, query_token
 from respkv.http.problems import Problem, refuse
 
 SAFE_METHODS: Final = frozenset(("GET", "HEAD", "OPTIONS"))
@@ -32,31 +32,32 @@ class AccessGuard:
             await refuse(problem, scope, receive, send)
 
     async def _check(self, request: Request) -> None:
-        if _is_cross_site(request):
+        headers = first_headers(request.scope)
+        if _is_cross_site(request, headers):
             raise Problem(
                 403,
                 "Cross-site requests are not allowed. A reverse proxy must pass on the browser's "
                 "Host header, or set X-Forwarded-Host",
             )
         if request.scope["path"] != "/session" or request.method in SAFE_METHODS:
-            request.scope["user"] = await authenticate(request)
-        reason = self._needs_password(request)
+            request.scope["user"] = await authenticate(request, headers)
+        reason = self._needs_password(request, headers)
         if reason and await request.app.state.users.is_unprotected():
             raise Problem(403, reason)
 
-    def _needs_password(self, request: Request) -> str:
+    def _needs_password(self, request: Request, headers: dict[str, str]) -> str:
         """Return why a server without a password must refuse the request; "" if it need not."""
         # Not `request.url`: it substitutes this server's address for a Host that it cannot parse.
-        if not _is_address_or_local(request.headers.get("host", "localhost")):
+        if not _is_address_or_local(headers.get("host", "localhost")):
             # DNS rebinding: a web page could make its own host name resolve to this machine.
             return "Use an IP address or localhost as the host, or set requirepass"
-        client = request.client  # None if the client has already reset the connection
-        if self._protected and (client is None or not _is_loopback(client.host)):
+        client = request.scope.get("client")  # None if the client has already reset the connection
+        if self._protected and (client is None or not _is_loopback(client[0])):
             return (
                 "Protected mode: without a password, only local clients are accepted. Set "
                 "requirepass, or protected-mode no if this port is on a trusted network"
             )
-        if query_token(request) is not None and "Mozilla" in request.headers.get("user-agent", ""):
+        if query_token(request) is not None and "Mozilla" in headers.get("user-agent", ""):
             # Any token would do, and over plain HTTP nothing marks an image as cross-site.
             return "Browsers can use _token only with a password; set requirepass"
         return ""
@@ -67,9 +68,8 @@ def _is_public(path: str) -> bool:
     return path == "/" or path.startswith(("/health/", "/dashboard/"))
 
 
-def _is_cross_site(request: Request) -> bool:
+def _is_cross_site(request: Request, headers: dict[str, str]) -> bool:
     """Return whether another site made a browser send this, other than by a harmless link."""
-    headers = request.headers
     site = headers.get("sec-fetch-site")  # sent only over HTTPS and to localhost
     if site == "same-origin":
         return False

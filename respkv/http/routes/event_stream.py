@@ -72,7 +72,7 @@ class EventStream(Response):
         while True:
             for _ in range(KEEP_ALIVE_RECHECKS):
                 await asyncio.sleep(RECHECK_SECONDS)
-                user = await authenticate(request)
+                user = await authenticate(request, request.headers)
                 if user.login.user != request.scope["user"].login.user:
                     return  # an ended login can fall back to `default`
                 request.scope["user"] = user

@@ -34,6 +34,13 @@ router = APIRouter(route_class=PlainRoute, tags=["keys"])
 RAW: Final = "application/octet-stream"
 MERGE_PATCH: Final = "application/merge-patch+json"
 FORMS: Final = ("application/x-www-form-urlencoded", "multipart/form-data")
+# Browsers must not render a stored value as HTML, and caches must not serve a stale one.
+_HEADERS: Final = {
+    "cache-control": "no-store",
+    "vary": "Accept",
+    "x-content-type-options": "nosniff",
+}
+_RAW_HEADERS: Final = [(name.encode(), value.encode()) for name, value in _HEADERS.items()]
 
 _KEY: Final = option(
     "key",
@@ -107,13 +114,15 @@ async def read_key(request: Request) -> Response:
     stored = await store.read(nodes, rest_of_path(request, "/kv/"))
     if stored is None:
         raise store.missing()
-    headers = _headers(stored.tag)
-    if failure := conditions.failed_read(stored.tag, headers):
+    if conditions is not ALWAYS and (
+        failure := conditions.failed_read(stored.tag, _headers(stored.tag))
+    ):
         return failure
-    media_type = _accepted(request.headers.get("accept", ""))
+    accept = request.headers.getlist("accept")
+    media_type = _accepted(accept[0]) if accept else JSON
     if media_type != JSON and stored.kind == "string":
-        return Response(stored.data, headers=headers, media_type=media_type)
-    return Response(b"{%b}" % await stored.members(), headers=headers, media_type=JSON)
+        return _value_response(stored.data, stored.tag, media_type)
+    return _value_response(b"{%b}" % await stored.members(), stored.tag, JSON)
 
 
 @router.put(
@@ -190,7 +199,7 @@ async def patch_key(request: Request) -> Response:
     conditions = conditions_of(request.scope)
     patch = await offload(patch_of_body, await json_body(request, MERGE_PATCH))
     stored = await store.merge(nodes_of(request), key, patch, ttl_ms, conditions)
-    return Response(b"{%b}" % await stored.members(), headers=_headers(stored.tag), media_type=JSON)
+    return _value_response(b"{%b}" % await stored.members(), stored.tag, JSON)
 
 
 @router.delete(
@@ -264,13 +273,13 @@ def _ttl_ms(request: Request) -> int:
 
 
 def _headers(tag: str) -> dict[str, str]:
-    # Browsers must not render a stored value as HTML, and caches must not serve a stale one.
-    return {
-        "ETag": f'"{tag}"',
-        "Cache-Control": "no-store",
-        "Vary": "Accept",
-        "X-Content-Type-Options": "nosniff",
-    }
+    return {"ETag": f'"{tag}"', **_HEADERS}
+
+
+def _value_response(content: bytes, tag: str, media_type: str) -> Response:
+    response = Response(content, media_type=media_type)
+    response.raw_headers += (b"etag", b'"%b"' % tag.encode()), *_RAW_HEADERS
+    return response
 
 
 def _stored(key: bytes, data: bytes, is_new: bool) -> Response:
