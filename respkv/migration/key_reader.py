@@ -8,7 +8,7 @@ from respkv.cluster.info_parser import parse_info_value
 from respkv.errors import CommandError
 from respkv.keyspace.rdb.functions import load_libraries
 from respkv.keyspace.rdb.payload import body_bytes, version_of
-from respkv.keyspace.rdb.values import Neutral
+from respkv.keyspace.rdb.values import MODULE, Neutral
 from respkv.keyspace.slots import slot_of
 from respkv.keyspace.type_table.table import load_value, payload_of
 from respkv.migration.errors import MigrationError, shown
@@ -195,7 +195,8 @@ class KeyReader:
             for key, payload, ms in zip(own, replies, replies[len(own) :], strict=False):
                 if payload is not None and ms != -2:
                     found[key] = payload, 0 if ms == -1 else base_ms + ms
-            self._convert_documents(address, [key for key in own if key in found], found)
+            modules = [key for key in own if key in found and found[key][0][0] == MODULE]
+            self._convert_documents(address, modules, found)
         return found
 
     def _convert_documents(
