@@ -33,6 +33,7 @@ class Measurement(NamedTuple):
 
     run: Run
     snapshots: float  # per node; for Redis and Valkey, rewrites of the AOF
+    busiest_cpu_us: float  # for a unit, of the node that took the most
 
 
 class OpenLoop(NamedTuple):
@@ -143,7 +144,7 @@ def _measure(
     if (line := driver.stdout.readline()) != "ready\n":
         raise RuntimeError(f"{nodes.command_line()}: {line}")
     snapshots_before = await_snapshots(nodes)
-    cpu_before = nodes.cpu_seconds()
+    cpu_before = {node: node.cpu_seconds() for node in nodes.nodes}
     with watch():
         print(file=driver.stdin, flush=True)
         while until_snapshot and driver.poll() is None:
@@ -157,12 +158,14 @@ def _measure(
         if driver.wait():
             raise RuntimeError(f"{nodes.command_line()}: {text}")
     snapshots = await_snapshots(nodes) - snapshots_before
-    server_cpu = nodes.cpu_seconds() - cpu_before
+    cpu = [node.cpu_seconds() - before for node, before in cpu_before.items()]
     found = json.loads(text)
     figures = {f"{name}_latency_ms": found[f"{name}_ms"] for name in ("p50", "p99", "max")}
     figures["rps"] = found["requests"] / found["seconds"]
-    run = Run(figures, found["seconds"], found["cpu_seconds"], server_cpu, found["requests"])
-    return Measurement(run, snapshots / len(nodes.nodes))
+    run = Run(figures, found["seconds"], found["cpu_seconds"], sum(cpu), found["requests"])
+    return Measurement(
+        run, snapshots / len(nodes.nodes), 1e6 * max(cpu) / max(found["requests"], 1)
+    )
 
 
 def send_to_all(ports: Iterable[int], commands: Unit) -> None:

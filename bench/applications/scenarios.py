@@ -57,6 +57,7 @@ class _Plan:
         label, clients = mode.label(name), mode.connections
         self.rate = Figure(label, "units/s")
         self.cpu = Figure(f"CPU per unit: {label}", "µs")
+        self.leader_cpu = Figure(f"the leader's CPU per unit: {label}", "µs")
         self.snapshots = Figure(f"snapshots per node and run: {label}", "")
         self.latency = Figure(f"median latency of a unit: {label}", "ms")
         self.prepared: Prepared
@@ -71,6 +72,7 @@ class _Plan:
     def add(self, build: Build, nodes: RespNodes, measurement: Measurement) -> None:
         self.rate.add_run(build.name, measurement.run, "rps")
         self.cpu.add(build.name, measurement.run.server_cpu_us)
+        self.leader_cpu.add(build.name, measurement.busiest_cpu_us)
         self.snapshots.add(build.name, measurement.snapshots)
         self.rate.commands[build.name] = nodes.command_line()
         if delays.active():
@@ -92,6 +94,7 @@ def applications(mode: Mode, bench: Bench) -> list[Figure]:
             _take_turns(bench, mode, bench.builds_of_round(number), group)
     return [
         *(plan.cpu for plan in plans),
+        *(plan.leader_cpu for plan in plans if mode is REPLICATED),
         *(plan.rate for plan in plans),
         *(plan.latency for plan in plans if plan.latency.rounds),
         *(plan.snapshots for plan in plans),

@@ -65,7 +65,7 @@ class Mix:
         """Send `rate` requests a second at random times."""
         path = self._prepared.path.with_suffix(".latencies")
         loop = OpenLoop(rate, len(self._streams), bench.rng.getrandbits(31), path)
-        run, _ = replay(nodes, self._prepared, bench.seconds, open_loop=loop)
+        run, *_ = replay(nodes, self._prepared, bench.seconds, open_loop=loop)
         return Latencies(run, loop.latencies())
 
 

@@ -44,7 +44,7 @@ def client(node: OneNode) -> Iterator[redis.Redis]:
 def test_a_workload_is_measured_and_leaves_nothing_behind(
     node: OneNode, client: redis.Redis, folder: Path, workload: Workload
 ) -> None:
-    run, snapshots = replay(node, prepare_synthetic(workload, folder, 2, units=40), SECONDS)
+    run, snapshots, _ = replay(node, prepare_synthetic(workload, folder, 2, units=40), SECONDS)
     assert run.rps > 0
     assert run.server_cpu_us > 0
     assert snapshots == 0
