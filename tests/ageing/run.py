@@ -154,9 +154,9 @@ def main() -> int:
             "--keep",
             period,
         ]
-        # Otherwise each thread of the backup keeps its largest buffers, which takes minutes to level off.
-        variables = {**os.environ, "MALLOC_ARENA_MAX": "1", "MALLOC_MMAP_THRESHOLD_": "65536"}
-        with site.cluster, Process(directory / "backup.log").spawn(follow, env=variables) as backup:
+        # Otherwise malloc keeps the largest buffers of each thread, which takes minutes to level off.
+        os.environ.update(MALLOC_ARENA_MAX="1", MALLOC_MMAP_THRESHOLD_="65536")
+        with site.cluster, Process(directory / "backup.log").spawn(follow) as backup:
             is_level = age(site, backup, arguments.only, seconds)
             errors = site.cluster.errors_logged()
     print(*errors, sep="\n")

@@ -38,7 +38,10 @@ def cycles(site: Site) -> list[str]:
 
 def assert_all_is_freed(site: Site) -> None:
     for node in site.cluster.running():
-        wait_until(lambda node=node: node.info("clients")["connected_clients"] == "1")
+        wait_until(
+            lambda node=node: node.info("clients")["connected_clients"] == "1",
+            lambda node=node: node.call("CLIENT", "LIST").decode(),
+        )
     found = []
 
     def kept() -> list[list[int]]:

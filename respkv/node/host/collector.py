@@ -13,7 +13,8 @@ from typing import Final
 logger = logging.getLogger("respkv")
 
 NEW_OBJECTS_MAX: Final = 20_000  # collecting this many takes about 5 ms
-SCAN_SECONDS_MAX: Final = 0.003
+SCAN_SECONDS_MAX: Final = 0.002
+SURVIVORS_MAX: Final = 5_000  # new ones, after which the duration of a scan is measured again
 CPU_SHARE: Final = 0.005  # of the server's own work, for scanning survivors again
 POSTPONED_MAX: Final = 100  # collections, after which one runs despite streamed replies
 GROWTH_BYTES_MIN: Final = 16 << 20
@@ -25,7 +26,7 @@ class Collector:
     """Decides when to collect, and which objects."""
 
     def __init__(self) -> None:
-        self._due = 0
+        self._due = self._survivors = 0
         self._rescan_at = 0.0  # by the thread's CPU clock
         self._usual_bytes: int | None = None  # beyond the data, and not held by cycles
         self._high_seconds = 0
@@ -37,9 +38,11 @@ class Collector:
         if not (self._due or has_many) or (should_wait and self._due < POSTPONED_MAX):
             return
         self._due, began = 0, time.thread_time()
-        if began < self._rescan_at and not has_many:
+        self._survivors += gc.get_count()[0]
+        if began < self._rescan_at and self._survivors < SURVIVORS_MAX:
             gc.collect(1)
             return
+        self._survivors = 0
         gc.collect()
         seconds = time.thread_time() - began
         if seconds > SCAN_SECONDS_MAX:
