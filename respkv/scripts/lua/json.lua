@@ -4,12 +4,13 @@ local guard, load_decoder, buffers, new_native_decoder = ...
 
 local error, getmetatable, next, rawget, select, setmetatable, tonumber, tostring, type
   = error, getmetatable, next, rawget, select, setmetatable, tonumber, tostring, type
-local find, format, gsub, huge, sub = string.find, string.format, string.gsub, math.huge, string.sub
+local find, format, gsub, huge, min, sub = string.find, string.format, string.gsub, math.huge, math.min, string.sub
 local borrow, join = buffers.borrow, buffers.join
 local charge, complain, wrong, wrong_type = guard.charge, guard.complain, guard.wrong, guard.wrong_type
 local contents_of, gcinfo, pcall = guard.contents_of, gcinfo, pcall
 
 local INT_MAX = 2 ^ 31 - 1
+local LONG_END = format("%d", 1e14) == "100000000000000" and 1e14 or INT_MAX -- "%d" has 32 bits on some systems
 local DEPTH_MAX = 4000 -- hard limit, whatever is set: about the capacity of Redis' stack
 local SHORT_MAX = 200 -- bytes of a string that is quoted by copying it
 local PIECE = 32768 -- bytes of a string that are escaped at once
@@ -287,7 +288,7 @@ local function settings_functions(settings)
   define("encode_number_precision", 1, function(name, value)
     settings.precision = integer(name, value, settings.precision, 1, 14)
     settings.number_format = "%." .. settings.precision .. "g"
-    settings.integers_below = settings.precision < 10 and 10 ^ settings.precision or INT_MAX
+    settings.integers_below = min(10 ^ settings.precision, LONG_END)
     settings.literals = new_literals()
     return settings.precision
   end)
@@ -306,7 +307,7 @@ local function new()
   local settings = {
     sparse_is_object = false, sparse_ratio = 2, sparse_safe = 10, encode_depth = 1000, decode_depth = 1000,
     precision = 14, number_format = "%.14g", keeps_buffer = 1, writes_invalid = 0, reads_invalid = 1,
-    integers_below = INT_MAX, literals = new_literals(),
+    integers_below = LONG_END, literals = new_literals(),
   }
   local library = settings_functions(settings)
 

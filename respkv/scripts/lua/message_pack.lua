@@ -6,7 +6,7 @@ local byte, char, floor, format, sub = string.byte, string.char, math.floor, str
 local error, next, pcall, select, tonumber, tostring, type, unpack
   = error, next, pcall, select, tonumber, tostring, type, unpack
 local complain, wrong, wrong_type = guard.complain, guard.wrong, guard.wrong_type
-local contents_of, frexp = guard.contents_of, math.frexp
+local contents_of, frexp, ldexp = guard.contents_of, math.frexp, math.ldexp
 local integer, to_integer = binary.integer, binary.to_integer
 local borrow, join = buffers.borrow, buffers.join
 
@@ -275,20 +275,21 @@ local function read_map(at, count, depth)
   if depth >= DEPTH_READ_MAX and count > 0 then
     refuse_format()
   end
-  local members, byte, data, sub = {}, byte, data, sub
-  local mark, high, low = byte(data, at), nil, nil
+  local members, byte, data, ending, sub, TEXT_SIZES = {}, byte, data, ending, sub, TEXT_SIZES
+  local mark, high, low, following = byte(data, at), nil, nil, nil
   for _ = 1, count do
-    local key, size = nil, TEXT_SIZES[mark]
-    if size and at + size < ending then
-      key = sub(data, at + 1, at + size)
-      at = at + size + 1
+    local size, key = TEXT_SIZES[mark], nil
+    if size then -- if the input ends within the key, the value's mark is missing
+      local first = at + 1
+      at = first + size
+      key = sub(data, first, at - 1)
     else
       key, at = read(at, depth + 1)
       if key == nil or key ~= key then
         refuse_format()
       end
     end
-    mark, high, low = byte(data, at, at + 2)
+    mark, high, low, following = byte(data, at, at + 3)
     size = TEXT_SIZES[mark]
     if size and at + size < ending then
       members[key] = sub(data, at + 1, at + size)
@@ -304,8 +305,10 @@ local function read_map(at, count, depth)
       at, mark = at + 1, high
     elseif mark == 0xCD and low then
       members[key] = high * 256 + low
-      at = at + 3
-      mark = byte(data, at)
+      at, mark = at + 3, following
+    elseif mark == 0xCC and high then
+      members[key] = high
+      at, mark = at + 2, low
     else
       members[key], at = READERS[mark](at + 1, depth + 1, mark)
       mark = byte(data, at)
@@ -320,6 +323,37 @@ local function read_uint64(at) -- as times in milliseconds are
     error("Missing bytes in input.", 0)
   end
   return (((a * 256 + b) * 256 + c) * 256 + d) * 2 ^ 32 + (((e * 256 + f) * 256 + g) * 256 + h), at + 8
+end
+
+local function read_uint32(at)
+  local a, b, c, d = byte(data, at, at + 3)
+  if not d then
+    error("Missing bytes in input.", 0)
+  end
+  return ((a * 256 + b) * 256 + c) * 256 + d, at + 4
+end
+
+local read_any_float, read_any_double = of_size(4, binary.to_float), of_size(8, binary.to_double)
+
+-- These two compute positive numbers with an ordinary exponent themselves. JavaScript sends its times as doubles.
+
+local function read_float(at)
+  local a, b, c, d = byte(data, at, at + 3)
+  if not d or a == 0 or a >= 0x7F then
+    return read_any_float(at)
+  end
+  local high = b % 128
+  return ldexp(((high + 128) * 256 + c) * 256 + d, a * 2 + (b - high) / 128 - 150), at + 4
+end
+
+local function read_double(at)
+  local a, b, c, d, e, f, g, h = byte(data, at, at + 7)
+  if not h or a == 0 or a >= 0x7F then
+    return read_any_double(at)
+  end
+  local high = b % 16
+  local digits = ((((((high + 16) * 256 + c) * 256 + d) * 256 + e) * 256 + f) * 256 + g) * 256 + h
+  return ldexp(digits, a * 16 + (b - high) / 16 - 1075), at + 8
 end
 
 local function read_constant(at, _, mark)
@@ -357,8 +391,8 @@ define(0xE0, 0xFF, function(at, _, mark)
 end)
 for mark, reader in next, {
   [0xC0] = read_constant, [0xC2] = read_constant, [0xC3] = read_constant,
-  [0xCA] = of_size(4, binary.to_float), [0xCB] = of_size(8, binary.to_double),
-  [0xCC] = of_size(1, byte), [0xCD] = of_size(2, to_integer), [0xCE] = of_size(4, to_integer), [0xCF] = read_uint64,
+  [0xCA] = read_float, [0xCB] = read_double,
+  [0xCC] = of_size(1, byte), [0xCD] = of_size(2, to_integer), [0xCE] = read_uint32, [0xCF] = read_uint64,
   [0xD0] = of_size(1, to_integer, true), [0xD1] = of_size(2, to_integer, true),
   [0xD2] = of_size(4, to_integer, true), [0xD3] = of_size(8, to_integer, true),
   [0xC4] = sized(1, take), [0xC5] = sized(2, take), [0xC6] = sized(4, take),

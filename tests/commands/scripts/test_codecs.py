@@ -13,6 +13,7 @@ VALUES: Final[list[Any]] = [
     [-1, -2, -3, -4, -5, -6, 1e21, 1_700_000_000_123, 9_999, 10_000],
     ['say "hi"', "a/b", "ends in \\", "next", "é\n", 'long "' * 40, "x" * 40, ""],
     {'k"': {"": [True, False, [], "}"], "n": 0, "k" * 50: 0.1}, "id": "a\\", "z": 300},
+    {"byte": 200, "word": 4_000_000_000, "long": 10**14 - 1, "tiny": 1e-306, "huge": 1e307},
 ]
 LAYOUTS: Final[list[dict[str, Any]]] = [{"separators": (",", ":")}, {}, {"indent": 1}]
 
