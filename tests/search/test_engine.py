@@ -113,6 +113,22 @@ def test_vectors_too_close_for_single_precision_are_ordered_exactly(metric: str)
         assert hashes.search(within, "RETURN 1 d SORTBY d", query) == reply
 
 
+@pytest.mark.parametrize("metric", ["L2", "IP", "COSINE"])
+@pytest.mark.parametrize("offset", [0, 10_000], ids=["apart", "too close for single precision"])
+def test_the_few_nearest_of_many_vectors_begin_the_whole_order(metric: str, offset: int) -> None:
+    vectors = (offset + np.random.default_rng(1).normal(size=(1_100, 1_001))).astype("<f4")
+    hashes = Hashes(f"SCHEMA v VECTOR FLAT 6 TYPE FLOAT32 DIM 1001 DISTANCE_METRIC {metric}")
+    for number, vector in enumerate(vectors):
+        hashes.put(number, v=vector.tobytes())
+    for number in (0, 500, 1_043, 1_099):  # the first block of the matrix ends at 1,045
+        few, whole = [
+            hashes.search(f"*=>[KNN {count} @v $v]", "NOCONTENT", vectors[number].tobytes())
+            for count in (1 + number % 4, 1_100)
+        ]
+        assert few[1:] == whole[1 : 2 + number % 4]
+        hashes.index.remove(b"k%d" % number)
+
+
 def test_every_language_has_a_stemmer() -> None:
     for language in LANGUAGES:
         hashes = Hashes(f"LANGUAGE {language} SCHEMA t TEXT")

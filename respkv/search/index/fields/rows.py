@@ -26,7 +26,8 @@ class RowIndex(FieldIndex[list[Array]]):
         owners = self.matrix.owners.values[: self.matrix.rows.end]
         if len(ids) == len(context.documents):
             context.charge(len(owners))
-            return np.flatnonzero(owners != 0)
+            has_gaps = len(self.matrix.rows) < len(owners) - 1
+            return np.flatnonzero(owners != 0) if has_gaps else np.arange(1, len(owners))
         if self.is_multi_valued(context):
             return np.flatnonzero(context.contains(ids, owners))
         rows = self.matrix.first_rows.values.take(ids)

@@ -26,6 +26,7 @@ _ENCODINGS: Final = {
 _COMPONENT_MAX: Final = 1e36  # a product with a unit vector then fits single precision
 _NORM_MIN: Final = 1e-60  # the square of a product of two norms then fits double precision
 _UNDERFLOW: Final = 1e-33  # the most that a product loses to underflow
+_SAMPLED_ONE_IN: Final = 32
 _ADVICE: Final = "add a filter that selects fewer vectors"
 
 
@@ -105,8 +106,13 @@ class Distances:
         """Return, sorted, a few documents that include the `count` nearest and their ties."""
         rows = self.index.rows_of(self._context, ids)
         if 0 < count < min(len(rows), len(ids)):
-            low, high = self._bounds(rows)
-            if self.index.is_multi_valued(self._context):
+            estimates, norms = self._estimates(rows)
+            is_multi_valued = self.index.is_multi_valued(self._context)
+            if not is_multi_valued and 4 * _SAMPLED_ONE_IN * count < len(rows):
+                near = self._near(estimates, norms, count)
+                rows, estimates, norms = rows[near], estimates[near], norms[near]
+            low, high = self._bounds(estimates, norms)
+            if is_multi_valued:
                 high = self._least_by_document(ids, rows, high)
             rows = rows[low <= nth_smallest(high, count - 1)]
         return self._context.distinct(self._matrix.owners.values.take(rows if count else rows[:0]))
@@ -114,7 +120,7 @@ class Distances:
     def are_within(self, ids: Array, radius: float) -> Array:
         rows = self.index.rows_of(self._context, ids)
         if len(rows):
-            low, high = self._bounds(rows)
+            low, high = self._bounds(*self._estimates(rows))
             inside = high <= radius
             undecided = (low <= radius) & ~inside
             inside[undecided] = self._exact(rows[undecided]) <= radius
@@ -128,31 +134,50 @@ class Distances:
         np.minimum.at(least, order[self._context.positions(ids[order], owners)], values)
         return least
 
-    def _bounds(self, rows: Array) -> tuple[Array, Array]:
-        """Return a lower and an upper bound for the distance of each row."""
+    def _near(self, estimates: Array, norms: Array, count: int) -> Array:
+        """Return positions that include those of the `count` nearest rows, in few passes.
+
+        The nearest of any sample are no nearer than those of all, and the least or the greatest
+        norm has the largest error. Both sides of the comparison may have that error.
+        """
+        error = self._errors(np.array([norms.min(), norms.max()])).max()
+        farthest = nth_smallest(estimates[::_SAMPLED_ONE_IN], count - 1)
+        return np.flatnonzero(estimates <= farthest + 2 * error)
+
+    def _estimates(self, rows: Array) -> tuple[Array, Array]:
+        """Return the approximate distance of each row, and its norm."""
+        index, norm = self.index, _norm(self._vector)
+        # In place, because allocating an array of this size takes longer than the arithmetic.
+        estimates = self._products(rows, (self._vector / -norm).astype(index.dtype)).astype(float)
+        norms = _at_rows(index.norms.values, rows)
+        if index.field.metric == "COSINE":
+            estimates /= norms
+            estimates += 1
+        elif index.field.metric == "IP":
+            estimates *= norm
+            estimates += 1
+        else:
+            estimates *= 2 * norm
+            estimates += np.square(norms) + norm * norm
+        return estimates, norms
+
+    def _errors(self, norms: Array) -> Array:
+        """Return the largest errors of the estimates for rows with these norms."""
         index, norm = self.index, _norm(self._vector)
         rounding = (index.field.dimensions + 8) * (float(np.finfo(index.dtype).eps) + 1e-15)
-        # In place, because allocating an array of this size takes longer than the arithmetic.
-        estimate = self._products(rows, (self._vector / -norm).astype(index.dtype)).astype(float)
-        error = norms = index.norms.values.take(rows)
+        errors: Array
         if index.field.metric == "COSINE":
-            estimate /= norms
-            estimate += 1
-            np.divide(_UNDERFLOW, norms, out=error)
-            error += rounding
+            errors = _UNDERFLOW / norms + rounding
         elif index.field.metric == "IP":
-            estimate *= norm
-            estimate += 1
-            error *= norm * rounding
-            error += norm * _UNDERFLOW + 1e-15
+            errors = norms * (norm * rounding) + (norm * _UNDERFLOW + 1e-15)
         else:
-            squares = np.square(norms, out=error)
-            squares += norm * norm
-            estimate *= 2 * norm
-            estimate += squares
-            error *= rounding
-            error += norm * _UNDERFLOW
-        return estimate - error, np.add(estimate, error, out=estimate)
+            errors = (np.square(norms) + norm * norm) * rounding + norm * _UNDERFLOW
+        return errors
+
+    def _bounds(self, estimates: Array, norms: Array) -> tuple[Array, Array]:
+        """Return a lower and an upper bound for each distance."""
+        errors = self._errors(norms)
+        return estimates - errors, np.add(estimates, errors, out=errors)
 
     def _products(self, rows: Array, unit: Array) -> Array:
         matrix = self._matrix
@@ -160,7 +185,7 @@ class Distances:
         self._context.charge(50_000 + 40 * len(rows) + read * (5 + matrix.row_bytes / 12), _ADVICE)
         if read < matrix.rows.end:
             return np.concatenate([batch @ unit for batch in matrix.gather(rows)])
-        return np.concatenate([batch @ unit for batch in matrix.scan()]).take(rows)
+        return _at_rows(matrix.products(unit), rows)
 
     def _exact(self, rows: Array) -> Array:
         query, metric, parts = self._vector, self.index.field.metric, [np.zeros(0)]
@@ -176,6 +201,12 @@ class Distances:
                 norms = np.sqrt(_squared_norms(batch) * _squared_norms(query))
                 parts.append((1 - (batch * query).sum(axis=1) / norms).clip(0, 2))
         return np.concatenate(parts)
+
+
+def _at_rows(values: Array, rows: Array) -> Array:
+    """Return the values of some rows, whose numbers ascend. Without gaps, that needs no copy."""
+    first, last = rows.item(0), rows.item(-1)
+    return values[first : last + 1] if last - first + 1 == len(rows) else values.take(rows)
 
 
 def _squared_norms(vectors: Array) -> Array:

@@ -10,6 +10,9 @@ from respkv.search.index.structures.columns import Array, Column, IdPool, Memory
 
 _BLOCK_BYTES: Final = 4 << 20
 _BATCH_BYTES: Final = 1 << 18  # a copy of this size stays in the processor's cache
+_STREAMS: Final = 8
+# Shorter rows do not repay the additional calls of BLAS, and a row that fills a page is a stream.
+_STREAMED_ROW_BYTES: Final = range(512, 4_096)
 
 
 class Matrix:
@@ -54,9 +57,31 @@ class Matrix:
         for number, block in enumerate(self._blocks):
             yield block[: self.rows.end - number * self._block_rows]
 
+    def products(self, vector: Array) -> Array:
+        """Return the product of each row, also of the unused ones, with a vector.
+
+        Memory sets the pace. BLAS reads several rows at once, and the processor prefetches them
+        faster if each continues a sequential stream than if they are neighbours.
+        """
+        products, start = np.empty(self.rows.end, self._dtype), 0
+        for block in self.scan():
+            out = products[start : start + len(block)]
+            start += len(block)
+            streamed = 0
+            if self.row_bytes in _STREAMED_ROW_BYTES and len(block) == self._block_rows:
+                streamed = len(block) // _STREAMS * _STREAMS
+                groups = block[:streamed].reshape(_STREAMS, -1, self._width).swapaxes(0, 1)
+                np.matmul(groups, vector, out=out[:streamed].reshape(_STREAMS, -1).T)
+            np.matmul(block[streamed:], vector, out=out[streamed:])
+        return products
+
     def gather(self, rows: Array) -> Iterator[Array]:
         """Yield copies of some rows, whose numbers ascend, in batches."""
         start, batch_rows = 0, _BATCH_BYTES // self.row_bytes
+        if 0 < len(rows) <= min(len(self._blocks), batch_rows):  # instead of a batch for each
+            places = [divmod(row, self._block_rows) for row in rows.tolist()]
+            yield np.array([self._blocks[block][at] for block, at in places])
+            return
         while start < len(rows):
             block = rows.item(start) // self._block_rows
             offsets = rows[start : start + batch_rows] - block * self._block_rows
