@@ -209,7 +209,7 @@ class ClientSession(Session):
             self.socket.transport.close()
 
     def release(self) -> None:
-        """Forget the closed client. No cycle may remain: the server never collects old objects."""
+        """Forget the closed client. No reference cycle may remain."""
         if self.socket.state != CLOSED:
             self.socket.advance(CLOSED)
             self.node.forget(self)

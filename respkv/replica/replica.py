@@ -925,7 +925,8 @@ class Replica(ProposalPath):
                 discard_messages(self, batch)
             else:
                 self._refuse_batch(batch)
-                batch.items = []
+                refused, batch.items = batch.items, []
+                self.proposals.release_part(batch.serial, refused)  # the batches ahead may stay
         self._blocked.abandon_all()
 
     def leave(self) -> None:

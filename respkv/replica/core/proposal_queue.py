@@ -67,7 +67,7 @@ class ProposalQueue:
             self.done_serial = batch.serial
 
     def release_part(self, serial: int, answered: list[Item]) -> None:
-        """Mark the clients of a split batch's answered items as idle, unless they have others.
+        """Mark the clients of a batch's answered items as idle, unless they have others.
 
         A wait for earlier replies, as behind BRPOP, ends only if the client is idle at a reply.
         """
