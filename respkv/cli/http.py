@@ -100,6 +100,8 @@ def http(arguments: list[str]) -> int:
             await super().startup(sockets)
             if self.started:
                 print(f"{scheme}://{options.bind}:{options.port} serves {options.node}", flush=True)
+                if options.ends_with_input:  # the node reads only that line from its pipe
+                    sys.stdout = sys.stderr
 
     config = uvicorn.Config(
         app,

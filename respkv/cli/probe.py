@@ -25,7 +25,7 @@ respkv ping | wait-ready [--timeout S] | healthcheck [--live | --ready]
        [--host H] [--port P] [--user U] [--password P] [--tls --cacert FILE [--cert FILE --key FILE]]
 
   ping                  check that the server has loaded its data and responds
-  wait-ready            wait until the server has a quorum and has caught up
+  wait-ready            wait until the server has a quorum, has caught up, and serves its HTTP port
   healthcheck           like ping, and print the server's state
   healthcheck --live    pass if the server responds, even while loading; for liveness probes
   healthcheck --ready   pass if the server is ready; for readiness probes and load balancers"""
@@ -127,6 +127,8 @@ def _ready(options: _Options) -> tuple[bool, str]:
         return False, reply
     fields, refusal = _info(options)
     reason = "" if refusal.startswith("NOPERM ") else refusal or not_ready_reason(fields)
+    if not reason and "http_starting" in fields:
+        reason = "the HTTP port is not open yet"
     if not reason and fields.get("cluster_enabled") == "0" and int(fields.get("nodes", 1)) > 1:
         reason = _unconfirmed_reason(options)
     return not reason, reason or "ready"

@@ -207,6 +207,7 @@ class Process(LifeCycle):
         await self._open_listeners()
         self._supervisor.begin()
         self.spawn(self._supervisor.extend_startup_timeout())
+        self.node.readiness.is_http_starting = self._http.is_starting
         self.spawn(self._http.run())
         self.spawn(keep_using_huge_pages())
         self.spawn(self.node.certificates.watch())

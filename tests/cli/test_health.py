@@ -7,10 +7,11 @@ import subprocess
 import time
 from pathlib import Path
 
+import httpx
 import pytest
 import redis
 
-from tests.harness.dev_cluster import respkv
+from tests.harness.dev_cluster import free_ports, respkv
 from tests.harness.http_server import HttpServer
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.local_replicated import LocalReplicated
@@ -230,3 +231,11 @@ def test_the_check_names_the_nodes_whose_fsync_policies_differ(tmp_path: Path) -
         assert second.call("CONFIG", "SET", "appendfsync", "always") == b"OK"
         expected = f"appendfsync differs between the nodes: always on 127.0.0.1:{second.port}; "
         assert expected in tool(first, "cluster check").stdout
+
+
+def test_wait_ready_waits_for_the_health_port(tmp_path: Path) -> None:
+    port = free_ports(1)
+    with ServerProcess(tmp_path / "data", "--http-port", str(port)) as server:
+        assert tool(server, "wait-ready").returncode == 0
+        url = f"http://127.0.0.1:{port}/health/ready"
+        assert httpx.get(url, trust_env=False, timeout=60).is_success

@@ -38,6 +38,11 @@ class HttpProcess:
         self._input_bytes = 0
         self._changed = asyncio.Event()
         self._process: subprocess.Popen[bytes] | None = None
+        self._is_listening = False
+
+    def is_starting(self) -> bool:
+        """Return whether the port is about to open; False while a failed process awaits a retry."""
+        return self._changed.is_set() or (self._process is not None and not self._is_listening)
 
     def changed(self) -> None:
         """Restart the process if its options have changed, and send it new passwords.
@@ -91,9 +96,11 @@ class HttpProcess:
 
     def _start(self) -> "subprocess.Popen[bytes]":
         self._sent, self._input_bytes = self._credentials(), 0
+        self._is_listening = False
         return system.start_child(
             [*run_module("respkv"), "http", *self._arguments],
             stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
             env={  # not as arguments, which every local user can read
                 **os.environ,
                 "RESPKV_REQUIREPASS": self._sent.login,
@@ -105,13 +112,23 @@ class HttpProcess:
             },
         )
 
+    def _watch(self, process: "subprocess.Popen[bytes]") -> None:
+        """In a thread, relay the line that the process prints once it listens; await its exit."""
+        assert process.stdout is not None
+        with process.stdout:
+            line = process.stdout.readline()
+            self._is_listening = bool(line)
+            with contextlib.suppress(OSError, ValueError):
+                print(line.decode(), end="", flush=True)
+            process.wait()
+
     async def _run_once(self) -> str:
         """Run the process until it exits or its options change. Return the outcome for the log."""
         try:
             process = self._process = self._start()
         except (OSError, ValueError) as error:  # ValueError: a NUL byte in a password
             return f"cannot be started: {error}"
-        ended = asyncio.create_task(asyncio.to_thread(process.wait))
+        ended = asyncio.create_task(asyncio.to_thread(self._watch, process))
         changed = asyncio.create_task(self._changed.wait())
         try:
             await asyncio.wait((ended, changed), return_when=asyncio.FIRST_COMPLETED)

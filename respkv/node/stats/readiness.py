@@ -22,6 +22,7 @@ class Readiness:
         """`indexing` describes the search indexes that a starting node has yet to build."""
         self._indexing = indexing
         self.is_replaying = False  # the last phase of loading: a member applies its own log
+        self.is_http_starting: Callable[[], bool] = lambda: False
         self.replication = ""  # NO_LEADER, NO_QUORUM or CATCHING_UP; empty if healthy
         self.pace = ""  # LAGGING or OVERLOADED
         self.disk = ""  # DISK_FULL or LOG_FULL
@@ -59,4 +60,5 @@ class Readiness:
         text = self._indexing() if reason == INDEXING else self._detail
         detail = {"not_ready_detail": text} if text else {}
         ready = {"ready": 0, "not_ready": reason, **detail} if reason else {"ready": 1}
-        return {**ready, "conditions": "/".join(self.conditions(is_loading))}
+        http = {"http_starting": 1} if self.is_http_starting() else {}
+        return {**ready, **http, "conditions": "/".join(self.conditions(is_loading))}
