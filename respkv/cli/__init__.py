@@ -18,6 +18,12 @@ _TABLE = {
   respkv http [--port 8080] [--bind ADDRESS] [--node HOST:PORT] [--password P]
 """),
     },
+    "Send commands": {
+        "cli": ("shell.main:cli", """
+  respkv cli [-h HOST] [-p PORT] [-n DB] [-u URL] [COMMAND ...]
+                                        open a shell, or run one command or those of the input
+"""),
+    },
     "Probe a server": {
         "ping": ("probe:probe", """
   respkv ping                           check that the server has loaded its data and responds
@@ -126,7 +132,7 @@ _TABLE = {
     },
 }  # fmt: skip
 _FOOTER = """\
-The probes, respkv cluster, backup, restore, import, export, feed and skip-entry connect with:
+The probes, respkv cli, cluster, backup, restore, import, export, feed and skip-entry connect with:
   [--host H] [--port P] [--user U] [--password P] [--tls --cacert FILE [--cert FILE --key FILE]]
 
 Run respkv COMMAND --help for details; respkv server --help lists the directives.

@@ -296,7 +296,7 @@ class _Controller:
         # Clients that are given no other port connect to node 1.
         if self._options.no_restart:
             print(
-                f"node 1 is down; connect with redis-cli -c -p {port}, "
+                f"node 1 is down; connect with respkv cli -p {port}, "
                 f"or restart it with respkv dev-cluster start 1 {self._selector}"
             )
         else:

@@ -305,10 +305,9 @@ class Supervisor:
 
     def _print_tls_command(self) -> None:
         if self._ca_file:
-            cluster_flag = "" if self._replicated else " -c"
             ca_file = shlex.quote(self._ca_file)
             print(
-                f"connect: redis-cli{cluster_flag} -p {self._port} --tls --cacert {ca_file}",
+                f"connect: respkv cli -p {self._port} --tls --cacert {ca_file}",
                 flush=True,
             )
 

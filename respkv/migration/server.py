@@ -54,7 +54,7 @@ class Server:
         self.name = f"{seed.host}:{seed.port}"
         self.url = url  # without the password and the database
         self.db = db  # that the URL names
-        self._seed = seed
+        self.seed = seed
         self._variable = variable  # of the environment, that may hold the password
         self._known: list[Address] = [(seed.host, seed.port)]
         self._may_be_respkv = True  # until its INFO has shown otherwise
@@ -64,7 +64,7 @@ class Server:
 
         At respkv, its reads are linearizable. Other servers would only log a refused command.
         """
-        node = self._seed.peer(*address).with_timeout(seconds)
+        node = self.seed.peer(*address).with_timeout(seconds)
         connect = node.connect_linearizable if self._may_be_respkv else node.connect
         with self.explaining():
             return connect(binary=True)
@@ -76,7 +76,7 @@ class Server:
 
     def info(self, address: Address, section: str) -> dict[str, str]:
         """Return the fields of a section of INFO, which may be stale at a follower."""
-        node = self._seed.peer(*address).with_timeout(SOCKET_SECONDS)
+        node = self.seed.peer(*address).with_timeout(SOCKET_SECONDS)
         with self.explaining(), node.connect(binary=True) as client:
             reply: Any = client.call("INFO", section)
         return parse_info(reply.decode(errors="replace"))

@@ -103,7 +103,7 @@ def test_kill_leader_with_no_restart_leaves_node_1_down_and_names_another_port()
         key = key_led_by_node_1(cluster)
         assert redis_cli(cluster.port, "SET", key, "100") == "OK\n"
         *_, hint = cluster.control("kill-leader", key, "--no-restart").splitlines()
-        assert hint.startswith("node 1 is down; connect with redis-cli -c -p ")
+        assert hint.startswith("node 1 is down; connect with respkv cli -p ")
         other = int(hint.partition(" -p ")[2].partition(",")[0])
         assert other in cluster.ports[1:]
         assert redis_cli(other, "GET", key) == "100\n"

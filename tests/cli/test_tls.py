@@ -97,7 +97,6 @@ def test_a_server_whose_certificate_has_expired(tmp_path: Path) -> None:
     assert "certificate has expired: renew the server's certificate" in output
 
 
-@pytest.mark.usefixtures("redis_programs")  # it runs the redis-cli line that is printed
 def test_a_dev_cluster_generates_certificates_and_prints_how_to_connect(tmp_path: Path) -> None:
     directory, port = tmp_path / "with a space", free_ports(3)
     options = ("--tls", "--dir", str(directory))
@@ -106,10 +105,8 @@ def test_a_dev_cluster_generates_certificates_and_prints_how_to_connect(tmp_path
             process = cluster.process
             assert process.stdout is not None
             command = shlex.split(process.stdout.readline().removeprefix("connect: "))
-            result = subprocess.run(
-                [*command, "INCR", "starts"], capture_output=True, text=True, timeout=60
-            )
-            assert result.stdout.strip() == str(start), result.stderr
+            result = run(*command[1:], "INCR", "starts")
+            assert (result[0], result[1].strip()) == (0, str(start))
             assert "every slot is served" in cluster.control("status")
             dashboard = process.stdout.readline().split()[-1]
             assert httpx.get(f"{dashboard}/health/ready", timeout=60).status_code == 200

@@ -43,7 +43,8 @@ class Terminal:
         programs.mkdir()
         respkv = programs / "respkv"
         respkv.write_text(
-            f'#!/bin/sh\nexec {shlex.quote(sys.executable)} -m respkv "$@" --port {self.port}\n'
+            f'#!/bin/sh\n[ "$1" = cli ] || set -- "$@" --port {self.port}\n'
+            f'exec {shlex.quote(sys.executable)} -m respkv "$@"\n'
         )
         respkv.chmod(0o755)
         self._environment = {
@@ -54,7 +55,7 @@ class Terminal:
 
     def _shell(self, command: str) -> list[str]:
         command = command.replace("8080", str(self.http_port))
-        return ["bash", "-c", command.replace("redis-cli", f"redis-cli --no-raw -p {self.port}")]
+        return ["bash", "-c", command.replace("respkv cli", f"respkv cli --no-raw -p {self.port}")]
 
     def run(self, command: str) -> str:
         """Run a command that must succeed, and return its output."""
@@ -98,7 +99,7 @@ def terminal(tmp_path: Path) -> Iterator[Terminal]:
         yield opened
 
 
-@pytest.mark.usefixtures("redis_programs")
+@pytest.mark.system
 def test_the_demo_prints_what_the_readme_shows(terminal: Terminal) -> None:
     (transcript,) = re.findall(r"```console\n(.*?)```", README, re.DOTALL)
     steps = re.findall(r"^\$ (.*?)(?: +#.*)?\n((?:[^$].*\n)*)", transcript, re.MULTILINE)

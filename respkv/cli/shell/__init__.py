@@ -1,0 +1,1 @@
+"""`respkv cli`: a shell like redis-cli."""

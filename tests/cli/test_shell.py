@@ -1,0 +1,183 @@
+"""`respkv cli`: its output, its prompt in a terminal, and what it does when a connection is lost."""
+
+import os
+import select
+import subprocess
+import sys
+from contextlib import closing
+
+import pytest
+import redis
+
+from respkv.cli.shell.prompt import Commands, PrivateHistory
+from respkv.cli.shell.replies import Reply, format_raw
+from respkv.cli.shell.session import Session
+from respkv.remote.client import Unreachable
+from respkv.remote.target import Target
+from tests.harness.dev_cluster import environment, respkv
+from tests.harness.local_cluster import LocalCluster
+from tests.harness.local_replicated import LocalReplicated
+from tests.harness.process import Process, ServerProcess
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
+
+CLI = (sys.executable, "-m", "respkv", "cli")
+SCRIPT = rb"""FLUSHALL
+SET k "OK \x00\xff\n\"\\"
+GET k
+INCR k
+
+MGET k none
+RPUSH l 1 2 3 4 5 6 7 8 9 ''
+LRANGE l 0 -1
+KEYS none
+XADD x 1-1 a b
+XREAD STREAMS x 0
+HSET h a 1 b 2
+HGETALL none
+ZADD z 1.5 a
+SADD s a
+MULTI
+HGETALL h
+ZRANGE z 0 -1 WITHSCORES
+SMEMBERS s
+EXEC
+EVAL "redis.setresp(3) return {true, false}" 0
+"""
+
+
+@pytest.fixture(scope="module")
+def port(tmp_path_factory):
+    with ServerProcess(tmp_path_factory.mktemp("shell") / "data") as server:
+        yield server.port
+
+
+def connect(port):
+    return closing(Session(Target("127.0.0.1", port, ""), 0, False, True))
+
+
+def run(session, line):
+    return format_raw(session.run(line.encode().split(), lambda _: None)).decode()
+
+
+@pytest.mark.usefixtures("redis_programs")
+@pytest.mark.parametrize("options", ["", "--no-raw", "-3", "-3 --no-raw"])
+def test_replies_look_as_in_redis_cli(port, options):
+    ours, theirs = [
+        subprocess.run(
+            [*program, "-p", str(port), *options.split()],
+            input=SCRIPT, capture_output=True, env=environment(), timeout=60,
+        )
+        for program in (CLI, ["redis-cli"])
+    ]  # fmt: skip
+    assert ours.stdout.split(b"\n") == theirs.stdout.split(b"\n")
+    assert ours.returncode == 1
+
+
+@pytest.mark.system
+def test_options_end_at_the_command(port):
+    assert respkv("cli", "-u", f"redis://127.0.0.1:{port}/3", "SET", "-p", "--").stdout == "OK\n"
+    assert (
+        respkv("cli", "-h", "127.0.0.1", "-p", str(port), "-n", "3", "GET", "-p").stdout == "--\n"
+    )
+
+
+@pytest.mark.system
+def test_a_write_whose_reply_is_lost_is_not_repeated(port):
+    with redis.Redis(port=port) as client, Process() as shell:
+        pipes = dict.fromkeys(("stdin", "stderr"), subprocess.PIPE)
+        shell.spawn([*CLI, "-p", str(port)], env=environment(), **pipes)
+        shell.process.stdin.write(b"BLPOP jobs 0\nSET later 1\n")
+        shell.process.stdin.flush()
+        wait_until(lambda: client.info()["blocked_clients"])
+        client.client_kill_filter(_type="normal", skipme=True)
+        assert b"may or may not have run" in shell.process.communicate(timeout=60)[1]
+        assert (shell.process.returncode, client.get("later")) == (1, None)
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("start", ["MULTI", "WATCH lost"])
+def test_no_command_runs_outside_its_lost_transaction(port, start):
+    with connect(port) as session, connect(port) as other:
+        number = run(session, "CLIENT ID")
+        run(session, start)
+        run(other, f"CLIENT KILL ID {number}")
+        run(other, "PING")
+        for line in ("INCR lost", "INCR lost", "EXEC"):
+            with pytest.raises(Unreachable):
+                run(session, line)
+        assert run(session, "EXISTS lost") == "0"
+
+
+@pytest.mark.system
+def test_a_redirect_that_a_script_returns_is_not_followed(port):
+    script = b"redis.call('INCR', KEYS[1]) return {err='MOVED 1 127.0.0.1:%d'}" % port
+    with connect(port) as session:
+        assert session.run([b"EVAL", script, b"1", b"runs"], print).error
+        assert run(session, "GET runs") == "1"
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("kind", [LocalCluster, LocalReplicated])
+def test_a_session_follows_redirects_and_outlives_its_node(tmp_path, kind):
+    with kind(tmp_path) as cluster, connect(cluster.nodes[0].port) as session:
+        run(session, "SELECT 2" if kind is LocalReplicated else "PING")
+        for key in "abcdef":
+            assert [run(session, line) for line in ("MULTI", f"INCR {key}", "EXEC")][-1] == "1"
+        assert [run(session, f"EVAL return(7) 1 {key}") for key in "abcdef"] == ["7"] * 6
+
+        with connect(cluster.nodes[0].port) as unmoved:
+            run(unmoved, "SELECT 2" if kind is LocalReplicated else "PING")
+            cluster.nodes[0].kill()
+            with pytest.raises(Unreachable, match="was meant for"):
+                run(unmoved, "SHUTDOWN")
+            wait_until(lambda: [run(unmoved, f"GET {key}") for key in "abcdef"] == ["1"] * 6)
+
+
+def test_passwords_stay_out_of_the_history(tmp_path):
+    commands = Commands()
+    commands.docs = dict.fromkeys("AUTH HELLO ACL CONFIG MIGRATE GET".split(), Reply(b"*"))
+    history = PrivateHistory(str(tmp_path / "history"), commands)
+    for line in (
+        "auth pw", '"AUTH" u pw', 'AUTH "pw', "AUHT pw", "pw", "HELLO 3 AUTH u pw",
+        "ACL SETUSER u >pw", "acl setusr u >pw", "CONFIG SET hz 10 requirepass pw",
+        "config set masterauth pw", "MIGRATE h 1 k 0 1 AUTH2 u pw", "GET author\nAUTH pw",
+    ):  # fmt: skip
+        history.append_string(line)
+    assert list(history.load_history_strings()) == ["GET author"]
+    assert (tmp_path / "history").stat().st_mode & 0o077 == 0
+
+
+@pytest.mark.system
+def test_the_shell_in_a_terminal(port, tmp_path):
+    ours, theirs = os.openpty()
+
+    def enter(keys, *expected):
+        os.write(ours, keys.encode())
+        seen = b""
+        for text in map(str.encode, expected):
+            while text not in seen:
+                assert select.select([ours], [], [], WAIT_TIMEOUT_SECONDS)[0], seen
+                seen += os.read(ours, 4096)
+            seen = seen.partition(text)[2]
+
+    variables = {"HOME": str(tmp_path), "TERM": "xterm", "PROMPT_TOOLKIT_NO_CPR": "1"}
+    streams = dict.fromkeys(("stdin", "stdout", "stderr"), theirs)
+    command = ["setsid", "--ctty", "--wait", "env", "--default-signal=INT", *CLI, "-p", str(port)]
+    with Process() as shell, redis.Redis(port=port) as client:
+        shell.spawn(command, env=environment() | variables, **streams)
+        prompt = f"{port}>"
+        enter("", prompt)
+        enter("incrbyf\t", "INCRBYFLOAT", "increment")
+        enter(" typed 2\r", '"2"', prompt)
+        enter("subscribe news\r", "(integer) 1")
+        client.client_kill_filter(_type="pubsub")
+        enter("", "may be missed", "(integer) 1")
+        client.publish("news", "hello")
+        enter("", '3) "hello"')
+        enter("\x03", prompt)
+        enter("get typed\r", '"2"', prompt)
+        enter("\x04")
+        assert shell.process.wait(WAIT_TIMEOUT_SECONDS) == 0
+    os.close(ours)
+    os.close(theirs)
+    assert "INCRBYFLOAT typed 2" in (tmp_path / ".respkv_history").read_text()
