@@ -144,5 +144,7 @@ def listen_at_path(
     except OSError as error:
         listener.close()
         why = os.strerror(error.errno) if error.errno else str(error)
-        raise OSError(f"cannot listen on {path}: {why}; choose another --unixsocket") from None
+        failure = OSError(f"cannot listen on {path}: {why}; choose another --unixsocket")
+        failure.errno = error.errno
+        raise failure from None
     return SocketAcceptor(listener, factory, budget=budget)

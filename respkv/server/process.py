@@ -9,6 +9,7 @@ import secrets
 import signal
 import time
 from collections.abc import Coroutine
+from functools import partial
 from typing import Any
 
 from respkv import is_compiled
@@ -275,13 +276,15 @@ class Process(LifeCycle):
         self.listen()
         path = self._config["unixsocket"]
         if path:
-            self._unix_server = listen_at_path(
+            listen = partial(
+                listen_at_path,
                 self._connection,
                 path,
                 int(self._config["unixsocketperm"], 8),
                 self._config["tcp-backlog"],
                 self.node.descriptors,
             )
+            self._unix_server = self._make_room_for(listen)  # a socket needs an inode
         elif not self._ports.numbers:
             raise OSError(
                 "no listener is configured: set --bind with --port or --tls-port, or --unixsocket"

@@ -107,6 +107,7 @@ def _create(options: argparse.Namespace) -> int:
 
 
 def _follow(options: argparse.Namespace) -> int:
+    system.share_heap()
     stop = threading.Event()
 
     def handle_signal(number: int, _: object) -> None:
