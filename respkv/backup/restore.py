@@ -5,7 +5,7 @@ target from one with other data, and lets the same command continue with the sam
 """
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from functools import cached_property, partial
 from typing import Any, Final
@@ -13,6 +13,7 @@ from typing import Any, Final
 from respkv.acl.newer_commands import without_newer_commands
 from respkv.acl.user import DEFAULT, joined_selectors, literal_rules, user_of
 from respkv.admin.formatting import megabytes
+from respkv.backup.conflicts import Candidate, Conflicts
 from respkv.backup.errors import BackupError
 from respkv.backup.fence import MARKER, Fence
 from respkv.backup.history.cut import Cut
@@ -29,7 +30,7 @@ from respkv.keyspace.database import Database
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.forgotten import Forgotten
 from respkv.keyspace.types.hash import has_only_expired_fields
-from respkv.keyspace.types.values import type_name
+from respkv.keyspace.types.values import Container, type_name
 from respkv.remote.capacity import (
     EVICTED,
     PROBED_KEY,
@@ -68,6 +69,7 @@ class RestoreOptions:
     restores_users: bool = True
     is_dry_run: bool = False
     restores_indexes: bool = True
+    prefix: bytes = b""  # of each key's name in the target
 
 
 @dataclass
@@ -78,6 +80,7 @@ class Outcome:
     expired: int = 0  # alive at the cut, but not any more
     kept: int = 0  # not written, because the target has them
     replaced: int | None = 0  # of `keys`, those that the target had; None: unknown
+    existing_keys: list[dict[str, Any]] = field(default_factory=list)  # `Conflicts.largest`
     shift_ms: int = 0
     memory_bytes: int = 0  # an estimate, of all keys at the cut
     libraries: list[str] = field(default_factory=list)
@@ -156,6 +159,7 @@ class Restore:
         self._missing_types: set[str] = set()
         self._users = Users()
         self._forgotten = Forgotten()
+        self._conflicts = Conflicts(router)
 
     def run(self, request: str, is_repeat: bool) -> None:
         """Restore. `request` identifies the command; `is_repeat`: its marker is in the target.
@@ -193,6 +197,7 @@ class Restore:
             raise
         if not options.is_dry_run:
             self._count(writer, evictions)
+        self._report_conflicts()
         self._create_indexes()
         if is_full:
             self._finish()
@@ -212,7 +217,7 @@ class Restore:
     def _plan_indexes(self, keyspace: Keyspace) -> None:
         """Only a single partition can have indexes, so this fails before anything is written."""
         options = self._options
-        if options.restores_indexes and options.db in (None, 0):
+        if options.restores_indexes and options.db in (None, 0) and not options.prefix:
             is_old = bool(self._missing_types)  # search came with the JSON type
             planned, warnings = plan_indexes(keyspace, options.matches, self._router, is_old)
             self._indexes |= planned
@@ -248,12 +253,37 @@ class Restore:
                 "replaced by, or merged with, the restored ones."
             )
 
+    def _report_conflicts(self) -> None:
+        outcome, conflicts = self.outcome, self._conflicts
+        outcome.existing_keys = [
+            each._asdict() | {"key": _text(each.key)} for each in conflicts.largest
+        ]
+        if not conflicts.is_complete:
+            outcome.warnings.append("EXISTS is refused, so the target may have more of the keys.")
+        if self._options.is_dry_run and self._options.keeps_existing:
+            outcome.kept = conflicts.count
+            outcome.keys -= conflicts.count
+        elif self._options.is_dry_run:
+            outcome.replaced = conflicts.count
+
+    def _candidates(self, db: int, database: Database, offset_ms: int) -> Iterator[Candidate]:
+        matches, now_ms = self._options.matches, self._now_ms - offset_ms - self.outcome.shift_ms
+        for key, value, deadline_ms in database.iter_items():
+            is_alive = deadline_ms is None or deadline_ms > now_ms
+            if matches and matches(key) and is_alive and not has_only_expired_fields(value, now_ms):
+                elements = len(value) if isinstance(value, Container) else 1
+                yield Candidate(elements, db, self._options.prefix + key)
+
     def _restore_partition(
         self, writer: KeyWriter, bar: Any, keyspace: Keyspace, offset_ms: int
     ) -> None:
         databases = self._databases_of(keyspace)
         self._plan_indexes(keyspace)
-        if not (self.outcome.has_begun or self._options.is_dry_run):
+        options = self._options
+        if options.matches and (options.is_dry_run or options.keeps_existing):
+            for db, database in databases:
+                self._conflicts.look_up(db, self._candidates(db, database, offset_ms))
+        if not (self.outcome.has_begun or options.is_dry_run):
             self._begin()
         keys = sum([database.size() for _, database in databases])
         self._partitions += 1
@@ -346,7 +376,7 @@ class Restore:
                 outcome.keys += 1
                 if not is_dry_run:
                     unix_ms = 0 if deadline_ms is None else deadline_ms + shift_ms
-                    writer.put(key, value, min(unix_ms, INT64_MAX), shift_ms)
+                    writer.put(self._options.prefix + key, value, min(unix_ms, INT64_MAX), shift_ms)
         progressed(database.size() % PROGRESS_KEYS)
 
     def _note_state(self, keyspace: Keyspace) -> None:

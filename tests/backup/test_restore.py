@@ -169,6 +169,31 @@ def test_match_brings_keys_back_into_a_live_deployment(source, url):
     assert source.call("ACL", "USERS") == [b"default"]
 
 
+@pytest.mark.parametrize("kind", ["source", "cluster"])
+def test_existing_keys_are_named_and_can_be_restored_under_a_prefix(source, url, kind, request):
+    source.run(("RPUSH", "jobs", *["old"] * 5_000), "SET name old", "SET lost old")
+    create(url, source)
+    live = request.getfixturevalue(kind)
+    live.run("DEL jobs", "DEL lost", "RPUSH jobs new", "SET name new")
+    words = "restore", url, "--port", live.port, "--match", "*"
+    assert "would replace the target's value of 2 keys" in run(*words, "--dry-run").out
+    planned = restore_into(live, url, "--match", "*", "--keep-existing", "--dry-run")
+    assert (planned["keys"], planned["kept"]) == (1, 2)
+    shown = run(*words, "--keep-existing").out
+    assert "'jobs': 5,000 elements in the source\n  'name'\nTo have both" in shown
+    assert restore_into(live, url, "--match", "*", "--prefix", "old:")["replaced"] == 0
+    assert live.run("LLEN jobs", "LLEN old:jobs", "GET old:name") == [1, 5_000, b"old"]
+
+
+def test_existing_keys_are_looked_up_in_their_own_database(source, url):
+    source.run("SET key 1", "COPY key key DB 3")
+    create(url, source)
+    source.run("DEL key")
+    result = restore_into(source, url, "--match", "*", "--keep-existing")
+    assert result["existing_keys"] == [{"key": "key", "db": 3, "elements": 1}]
+    assert source.run("GET key") == [b"1"]
+
+
 def test_a_dry_run_reports_what_a_restore_does_and_writes_nothing(source, target, url):
     write_sample(source)
     create(url, source)

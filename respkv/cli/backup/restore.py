@@ -30,6 +30,7 @@ _NO_DEFAULT_USER: Final = (
     "All keys are restored, but the user 'default' may not be: check it with ACL GETUSER default, "
     "and set it with ACL SETUSER."
 )
+_KEYS_SHOWN: Final = 20
 _START_OVER: Final = "empty the target with FLUSHALL, and run this command again"
 
 
@@ -39,6 +40,8 @@ def restore(arguments: list[str]) -> int:
     options = common.parse(parser, arguments)
     if options.keep_existing and options.match is None:
         parser.error("--keep-existing requires --match; use --match '*' for all keys")
+    if options.prefix and options.match is None:
+        parser.error("--prefix requires --match; use --match '*' for all keys")
     if options.generation is not None and options.from_dir:
         parser.error("--generation applies only to a backup, not to --from-dir")
     gc.disable()  # collections would take longer than the replay; see `Restore.run`
@@ -59,6 +62,9 @@ def _parser() -> argparse.ArgumentParser:
         parser, "restore only these keys, into a live deployment, replacing keys of the same name"
     )
     add("--keep-existing", action="store_true", help="with --match: do not replace any key")
+    add(
+        "--prefix", default="", metavar="TEXT", help="with --match: put this before each key's name"
+    )
     add("--db", type=int, metavar="NUMBER", help="only this database; in cluster mode it becomes 0")
     add("--shift-deadlines", action="store_true", help="give each key the TTL that it had then")
     add("--no-users", action="store_true", help="do not restore ACL users")
@@ -115,6 +121,7 @@ def _restore(options: argparse.Namespace) -> int:
         settings = RestoreOptions(
             options.match, options.keep_existing, options.db, options.shift_deadlines,
             not options.no_users, options.dry_run, not options.no_indexes,
+            os.fsencode(options.prefix),
         )  # fmt: skip
         run = Restore(history, cut, router, fence, settings)
         try:
@@ -174,6 +181,25 @@ def _plan(history: History, cut: Cut, is_repeat: bool) -> list[str]:
     return lines + [f"Warning: {warning}" for warning in history.warnings]
 
 
+def _conflicts(outcome: Outcome, is_dry_run: bool) -> list[str]:
+    lines = []
+    if outcome.replaced:
+        verb = "This would replace" if is_dry_run else "Replaced"
+        lines.append(f"{verb} the target's value of {plural(outcome.replaced, 'key')}.")
+    if outcome.kept:
+        verb = "This would keep" if is_dry_run else "Kept"
+        lines.append(f"{verb} the target's value for {plural(outcome.kept, 'key')}.")
+    for each in outcome.existing_keys[:_KEYS_SHOWN]:
+        place = f" in database {each['db']}" if each["db"] else ""
+        size = f": {each['elements']:,} elements in the source" if each["elements"] > 1 else ""
+        lines.append(f"  {each['key'][:200]!r}{place}{size}")
+    if len(outcome.existing_keys) > _KEYS_SHOWN:
+        lines.append("  These are the largest; --json names more.")
+    if outcome.existing_keys:
+        lines.append("To have both values, restore such keys under new names: --prefix restored:")
+    return lines
+
+
 def _summary(outcome: Outcome, options: argparse.Namespace) -> list[str]:
     parts = [f"{outcome.keys:,} key{'s' * (outcome.keys != 1)}"]
     if outcome.libraries:
@@ -189,19 +215,14 @@ def _summary(outcome: Outcome, options: argparse.Namespace) -> list[str]:
         lines = [f"Nothing was written. This would restore into {target}: {'; '.join(parts)}."]
         if options.match is None:
             lines.append(f"The data takes about {megabytes(outcome.memory_bytes)} of memory.")
-        elif not options.keep_existing:
-            lines.append("Existing keys of the same names would be replaced; see --keep-existing.")
-        else:
-            lines.append("That number includes the keys that the target has, and would keep.")
+        elif not (outcome.replaced or outcome.kept):
+            lines.append("None of these keys was found in the target, so none would be replaced.")
     if not (outcome.keys or outcome.kept or outcome.expired):
         lines.append(
             "No key existed at that moment, or none was selected. respkv backup log shows when "
             "keys were written and deleted."
         )
-    if outcome.replaced:
-        lines.append(f"Replaced the target's value of {plural(outcome.replaced, 'key')}.")
-    if outcome.kept:
-        lines.append(f"Kept the target's value for {plural(outcome.kept, 'key')}.")
+    lines += _conflicts(outcome, options.dry_run)
     if outcome.kept_users:
         lines.append(f"The target keeps its own users {', '.join(outcome.kept_users)}.")
     if options.shift_deadlines:
