@@ -1,7 +1,7 @@
 """The child process that reads one checkpoint, for a snapshot file or for an RDB file.
 
 python -m respkv.node.export_child SERVER_PID DIR snapshot SNAPSHOT_NAME TARGET
-python -m respkv.node.export_child SERVER_PID DIR rdb SNAPSHOT_NAME keys|keys-for-valkey|functions > FILE
+python -m respkv.node.export_child SERVER_PID DIR rdb SNAPSHOT_NAME keys|keys-for-DIALECT|functions > FILE
 
 The first mode prints the checkpoint's digest, or else what went wrong. The second serves saves
 and `redis-cli --rdb`: its FILE must be readable too, and it reports errors on standard error.
@@ -71,37 +71,50 @@ def _write_rdb(server_pid: int, directory: str, state: SnapshotName, content: st
     # These imports would nearly double the start of the other mode, which runs far more often.
     import respkv.commands  # noqa: F401 - registers the value types
     from respkv.keyspace.rdb.versions import is_valkey
-    from respkv.keyspace.snapshots.rdb_writer import REDIS, VALKEY, RdbWriter
+    from respkv.keyspace.snapshots.rdb_writer import REDIS, NeedsDialect, RdbWriter
     from respkv.replica.snapshots.saved_states import loading_state
 
+    wanted = content.partition("-for-")[2] or REDIS
     try:
         backing = Backing(FileSet(Volume(RealFileSystem(), directory), 0))
         keyspace = complete(loading_state(backing, state, 1))
         with open(sys.stdout.fileno(), "r+b", closefd=False) as file:
-            for dialect in (VALKEY, REDIS) if content == "keys-for-valkey" else (REDIS,):
+            for dialect in dict.fromkeys([wanted, wanted.partition("-")[0], REDIS]):
                 file.seek(0)
                 file.truncate()
                 writer = RdbWriter(file, dialect)
                 writer.add_libraries(keyspace)
                 if content != "functions":
                     now_ms, offset_ms = keyspace.now_ms, keyspace.clock_offset_ms
-                    for _ in writer.adding_keys(keyspace, now_ms, offset_ms):
-                        if not system.has_parent(server_pid):
-                            os._exit(1)
-                if not writer.reduced_streams:  # or only Redis' format holds all of the data
+                    try:
+                        for _ in writer.adding_keys(keyspace, now_ms, offset_ms):
+                            if not system.has_parent(server_pid):
+                                os._exit(1)
+                    except NeedsDialect:
+                        continue
+                if not writer.reduced_streams:  # or only a later format holds all of the data
                     break
             writer.finish()
-        reader = "Valkey 9.1" if is_valkey(writer.version) else "Redis 8.8"
+        if dialect != wanted:
+            _warn(
+                f"the RDB file is for a recent {dialect}, because {wanted} cannot store the data's "
+                "field deadlines, or its IDMP or XNACK state"
+            )
+        reader = "Valkey 9.1 or later" if is_valkey(writer.version) else "Redis 8.8 or later"
+        if not writer.dialect.has_short_back_lengths:
+            reader = "a release before Redis 8.8 or Valkey 9.1"
         for db, key in writer.ambiguous_keys:
-            print(
-                f"the RDB file needs {reader} or later, because of the stream {key[:100]!r} in "
-                f"database {db}; for another server, use respkv export --for",
-                file=sys.stderr,
-                flush=True,
+            _warn(
+                f"the RDB file needs {reader}, because of the stream {key[:100]!r} in "
+                f"database {db}; for another server, use respkv export --for"
             )
     except (LogDamaged, OSError) as error:
         sys.exit(f"the RDB file could not be written: {error}")
     os._exit(0)  # An orderly exit would free each key.
+
+
+def _warn(message: str) -> None:
+    print(message, file=sys.stderr, flush=True)
 
 
 def _exit(status: int, output: str) -> NoReturn:

@@ -18,6 +18,7 @@ RECORD: Final = "redis-import.json"
 SAVED: Final = "/saved"  # after a name: the last file that respkv has put there
 NEXT: Final = "/next"  # after a name: the file that respkv is about to put there
 FROM_VALKEY: Final = f"{RECORD}/valkey"
+RELEASE: Final = f"{RECORD}/release"  # has a name such as redis-7.4 in place of the SHA-256
 
 Fingerprint: TypeAlias = list[Any]  # the size, the modification time in ns, and the SHA-256
 Fingerprints: TypeAlias = dict[str, Fingerprint]

@@ -6,6 +6,7 @@ step accepts the file that it finds, and still refuses one that Redis has writte
 
 import logging
 import os
+import re
 import stat
 import time
 from contextlib import suppress
@@ -14,10 +15,12 @@ from pathlib import Path
 from typing import IO, Final
 
 from respkv.config import Config
+from respkv.keyspace.rdb.dialects import REDIS, VALKEY
 from respkv.keyspace.rdb.file_format import HEADER_BYTES, version_in
 from respkv.server.rdb_file.record import (
     FROM_VALKEY,
     NEXT,
+    RELEASE,
     SAVED,
     Fingerprints,
     fingerprint,
@@ -35,6 +38,7 @@ logger = logging.getLogger("respkv")
 UNFINISHED: Final = "respkv-rdb-save.unfinished"
 ORIGINAL_SUFFIX: Final = ".from-redis"
 _HEAD_BYTES: Final = 256  # has the first auxiliary fields
+_WRITER: Final = re.compile(rb"\xfa.(redis|valkey)-ver.(\d{1,4})\.(\d{1,4})", re.DOTALL)
 
 
 class NotReplaceable(Exception):
@@ -58,9 +62,11 @@ class Replacement:
         self._has_original = False  # the present file is not one that respkv wrote
 
     @property
-    def is_for_valkey(self) -> bool:
-        """Whether the directory came from Valkey. Known after `check`."""
-        return FROM_VALKEY in self._record
+    def release(self) -> str:
+        """The dialect of the server that the directory came from. Known after `check`."""
+        if RELEASE in self._record:
+            return str(self._record[RELEASE][2])
+        return VALKEY if FROM_VALKEY in self._record else REDIS
 
     def create(self) -> IO[bytes]:
         """Create the unfinished file. Its mode follows the umask, as in Redis."""
@@ -92,8 +98,8 @@ class Replacement:
                     "lacks: stop any Redis server that uses this directory, and move the file away"
                 )
             self._has_original = not is_same(found, record.get(name + SAVED))
-        if not any([key.endswith(SAVED) for key in record]) and self._finds_valkey(record):
-            record[FROM_VALKEY] = [0, 0, ""]
+        if RELEASE not in record:
+            self._note_release(record)
         self._record = record
 
     def commit(self) -> float:
@@ -124,11 +130,20 @@ class Replacement:
             with suppress(OSError):
                 os.utime(self._unfinished)
 
-    def _finds_valkey(self, record: Fingerprints) -> bool:
-        paths = filter(Path.is_file, map(Path(self._directory).joinpath, record))
-        return any(
-            [version_in(at[:HEADER_BYTES]) and b"valkey-ver" in at for at in map(_head, paths)]
-        )
+    def _note_release(self, record: Fingerprints) -> None:
+        """Record the newest server that the original files name. Those of respkv name none."""
+        names = [*record, self.name + ORIGINAL_SUFFIX]
+        writers: list[tuple[str, int, int]] = []
+        for path in filter(Path.is_file, map(Path(self._directory).joinpath, names)):
+            with suppress(OSError):
+                if version_in((head := _head(path))[:HEADER_BYTES]):
+                    for server, major, minor in _WRITER.findall(head):
+                        writers.append((server.decode(), int(major), int(minor)))
+        if writers:
+            newest = max([*writers, (REDIS, 7, 0)])  # respkv writes no older format
+            record[RELEASE] = [0, 0, "{}-{}.{}".format(*newest)]
+            if newest[0] == VALKEY:
+                record[FROM_VALKEY] = [0, 0, ""]  # for a return to respkv 0.6.0
 
     def _copy_permissions(self) -> None:
         """Whoever could read the old file, such as the user of a backup script, can read the new."""

@@ -139,7 +139,7 @@ class RdbSaver:
         try:
             with replacement.create() as file:
                 await _on_thread(replacement.check)
-                content = "keys-for-valkey" if replacement.is_for_valkey else "keys"
+                content = f"keys-for-{replacement.release}"
                 index = await write_current_rdb(self._node, file, content)
             saved_at = await _on_thread(replacement.commit)
         except (OSError, ValueError, NotReplaceable, CommandError) as error:

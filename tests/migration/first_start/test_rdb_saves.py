@@ -70,6 +70,29 @@ def test_a_save_is_not_refused_during_a_compaction(server, dump):
     assert strings_in(dump) == {"before": "1", "after": "2"}
 
 
+@pytest.mark.parametrize(
+    ("writer", "header", "with_field_deadlines"),
+    [
+        (b"\x09redis-ver\x056.2.5", b"REDIS0010", b"REDIS0014"),
+        (b"\x09redis-ver\x057.4.1", b"REDIS0010", b"REDIS0012"),
+        (b"\x09redis-ver\x068.10.0", b"REDIS0014", b"REDIS0014"),
+        (b"\x0avalkey-ver\x058.1.0", b"REDIS0010", b"VALKEY080"),
+    ],
+)
+def test_a_save_suits_the_original_release_if_the_data_allows(
+    dump, writer, header, with_field_deadlines
+):
+    dump.write_bytes(OF_REDIS[:9] + b"\xfa" + writer + OF_REDIS[9:])
+    with ServerProcess(dump.parent) as server, connect(server) as client:
+        client.xadd("events", {"body": "x" * 16_378})
+        client.save()
+        assert dump.read_bytes()[:9] == header
+        dump.with_name("dump.rdb.from-redis").unlink()
+        server.ask(b"HSETEX hash EX 1000 FIELDS 1 field value")
+        client.save()
+        assert dump.read_bytes()[:9] == with_field_deadlines
+
+
 def test_a_failed_save_raises_an_alarm_until_one_succeeds(server, dump):
     dump.write_bytes(b"no RDB file")
     with connect(server) as client:
