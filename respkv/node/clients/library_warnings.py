@@ -31,7 +31,7 @@ APPLICATIONS_MAX: Final = 1024
 TEXT_BYTES_MAX: Final = 100
 
 _GO: Final = (b"rueidis", b"valkey")  # the second is valkey-go
-_DOTNET: Final = (b"SE.Redis", b"NRedisStack")  # prefixes: frameworks append their own names
+DOTNET: Final = (b"SE.Redis", b"NRedisStack")  # prefixes: frameworks append their own names
 
 # What goes wrong and the next step, by kind of warning
 _TEXTS: Final = {
@@ -91,7 +91,7 @@ class LibraryWarnings:
 
     def record_library(self, client: Session) -> None:
         """Note that a client has named its library."""
-        if client.details.library.startswith(_DOTNET):
+        if client.details.library.startswith(DOTNET):
             self._record(client)
 
     def record_slot_map(self, client: Session) -> None:
@@ -127,7 +127,7 @@ class LibraryWarnings:
             return
         self._review_due_ms = now_ms + REVIEW_MS
         for client in self._clients.values():
-            is_dotnet = client.details.library.startswith(_DOTNET)
+            is_dotnet = client.details.library.startswith(DOTNET)
             if is_dotnet and (known := self._applications.get(_identity(client))):
                 known.last_seen_ms = now_ms
         undecided = {}

@@ -142,7 +142,7 @@ def test_a_crashed_leader_returns_as_a_follower(cluster) -> None:
 def test_stackexchange_redis_learns_of_a_promotion(cluster, channel: str) -> None:
     clients = {node: (InlineClient(node), InlineClient(node)) for node in cluster.followers()}
     for dotnet, _ in clients.values():
-        dotnet("CLIENT SETINFO lib-name SE.Redis")
+        dotnet("CLIENT SETINFO lib-name SE.Redis-DC")
     cluster.leader().kill()
     new = cluster.leader()
     cluster.advance(0.5)  # subscribers are disconnected, and return
@@ -150,9 +150,12 @@ def test_stackexchange_redis_learns_of_a_promotion(cluster, channel: str) -> Non
     subscriber("PSUBSCRIBE *")
     if channel:
         subscriber(f"SUBSCRIBE {channel}")
-        assert subscriber.reply() == [b"message", channel.encode(), b"*"]
-    cluster.advance(2)
-    assert subscriber("PING") == [b"pong", b""]
+        for _ in range(7):  # the library discards those of the first five seconds
+            cluster.advance(1)
+            assert subscriber.reply() == [b"message", channel.encode(), b"*"]
+    else:
+        cluster.advance(2)
+        assert subscriber("PING") == [b"pong", b""]
     for node, (dotnet, plain) in clients.items():
         assert dotnet("PING") == ("closed" if node is new and not channel else b"PONG")
         assert plain("PING") == b"PONG"

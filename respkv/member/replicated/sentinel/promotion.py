@@ -2,29 +2,29 @@
 
 That library rereads roles when it reconnects, at a message on its configuration channel, and
 otherwise once a minute. Sentinel closes all clients of a promoted replica. Here they keep their
-connections, so the node sends the message.
+connections, so the node sends the message. It repeats it, because the library discards messages
+while it waits for the lost node, for its `connectTimeout`.
 """
 
 from typing import Final
 
+from respkv.node.clients.library_warnings import DOTNET
 from respkv.node.node import Node
 from respkv.pubsub.broker import CHANNEL
 from respkv.wire.reply import Push, encode
 
-LIBRARY: Final = b"SE.Redis"
 CONFIGURATION_CHANNEL: Final = b"__Booksleeve_MasterChanged"  # after the client's ChannelPrefix
-NOTICE_TICKS: Final = 100  # a leader's crash disconnects subscribers, which take time to return
-INTERVAL_TICKS: Final = 5
+NOTICE_TICKS: Final = 300  # `connectTimeout` is 5 s by default, and often set to 15 s
+INTERVAL_TICKS: Final = 10
 CLOSE_TICKS: Final = 20  # after this, a client is presumed not to use the channel
 
 
 class PromotionNotice:
-    """Sends each subscriber of the channel one message. Patterns do not match it."""
+    """Sends each subscriber of the channel a message each second. Patterns do not match it."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
         self._ticks = NOTICE_TICKS  # since the promotion
-        self._notified: set[int] = set()  # client ids
         self._uninformed: dict[str, list[int]] = {}  # the library's earlier connections, by host
 
     def tick(self) -> None:
@@ -43,19 +43,18 @@ class PromotionNotice:
             self._ticks += 1
 
     def _begin(self) -> None:
-        self._notified, self._uninformed = set(), {}
+        self._uninformed = {}
         for client in self._node.clients.values():
-            if client.details.library == LIBRARY:
+            if client.details.library.startswith(DOTNET):
                 self._uninformed.setdefault(client.host, []).append(client.id)
 
     def _notify_subscribers(self) -> None:
         for client in self._node.clients.values():
-            if client.subscriptions is None or client.id in self._notified:
+            if client.subscriptions is None:
                 continue
             for channel in client.subscriptions.names[CHANNEL]:
                 if channel.endswith(CONFIGURATION_CHANNEL):
                     client.push(encode(Push([CHANNEL.message, channel, b"*"]), client.resp))
-                    self._notified.add(client.id)
                     self._uninformed.pop(client.host, None)
 
     def _close_uninformed(self) -> None:
