@@ -4,6 +4,15 @@ import os
 import sys
 
 
+def interpreter() -> str:
+    """Return this environment's Python. A host such as uWSGI puts itself into `sys.executable`."""
+    if "python" not in os.path.basename(sys.executable or "").lower():
+        for name in (f"bin/python3.{sys.version_info.minor}", "bin/python3", "python.exe"):
+            if os.access(path := os.path.join(sys.exec_prefix, name), os.X_OK):
+                return path
+    return sys.executable
+
+
 def run_module(name: str) -> list[str]:
     """Return the command that runs the module `name` with this interpreter.
 
@@ -15,4 +24,4 @@ def run_module(name: str) -> list[str]:
         is_here = os.path.samefile(top, ".")
     except OSError:  # the current directory has been removed
         is_here = False
-    return [sys.executable, *([] if is_here else ["-P"]), "-m", name]
+    return [interpreter(), *([] if is_here else ["-P"]), "-m", name]

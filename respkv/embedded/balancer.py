@@ -3,13 +3,13 @@
 import contextlib
 import json
 import subprocess
-import sys
 import threading
 from collections.abc import Sequence
 from pathlib import Path
 
 from respkv.embedded.child import Child
 from respkv.embedded.resources import HOST, kill_child, start_child
+from respkv.own_modules import interpreter
 
 
 def usable_nodes(children: Sequence[Child], leader: Child | None) -> list[Child]:
@@ -40,7 +40,7 @@ class Balancer:
         """Start the process; `start_error` waits for it."""
         self.port = port
         program = str(Path(__file__).with_name("balancer_process.py"))
-        command = [sys.executable, "-IS", program, HOST, str(port)]
+        command = [interpreter(), "-IS", program, HOST, str(port)]
         self._process = start_child(command, subprocess.DEVNULL)
         self._lock = threading.Lock()
         self._routed = b""

@@ -31,8 +31,9 @@ class Address(NamedTuple):
     @property
     def url(self) -> str:
         """`redis://host:port`, with the password if there is one."""
-        password = f":{quote(os.fsencode(self.password), safe='')}@" if self.password else ""
-        return f"redis://{password}{self.location}"
+        # redis-cli takes a missing user name for an empty one.
+        login = f"default:{quote(os.fsencode(self.password), safe='')}@" if self.password else ""
+        return f"redis://{login}{self.location}"
 
     @property
     def location(self) -> str:
@@ -84,6 +85,11 @@ class Child:
     def is_alive(self) -> bool:
         """Whether the process exists, paused or not."""
         return self.process is not None and self.process.poll() is None
+
+    @property
+    def has_crashed(self) -> bool:
+        """Whether the process has ended other than by `end` or a graceful stop."""
+        return self.process is not None and bool(self.process.poll())
 
     @property
     def is_responsive(self) -> bool:

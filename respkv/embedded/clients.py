@@ -1,6 +1,10 @@
 """redis-py clients for embedded nodes. Imported on first use, because redis-py loads slowly."""
 
-from collections.abc import Sequence
+import asyncio
+import gc
+import warnings
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
 from typing import Any
 
 import redis
@@ -25,3 +29,27 @@ def cluster_client(children: Sequence[Child], is_async: bool, settings: dict[str
     nodes = [module.ClusterNode(child.host, child.port) for child in running]
     address = {"startup_nodes": nodes, "password": children[0].password or None}
     return module.RedisCluster(**{**address, **settings})
+
+
+@asynccontextmanager
+async def for_any_loop(client: Any) -> AsyncIterator[Any]:
+    """Like `async with client`, but the block may use the client on another event loop."""
+    await client.__aenter__()
+    if isinstance(client, redis.asyncio.RedisCluster):  # it has connected, to read the slots
+        for node in [*client.get_nodes(), *client.nodes_manager.startup_nodes.values()]:
+            await node.disconnect()
+    try:
+        yield client
+    finally:
+        with warnings.catch_warnings(action="ignore", category=ResourceWarning):
+            if not await _closes(client):
+                await asyncio.sleep(0)  # the loop still refers to the failed tasks
+                gc.collect()  # nothing else can close the sockets of a closed loop
+
+
+async def _closes(client: Any) -> bool:
+    try:
+        await client.aclose()
+    except RuntimeError:  # it has dropped the connections of another loop, but cannot await them
+        return False
+    return True

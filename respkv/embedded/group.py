@@ -218,7 +218,7 @@ class Group:
         if os.getpid() != self.resources.owner:
             raise Error("a fork cannot change the time of a server that is not shared")
         self.request(self.responsive(), "finish_in_flight")
-        self.shift, self.needs_rebuild = shift, True
+        self.shift = shift
         try:
             self.request([child for child in self.children if child.is_alive], "shift_time", *shift)
         finally:  # all event loops are held now, until the next request
@@ -253,6 +253,7 @@ class Group:
         if not self.needs_rebuild and all(child.is_fault_free for child in self.children):
             emptied = self.request(self.children, "empty")
             if None not in emptied and len(set().union(*emptied)) == self._partitions:
+                self.restore_time()
                 return
         for child in self.children:
             child.end()

@@ -58,6 +58,7 @@ class ControlHandler:
         self._resumed = threading.Event()
         self._resumed.set()
         self._settings_at_start: object = None
+        self._has_counted_tickets = False
 
     def run(self, requests: IO[bytes], replies: IO[bytes]) -> None:
         """Handle requests until the parent is gone, then exit."""
@@ -112,6 +113,7 @@ class ControlHandler:
     async def finish_in_flight(self) -> None:
         """Prepare for "shift_time"."""
         await self._time.finish_in_flight()
+        self._note_tickets()  # their records may expire, which leaves tombstones
 
     async def settle(self) -> dict[str, Any] | None:
         """Return the `view`, with the progress of what "shift_time" has made due."""
@@ -169,16 +171,20 @@ class ControlHandler:
         node = self._node
         if self._settings() != self._settings_at_start or node.script_control.running():
             return None
-        records = [
-            one for each in node.replicas() for one in each.keyspace.requests.records.values()
-        ]
-        if any(record.first < TIMESTAMP_MIN for record in records):
+        self._note_tickets()
+        if self._has_counted_tickets:
             return None  # the next test may use the same RESPKV.ONCE ids and sequences
         node.pause.end()
         node.scripts.flush()
         node.reset_statistics()
         flushes = {each.partition: self._flush(each) for each in node.replicas() if each.serving}
         return [partition for partition, is_done in flushes.items() if await is_done]
+
+    def _note_tickets(self) -> None:
+        """Note whether RESPKV.ONCE has been used with a sequence that is not a timestamp."""
+        for replica in self._node.replicas():
+            records = replica.keyspace.requests.records.values()
+            self._has_counted_tickets |= any(each.first < TIMESTAMP_MIN for each in records)
 
     def _flush(self, replica: Replica) -> Awaitable[bool]:
         outcome: asyncio.Queue[bool] = asyncio.Queue()

@@ -6,11 +6,12 @@ import random
 import shutil
 import socket
 import subprocess
-import sys
 import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 from typing import IO, Final
+
+from respkv.own_modules import interpreter
 
 HOST: Final = "127.0.0.1"
 # Below the ephemeral range, so that no outgoing connection takes a port while its node is down.
@@ -37,7 +38,7 @@ def start_child(command: list[str], errors: IO[bytes] | int) -> "subprocess.Pope
 
 def start_detached(command: list[str]) -> str:
     """Start a program that is not our child and may outlive us; return its output, once closed."""
-    launcher = start_child([sys.executable, "-ISc", _LAUNCHER, *command], subprocess.STDOUT)
+    launcher = start_child([interpreter(), "-ISc", _LAUNCHER, *command], subprocess.STDOUT)
     _children.discard(launcher)
     return launcher.communicate()[0].decode(errors="replace")
 
@@ -70,7 +71,7 @@ class TempResources:
         self._ports_used = 0
         self.owner = os.getpid()
         self.directory = Path(tempfile.gettempdir(), f"respkv-{os.urandom(8).hex()}")
-        sweeper = [sys.executable, "-IS", str(Path(__file__).with_name("sweeper.py"))]
+        sweeper = [interpreter(), "-IS", str(Path(__file__).with_name("sweeper.py"))]
         self._sweeper = start_child([*sweeper, str(self.directory)], subprocess.DEVNULL)
         self._claims: list[socket.socket] = []
         self.directory.mkdir(0o700)

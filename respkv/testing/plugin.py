@@ -86,7 +86,9 @@ def pytest_configure(config: pytest.Config) -> None:
             self, _respkv_chosen: Any
         ) -> AsyncIterator[redis.asyncio.Redis | redis.asyncio.RedisCluster]:
             """An asyncio client like respkv_client. Needs pytest-asyncio or anyio."""
-            async with _respkv_chosen.async_client() as client:
+            from respkv.embedded.clients import for_any_loop
+
+            async with for_any_loop(_respkv_chosen.async_client()) as client:
                 yield client
 
     config.pluginmanager.register(ForAsyncio(), "respkv-asyncio")
@@ -132,6 +134,12 @@ def respkv_server_factory(pytestconfig: pytest.Config) -> Iterator[Callable[...,
 def respkv_cluster_factory(pytestconfig: pytest.Config) -> Iterator[Callable[..., Cluster]]:
     """A factory with the arguments of respkv.Cluster. Its clusters stop when the test ends."""
     yield from _session(pytestconfig).factory("cluster")
+
+
+@pytest.fixture(scope="session")
+def respkv_env_server(pytestconfig: pytest.Config) -> Any:
+    """The respkv.Server or respkv.Cluster whose URL is in the variable of --respkv-env."""
+    return _session(pytestconfig).service_for_all()
 
 
 @pytest.fixture(scope="session")

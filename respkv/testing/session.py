@@ -1,5 +1,6 @@
 """The servers and clusters of one pytest process: started on first use, then shared by tests."""
 
+import warnings
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from typing import Any, Final
@@ -35,6 +36,7 @@ class Session:
             raise pytest.UsageError(
                 "respkv option dir is not allowed: fixtures use temporary data; set TMPDIR"
             )
+        self._variable = settings["env"]
         self._shared: dict[str, Service] = {}
         self._in_use: list[Service] = []
 
@@ -63,6 +65,8 @@ class Session:
     def fixture_for(self, fixtures: Sequence[str]) -> str:
         """Return the fixture that the client fixtures connect to, given all those of a test."""
         own = [name for kind in KINDS if (name := f"respkv_{kind}") in fixtures]
+        if not own and "respkv_env_server" in fixtures:
+            return "respkv_env_server"
         named = own or [name for kind in KINDS if (name := f"respkv_session_{kind}") in fixtures]
         return named[0] if len(named) == 1 else f"respkv_{self._kind}"
 
@@ -73,6 +77,12 @@ class Session:
         except Error as error:
             raise pytest.UsageError(str(error)) from None
         return self._in_use[-1].url
+
+    def service_for_all(self) -> Service:
+        """Return the service of `url_for_all`, without a reset."""
+        if not self._variable:
+            raise pytest.UsageError("respkv_env_server needs --respkv-env=VARIABLE, or respkv_env")
+        return self._shared[self._kind]
 
     def lend(self, kind: str) -> Iterator[Any]:
         """Implement the fixture of one kind: yield the shared service after a reset."""
@@ -88,6 +98,14 @@ class Session:
 
     def keep(self, kind: str) -> Iterator[Any]:
         """Implement a session fixture. Its service is not the shared one, which tests reset."""
+        if self._variable and kind == self._kind:
+            factory = f"respkv_session_{'server' if kind == 'server' else 'cluster'}_factory"
+            with warnings.catch_warnings(action="always"):  # `-W error` must not fail a valid suite
+                warnings.warn(
+                    f"respkv_session_{kind} is not the server in {self._variable} (--respkv-env): "
+                    f"use respkv_env_server for that one, or {factory} for a separate one",
+                    stacklevel=1,
+                )
         with contextmanager(self.factory)(kind) as make:
             yield make()
 

@@ -72,6 +72,46 @@ def test_the_next_test_has_the_real_time_whatever_the_scope(run):
     run(tests, "--respkv-env=URL").assert_outcomes(passed=3)
 
 
+def test_the_server_of_the_variable_has_a_fixture_and_the_other_one_warns(run):
+    tests = """
+        import os, redis
+        def test_seeds(respkv_env_server, respkv_session_server):
+            assert respkv_env_server.url == os.environ["URL"] != respkv_session_server.url
+            respkv_env_server.client().set("key", 1)
+        def test_reads(respkv_env_server, respkv_client):
+            assert respkv_client.get("key") == b"1"
+    """
+    result = run(tests, "--respkv-env=URL", "-W", "error")
+    result.assert_outcomes(passed=2, warnings=1)
+    result.stdout.fnmatch_lines(["*is not the server in URL*use respkv_env_server*"])
+
+
+@pytest.mark.parametrize("kind", ["server", "cluster"])
+def test_the_async_client_may_be_used_on_another_loop(run, kind):
+    tests = """
+        import gc, fastapi, fastapi.testclient, pytest
+        async def count(client):
+            return sum([await client.incr(key) for key in "abcdefgh"])
+        @pytest.mark.parametrize("again", range(2))
+        @pytest.mark.asyncio(loop_scope="session")
+        async def test_session_loop(respkv_async_client, again):
+            assert await count(respkv_async_client) == 8
+        def test_loop_of_a_thread(respkv_async_client):
+            app = fastapi.FastAPI()
+            @app.get("/")
+            async def visit():
+                return await count(respkv_async_client)
+            with fastapi.testclient.TestClient(app) as web:
+                assert web.get("/").json() == 8
+        def test_no_socket_is_left():
+            gc.collect()
+    """
+    strict = "-Werror::ResourceWarning", "-Werror::pytest.PytestUnraisableExceptionWarning"
+    result = run(tests, "-p", "asyncio", f"--respkv-kind={kind}", *strict)
+    result.assert_outcomes(passed=4)
+    assert result.ret == 0
+
+
 def test_run_that_does_not_use_the_plugin_imports_almost_nothing(run):
     tests = """
         import sys

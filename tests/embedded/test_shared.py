@@ -206,6 +206,38 @@ def test_start_replaces_a_server_that_has_only_just_been_killed(is_shared):
         assert process_at(server.start().url) != killed
 
 
+def test_it_returns_by_itself_after_a_crash():
+    with shared() as server:
+        client = server.connect()
+        for count in (1, 2):
+            os.kill(process_at(server.url), signal.SIGKILL)
+            assert client.incr("visits") == count
+
+
+def test_it_starts_inside_a_program_that_is_not_python(monkeypatch):
+    monkeypatch.setattr(sys, "executable", shutil.which("false"))
+    with shared() as server, respkv.Cluster(1, replicated=True) as cluster:
+        assert process_at(server.url) != process_at(cluster.url)
+
+
+def test_the_url_names_the_user_as_redis_cli_requires():
+    with shared(requirepass="a@b") as server:
+        assert server.url == f"redis://default:a%40b@127.0.0.1:{server.port}"
+
+
+def test_on_a_volume_with_one_owner_it_ignores_what_others_can_prepare(monkeypatch, tmp_path):
+    monkeypatch.setattr(os, "geteuid", lambda: os.getuid() + 1)
+    monkeypatch.setenv("HOME", str(tmp_path / "home"))
+    Path("data/.respkv-shared").mkdir(parents=True)
+    Path("data/.respkv-shared/address").write_text('[0, "planted"]')
+    with pytest.raises(respkv.Error, match="set HOME"):
+        shared().start()
+    Path("home").mkdir()
+    with shared() as one, shared() as other:
+        assert process_at(one.url) == process_at(other.url)
+        assert "planted" not in one.url
+
+
 def test_the_server_ends_if_its_directory_is_deleted(left_behind):
     with shared() as server:
         shutil.rmtree(Path("data").rename("gone"), ignore_errors=True)

@@ -317,6 +317,29 @@ def test_an_invalid_duration_is_refused(seconds):
         respkv.Server().advance_time(seconds)
 
 
+@pytest.mark.parametrize("kind", [*CLUSTERS, "server"])
+def test_connections_survive_the_reset_after_an_advance(kind):
+    with new(kind) as service, redis.from_url(service.url).pubsub() as subscriber:
+        subscriber.subscribe("news")
+        assert subscriber.get_message(timeout=60)
+        for seconds in (1, HOUR, 3e9, 3e9):
+            for count in (1, 2):
+                assert service.connect().incr("count") == count
+                service.advance_time(seconds / 2)
+            service.reset()
+            assert_ahead(service, 0)
+        all_nodes(service)[0].publish("news", "still here")
+        assert subscriber.get_message(timeout=60)["data"] == b"still here"
+
+
+def test_a_reset_forgets_the_tickets_that_an_advance_has_expired():
+    with new("server") as server:
+        for _ in range(2):
+            assert server.client().execute_command("RESPKV.ONCE", "me", 1, "INCR", "count") == 1
+            server.advance_time(2 * HOUR)
+            server.reset()
+
+
 def test_no_client_can_move_the_time(service):
     for command in ("SHIFT_TIME", "DEBUG ADVANCE-TIME", "RESPKV.CLOCK", "RESPKV.LOGTIME"):
         with pytest.raises(redis.ResponseError):

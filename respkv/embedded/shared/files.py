@@ -1,13 +1,15 @@
 """The files and locks through which the users of a shared server reach its supervisor."""
 
+import hashlib
 import json
 import os
 import stat
+import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, Self
 
 from respkv.embedded.group import POLL_SECONDS, Error
 from respkv.file_names import SHARED_DIRECTORY, SHARED_USER
@@ -34,23 +36,51 @@ if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_drop_brief_locks)
 
 
+def _owner_of_new_files(directory: Path) -> int:
+    """Return this user's id, unless the volume shows another owner for all files."""
+    with suppress(OSError):
+        if directory.stat().st_uid != os.geteuid():
+            with tempfile.TemporaryFile(dir=directory) as probe:
+                return os.fstat(probe.fileno()).st_uid
+    return os.geteuid()
+
+
+def files_for(data_directory: Path) -> "SharedFiles":
+    """Create the data directory and its shared files' directory, which is normally inside it.
+
+    A volume with one owner for all files cannot show who has prepared a directory, or keep a
+    password private. The home directory is used instead.
+    """
+    data_directory.mkdir(0o700, parents=True, exist_ok=True)
+    if not hasattr(os, "geteuid") or _owner_of_new_files(data_directory) == os.geteuid():
+        return SharedFiles(data_directory / SHARED_DIRECTORY).create()
+    digest = hashlib.sha256(bytes(data_directory.resolve())).hexdigest()[:16]
+    try:
+        return SharedFiles(Path.home() / f"{SHARED_DIRECTORY}-{digest}").create()
+    except (OSError, RuntimeError) as error:
+        raise Error(
+            f"the volume of {data_directory} shows one owner for all files, so a shared server "
+            f"needs a home directory: set HOME to a private, writable directory ({error})"
+        ) from None
+
+
 class SharedFiles:
-    """A subdirectory of the data directory that only its owner can read."""
+    """A directory that only its owner can read."""
 
-    def __init__(self, data_directory: Path) -> None:
-        self.path = data_directory / SHARED_DIRECTORY
+    def __init__(self, path: Path) -> None:
+        self.path = path
 
-    def create(self) -> None:
+    def create(self) -> Self:
         """Create the directory; raise `Error` if something else has its name."""
-        self.path.parent.mkdir(0o700, parents=True, exist_ok=True)
         with suppress(FileExistsError):
             self.path.mkdir(0o700)
         status = self.path.lstat()
         if not stat.S_ISDIR(status.st_mode):
             raise Error(f"{self.path} is not a directory: move it away, or choose another dir")
-        if hasattr(os, "geteuid") and status.st_uid != os.geteuid():
+        if hasattr(os, "geteuid") and status.st_uid != _owner_of_new_files(self.path.parent):
             raise Error(f"{self.path} belongs to another user: run all processes as that user")
         self.path.chmod(0o700)  # a copy may have lost the mode
+        return self
 
     def open(self, name: str) -> int:
         """Return a descriptor of a file, which is created if necessary."""

@@ -1,6 +1,6 @@
 """The parent process of a shared server. It runs the users' requests, and ends after the last user.
 
-python -m respkv.embedded.shared.supervisor DIRECTORY
+python -m respkv.embedded.shared.supervisor DATA_DIRECTORY SHARED_DIRECTORY
 """
 
 import os
@@ -26,13 +26,16 @@ from respkv.embedded.time_shift import TimeShift
 from respkv.system import system
 
 POLL_SECONDS: Final = 0.05
+RESTART_SECONDS: Final = 2.0  # between restarts, so that a lasting failure takes little CPU
 LOGIN_OPTIONS: Final = {"requirepass", "requirepass-file", "aclfile", "user"}
 
 
 class Supervisor:
     """Runs the `Group` of a shared server on behalf of its users."""
 
-    def __init__(self, files: SharedFiles, lock: int) -> None:
+    def __init__(self, directory: Path, files: SharedFiles, lock: int) -> None:
+        self._directory = directory
+        self._restart_at = 0.0
         self._files = files
         self._lock = lock
         shift = files.read(SHIFT)  # of a supervisor that was killed
@@ -47,6 +50,8 @@ class Supervisor:
                 if request := files.read(REQUEST):
                     files.remove(REQUEST)
                     self._answer(*request)
+                else:
+                    self._restart_after_crash()
                 time.sleep(POLL_SECONDS)
             files.remove(OPTIONS, SHIFT, REQUEST, REPLY)
         except FileNotFoundError:  # a graceful stop might write into a new directory of that name
@@ -54,9 +59,16 @@ class Supervisor:
         finally:
             self._group.close()
 
+    def _restart_after_crash(self) -> None:
+        has_crashed = any(child.has_crashed for child in self._group.children)
+        if has_crashed and time.monotonic() >= self._restart_at:
+            with suppress(Error, OSError):  # the log has the reason, and `start` reports it
+                self._start()
+
     def _has_users(self) -> bool:
         """Raises FileNotFoundError if the directory has been deleted or replaced."""
         files = self._files
+        self._directory.stat()
         if not os.path.samestat(os.fstat(self._lock), os.stat(files.path / SUPERVISOR)):
             raise FileNotFoundError(files.path)
         with files.lock(MUTEX, waits=False) as is_locked:
@@ -81,6 +93,7 @@ class Supervisor:
     def _start(self) -> Address:
         group = self._group
         group.children = group.children or [self._new_child()]
+        self._restart_at = time.monotonic() + RESTART_SECONDS
         group.start_stopped()
         (child,), (view,) = group.children, group.request(group.children, "view")
         if view:
@@ -98,16 +111,16 @@ class Supervisor:
         files.write(ADDRESS, [saved_port, password])
         if LOGIN_OPTIONS.isdisjoint(options):
             options["requirepass"] = password
-        place = {"port": port, "dir": files.path.parent}
+        place = {"port": port, "dir": self._directory}
         return Child({**options, **place}, resources.directory / "log")
 
 
 def main() -> None:
     """Run the supervisor unless there is one. It closes its output once it has its lock."""
-    files = SharedFiles(Path(sys.argv[1]))
+    files = SharedFiles(Path(sys.argv[2]))
     lock = files.open(SUPERVISOR)
     if system.try_lock(lock):
-        supervisor = Supervisor(files, lock)
+        supervisor = Supervisor(Path(sys.argv[1]), files, lock)
         with open(os.devnull, "wb") as nothing:
             os.dup2(nothing.fileno(), 1)
             os.dup2(nothing.fileno(), 2)

@@ -19,6 +19,7 @@ from respkv.embedded.shared.files import (
     SHIFT,
     SUPERVISOR,
     SharedFiles,
+    files_for,
 )
 from respkv.keywords import directives
 from respkv.own_modules import run_module
@@ -40,8 +41,9 @@ class SharedServer:
         """Join the users of a directory, and start its server if necessary."""
         self._directory = directory
         self._options = options
-        self._files = files = SharedFiles(directory)
+        self._files: SharedFiles
         with self._mutex(creates=True):
+            files = self._files
             if self._has_ended():
                 files.remove(SHIFT)
                 files.write(OPTIONS, directives(options))
@@ -101,7 +103,7 @@ class SharedServer:
     def _mutex(self, creates: bool = False) -> Iterator[None]:
         try:
             if creates:
-                self._files.create()
+                self._files = files_for(self._directory)
             with self._files.lock(MUTEX):
                 yield
         except OSError as error:
@@ -132,7 +134,7 @@ class SharedServer:
         if not self._files.is_locked(SUPERVISOR):
             self._files.remove(REQUEST)
             command = [*run_module("respkv.embedded.shared.supervisor"), str(self._directory)]
-            output = start_detached(command)
+            output = start_detached([*command, str(self._files.path)])
             if not self._files.is_locked(SUPERVISOR):
                 raise Error(f"the shared server in {self._directory} failed to start:\n{output}")
         self._address = Address(*self._request("start"))
