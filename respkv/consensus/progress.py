@@ -7,6 +7,7 @@ from respkv.consensus.rate_limiter import RateLimiter
 
 IN_FLIGHT_BYTES_MAX: Final = 4 << 20  # of the follower's memory, for entries that it has not synced
 STALLED_AFTER_TICKS: Final = 3
+TICK_BYTES: Final = 2 << 20  # an entry beyond that window gets a further tick for so much
 
 
 class Progress:
@@ -134,7 +135,8 @@ class Progress:
             return False
         self.unacknowledged_ticks += 1
         self._ticks_without_ack += 1
-        if self._ticks_without_ack < STALLED_AFTER_TICKS:
+        excess_bytes = max(self._in_flight_bytes - IN_FLIGHT_BYTES_MAX, 0)
+        if self._ticks_without_ack < STALLED_AFTER_TICKS + excess_bytes // TICK_BYTES:
             return False
         self.probe(self.next if self.probing else self.match + 1)
         return True

@@ -1,6 +1,7 @@
 """The WAL's on-disk format: segment headers, batches and records, little-endian (see DESIGN.md)."""
 
 import struct
+from itertools import groupby
 from typing import TYPE_CHECKING, Final
 from zlib import crc32
 
@@ -20,6 +21,7 @@ FIRST_BATCH_AT: Final = 512  # the header has a sector of its own: a torn batch 
 BATCH_HEADER: Final = struct.Struct("<IIQQQII")
 BATCH_MAGIC: Final = 0x48435442  # "BTCH"
 BATCH_ALIGNMENT: Final = 8
+UNCOPIED_BYTES_MIN: Final = 1 << 20  # such a payload gets a write of its own
 _PADDINGS: Final = [bytes(size) for size in range(BATCH_ALIGNMENT)]
 _crc32: Final = crc32  # compiled code would look it up each time
 SALT_AT: Final = 8  # offset of the salt in a batch header
@@ -180,11 +182,18 @@ def unpack_segment_header(data: bytes) -> SegmentHeader | None:
 
 
 def pack_batch(
-    offset: int, salt: "u64", lsn: int, durable_lsn: int, records: list[bytes], count: int
+    offset: int,
+    salt: "u64",
+    lsn: int,
+    durable_lsn: int,
+    records: list[bytes],
+    count: int,
+    rest: list[bytes] | None = None,
 ) -> bytes:
     """Encode a batch for this offset of a segment, padded to the alignment.
 
-    `records` are the buffers of `count` records. Large buffers are copied only once.
+    `records` are the buffers of `count` records. Large buffers are copied only once. Given `rest`,
+    the largest are not copied: the result ends before the first, and `rest` gets what follows.
     """
     size: i64 = 0
     for part in records:
@@ -210,10 +219,19 @@ def pack_batch(
         out[4 + at] = int(checksum >> 8 * at & 0xFF)
         at += 1
     padding = _PADDINGS[-size % BATCH_ALIGNMENT]
+    if size >= UNCOPIED_BYTES_MIN and rest is not None:
+        for is_large, group in groupby([out.getvalue(), *records, padding], _is_uncopied):
+            parts = list(group)
+            rest.extend(parts if is_large else [b"".join(parts)])
+        return rest.pop(0)
     if not is_short:
         return b"".join([out.getvalue(), *records, padding])
     out.write(padding)
     return out.getvalue()
+
+
+def _is_uncopied(part: bytes) -> bool:
+    return len(part) >= UNCOPIED_BYTES_MIN
 
 
 class Batch:

@@ -90,6 +90,7 @@ class Wal:
         self._file_bytes = 0
         # An encoded batch whose write to preallocated space failed with ENOSPC
         self._unwritten = b""
+        self._rest: list[bytes] = []  # its further buffers, if it has a large payload
         self._release_lsn = 0  # the batch that made earlier segments unnecessary
         self._sealed = False
         self._failed = False
@@ -331,21 +332,29 @@ class Wal:
         self._records_bytes += len(record)
 
     def _write_batch(self, records: list[bytes], count: int, stage: bool) -> None:
+        if self._rest:
+            self._rest = []
+        salt = self._current.salt
         self._unwritten = pack_batch(
-            self._offset, self._current.salt, self.next_lsn, self.durable_lsn, records, count
+            self._offset, salt, self.next_lsn, self.durable_lsn, records, count, self._rest
         )
         self._put_batch(stage)
 
     def _put_batch(self, stage: bool) -> None:
-        """Write the encoded batch; on `DiskFull` it remains pending for the next call."""
+        """Write the encoded batch; on `DiskFull` all of it remains pending for the next call."""
+        end = self._offset + len(self._unwritten)
         try:
-            if stage:
+            if stage and not self._rest:
                 self.sync_file.stage_at(self._offset, self._unwritten)
             else:
                 self.sync_file.write_at(self._offset, self._unwritten)
+                for part in self._rest:
+                    self.sync_file.write_at(end, part)
+                    end += len(part)
+                self._rest.clear()
         except OSError as error:
             self._write_failed(error)
-        self._offset += len(self._unwritten)
+        self._offset = end
         self._unwritten = b""
         self.next_lsn += 1
 

@@ -53,6 +53,18 @@ def test_reordered_appends_give_the_same_log() -> None:
     assert len(group.members[2].applied) == 5
 
 
+def test_a_large_entry_gets_time_to_arrive_before_it_is_sent_again() -> None:
+    """The follower would need its memory twice."""
+    group = led()
+    group.propose(1, bytes(4 * IN_FLIGHT_BYTES_MAX))
+    group.collect()
+    group.drop(APPEND)
+    group.settle_with_ticks(1, STALLED_AFTER_TICKS + 1)
+    assert len(group.members[2].entries) == 1
+    group.settle_with_ticks(1, 6)
+    assert len(group.members[2].entries) == 2
+
+
 def test_a_lost_append_is_sent_again() -> None:
     """Paper 5.3: the leader retries until all followers store all entries."""
     group = led()

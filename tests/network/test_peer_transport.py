@@ -17,7 +17,7 @@ from respkv.network.peer.handshake import NONCE_BYTES, Acceptor, Dialer, Identit
 from respkv.network.peer.protocol import CHALLENGE, HELLO, PROOF, REFUSAL, SLICE_BYTES, WELCOME
 from respkv.network.peer.send_queue import CHUNK, COMPRESSED, MESSAGES, PeerQueue, message_bounds
 from respkv.network.peer.transport import UNAUTHENTICATED_MAX
-from respkv.replica.protocol.codec import PeerMessage, decode_message
+from respkv.replica.protocol.codec import PeerMessage, decode_message, encode_message
 from respkv.replica.protocol.forward import with_origin
 from respkv.replica.protocol.snapshot_transfer import SnapshotChunk
 from respkv.semantics import SEMANTICS, WORD_TABLE_SEMANTICS
@@ -655,6 +655,8 @@ async def test_invalid_input_is_refused_and_the_node_keeps_working(
         (MESSAGES, b"\1\0\0\0\x63"),
         (CHUNK, b"\x63"),
         (CHUNK, b""),
+        pytest.param(CHUNK, b"".join(encode_message(0, append(2, 1)))[:-1], id="short entry"),
+        pytest.param(CHUNK, b"".join(encode_message(0, append(2, 1))) + b"x", id="long entry"),
         (COMPRESSED, b"\0\1"),
         (HELLO, b""),
         (99, b""),

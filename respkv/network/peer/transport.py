@@ -34,7 +34,12 @@ from respkv.network.peer.send_queue import CHUNK, COMPRESSED, MESSAGES, message_
 from respkv.network.peer.tls import PeerTls, accepting
 from respkv.network.peer.word_table import WordTable
 from respkv.network.resolver import NameResolver, Resolve
-from respkv.replica.protocol.codec import PeerMessage, decode_message
+from respkv.replica.protocol.codec import (
+    PeerMessage,
+    decode_message,
+    decode_single_entry,
+    single_entry_head,
+)
 from respkv.steps import Waits
 from respkv.wire.frames import ChunkJoiner
 
@@ -54,6 +59,7 @@ class AcceptedProtocol(PeerProtocol):
         self._acceptor = Acceptor(network.identity, network.is_peer, os.urandom(NONCE_BYTES))
         self._expected = HELLO
         self._joiner = ChunkJoiner()
+        self._head: bytes | None = None  # of the message that is being joined
         self._publication_joiner = ChunkJoiner()
         self._words = WordTable()
 
@@ -104,8 +110,7 @@ class AcceptedProtocol(PeerProtocol):
             if kind == MESSAGES:
                 messages = [self._decode(body, start, end) for start, end in message_bounds(body)]
             elif kind == CHUNK:
-                joined = self._joiner.add(flags, body)
-                messages = [] if joined is None else [self._decode(joined, 0, len(joined))]
+                messages = self._add_chunk(flags, body)
             else:
                 raise FrameError(f"unexpected frame type {kind}")
         except (FrameError, PeerCodecError) as error:
@@ -116,6 +121,18 @@ class AcceptedProtocol(PeerProtocol):
         on_message = self._network.on_message
         for partition, message in messages:
             on_message(partition, message)
+
+    def _add_chunk(self, flags: int, body: bytes) -> list[tuple[int, PeerMessage]]:
+        """Join the payload of a large entry on its own. Slicing it out later would copy it."""
+        head = self._head
+        if head is None:
+            head = self._head = single_entry_head(body)
+            body = body[len(head) :]
+        joined = self._joiner.add(flags, body)
+        if joined is None:
+            return []
+        self._head = None
+        return [self._decode(joined, 0, len(joined), head)]
 
     def _handle_publications(self, flags: int, body: bytes) -> None:
         try:
@@ -128,8 +145,12 @@ class AcceptedProtocol(PeerProtocol):
         for channel, message in publications:
             self._network.on_publication(channel, message)
 
-    def _decode(self, data: bytes, start: int, end: int) -> tuple[int, PeerMessage]:
-        partition, message = decode_message(data, start, end)
+    def _decode(
+        self, data: bytes, start: int, end: int, head: bytes = b""
+    ) -> tuple[int, PeerMessage]:
+        partition, message = (
+            decode_single_entry(head, data) if head else decode_message(data, start, end)
+        )
         if message.sender != self.number or message.recipient != self._network.node_number:
             raise PeerCodecError(
                 f"node {self.number} sent a message of {message.sender} to {message.recipient}"

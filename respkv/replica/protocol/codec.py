@@ -157,7 +157,23 @@ def decode_message(data: bytes, start: int, end: int) -> tuple[int, PeerMessage]
     raise PeerCodecError(f"message kind {kind} is not known: sent by a newer version?")
 
 
-def _decode_message(data: bytes, start: int, end: int) -> tuple[int, PeerMessage]:
+def single_entry_head(data: bytes) -> bytes:
+    """Return what precedes the payload, if `data` begins a message with one entry; else nothing."""
+    size = _MESSAGE_BYTES + _ENTRY_BYTES
+    is_raft = len(data) > size and data[0] in KIND_NAMES
+    return data[:size] if is_raft and read_u32_le(data, _MESSAGE_BYTES - 4) == 1 else b""
+
+
+def decode_single_entry(head: bytes, payload: bytes) -> tuple[int, PeerMessage]:
+    """Like `decode_message` for `head + payload`, without a copy of the payload."""
+    if int(read_u32_le(head, len(head) - 4)) != len(payload):
+        raise PeerCodecError("an entry does not end with its message")
+    partition, message = _decode_message(head[:-4] + bytes(4), 0, len(head))
+    message.entries[0].payload = payload
+    return partition, message
+
+
+def _decode_message(data: bytes, start: int, end: int) -> tuple[int, Message]:
     at = start + _MESSAGE_BYTES
     if at > end:
         raise PeerCodecError("a message is truncated")
