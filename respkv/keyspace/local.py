@@ -82,6 +82,8 @@ class NodeEnvironment:
         self.refuses_huge: bool = False  # see `respkv.commands.cost`
         # Takes the bytes that a command needs, and returns the free ones. None: no memory limit.
         self.memory_room: Callable[[int], int] | None = None
+        # See `MemoryLimit.check_result`.
+        self.check_result: Callable[[int, int, bytes], None] | None = None
         self.semantics: int = SEMANTICS  # those that the node's cluster uses
         self.eviction_tracker: AccessTracker | None = None  # None without an LRU or LFU policy
         # Receives each command that a script calls; None if there is no MONITOR.

@@ -14,6 +14,7 @@ from respkv.search.arguments import Arguments, parse_count, quoted, unsupported
 from respkv.search.definitions import checked_schema, index_name
 from respkv.search.documents import Sources
 from respkv.search.indexer import NO_MEMORY, Indexer, LocalIndex
+from respkv.search.room import Room
 from respkv.semantics import AGGREGATE_SEMANTICS, SEARCH_SEMANTICS
 from respkv.storage.damage import RecordLost
 from respkv.wire.reply import OK, Reply, SteppedReply
@@ -29,9 +30,8 @@ def search(keyspace: Keyspace, argv: Argv) -> Reply:
 @command(name="FT.AGGREGATE", arity=-3, flags=_FLAGS, group="search", since=AGGREGATE_SEMANTICS)
 def aggregate(keyspace: Keyspace, argv: Argv) -> Reply:
     local = _complete(keyspace, argv)
-    return _paced(
-        keyspace, aggregated(*local.index.aggregate(argv[2:], Sources(keyspace)), local.cursors)
-    )
+    request, rows = local.index.aggregate(argv[2:], Sources(keyspace))
+    return _paced(keyspace, aggregated(request, rows, local.cursors, Room(keyspace)))
 
 
 @command(name="FT.CURSOR", arity=-4, flags=_FLAGS, group="search", tips=VARIES,
@@ -53,7 +53,7 @@ def cursor(keyspace: Keyspace, argv: Argv) -> Reply:
         cursors.remove(found)
         return OK
     found.count = count or found.count
-    return _paced(keyspace, next_part(cursors, found))
+    return _paced(keyspace, next_part(cursors, found, Room(keyspace)))
 
 
 @command(name="FT.INFO", arity=2, flags=_FLAGS, group="search", tips=VARIES, since=SEARCH_SEMANTICS)

@@ -22,6 +22,7 @@ from respkv.wire.reply import (
     SteppedReply,
     bulk_header,
     encode,
+    encode_into,
     encode_items,
     encode_pairs,
     interleave,
@@ -30,6 +31,7 @@ from respkv.wire.reply import (
 LONG_ITEMS: Final = 20_000  # fewer take only a few milliseconds
 PART_ITEMS: Final = 500
 PART_BYTES: Final = 256 << 10
+ITEM_WORK: Final = 128
 
 
 class StreamedReply:
@@ -43,6 +45,7 @@ class StreamedReply:
         self._items: list[Any] = []  # in reverse order: sent items are dropped from the end
         self._values: Any = None  # one value for each item, or None
         self._in_pairs = False  # each item is sent with its value as an array
+        self._is_nested = False  # its items may be large arrays or maps, as in a search
         # Later arrays, in reverse order: header, items, whether another one shares the items.
         self._later: list[tuple[bytes, list[Any], bool]] = []
         self._replies: list[Encoded] = []  # a transaction's replies or an array's parts, reversed
@@ -69,7 +72,10 @@ class StreamedReply:
         count = 0
         if isinstance(reply, PerProtocol):
             reply = reply.build(self._resp)
-        if isinstance(reply, ArrayInParts):
+            self._is_nested = isinstance(reply, (list, MapReply))
+        if self._is_nested:
+            self._items = [reply]
+        elif isinstance(reply, ArrayInParts):
             self._in_pairs = reply.is_pairs and self._resp > 2
             count = 2 * reply.count if reply.is_pairs and self._resp == 2 else reply.count
             self._header = (b"~%d\r\n" if reply.is_set and self._resp > 2 else b"*%d\r\n") % count
@@ -209,7 +215,7 @@ class StreamedReply:
             header, self._header = self._header, b""
             return header
         if self._items or self._fetch_part():
-            return self._encode_some()
+            return self._encode_nested() if self._is_nested else self._encode_some()
         if self._later:
             header, self._items, is_shared = self._later.pop()
             if is_shared:  # another array, sent later, uses the same list
@@ -233,6 +239,25 @@ class StreamedReply:
                 return part
             encoded = b""
         self._replies.pop()
+        return encoded
+
+    def _encode_nested(self) -> bytes:
+        """Like `_encode_some`, but replace a large array or map by its header and its items."""
+        parts: list[bytes] = []
+        work = 0
+        while self._items and work < PART_BYTES:
+            item = self._items.pop()
+            size = _work_of(item)
+            work += size
+            if size > PART_BYTES and (inner := _inner_items(item)):
+                is_map = self._resp > 2 and not isinstance(item, list)
+                parts.append(b"%%%d\r\n" % (len(inner) // 2) if is_map else b"*%d\r\n" % len(inner))
+                self._items += inner[::-1]
+            else:
+                encode_into(item, self._resp, parts)
+                self._sent_items += 1
+        encoded = b"".join(parts)
+        self._sent_bytes += len(encoded)
         return encoded
 
     def _encode_some(self) -> bytes:
@@ -265,6 +290,27 @@ class StreamedReply:
                 break
             count //= 2
         return count
+
+
+def _inner_items(item: Reply) -> list[Any]:
+    if isinstance(item, dict):
+        return interleave(list(item), list(item.values()))
+    if isinstance(item, MapReply):
+        return interleave(item.keys, item.values)
+    return item if isinstance(item, list) else []
+
+
+def _work_of(item: Reply) -> int:
+    """Return the bytes of a reply, and `ITEM_WORK` for each value. It stops beyond `PART_BYTES`."""
+    work = ITEM_WORK
+    if isinstance(item, bytes):
+        return work + len(item)
+    inner: Any = item.values() if isinstance(item, dict) else _inner_items(item)
+    for each in inner:
+        work += _work_of(each)
+        if work > PART_BYTES:
+            break
+    return work
 
 
 def _bytes_of(items: list[Any]) -> int:

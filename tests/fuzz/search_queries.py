@@ -18,6 +18,7 @@ from respkv.search.aggregation import functions
 from respkv.search.aggregation.cursors import Cursors
 from respkv.search.aggregation.replies import aggregated
 from respkv.search.index.index import Index
+from respkv.search.room import Room
 from respkv.search.schema import parse_schema
 from respkv.steps import finish
 from respkv.wire.reply import SteppedReply, encode
@@ -127,7 +128,9 @@ def random_aggregation(rng: Random) -> list[bytes]:
 
 def aggregate(index: Index, arguments: list[bytes], documents: dict[bytes, bytes]) -> bytes:
     try:
-        reply = aggregated(*index.aggregate(arguments, documents.__getitem__), Cursors(None, None))
+        reply = aggregated(
+            *index.aggregate(arguments, documents.__getitem__), Cursors(None, None), Room()
+        )
     except CommandError as error:
         return encode(error, 2)
     reply = finish(reply.steps) if isinstance(reply, SteppedReply) else reply

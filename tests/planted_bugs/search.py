@@ -31,7 +31,7 @@ BUGS = [
     _simulated(
         "search: an aggregation does not wait for the index",
         "search/commands.py",
-        [("_complete(keyspace, argv)\n    return", "_find(keyspace, argv)[1]\n    return")],
+        [("_complete(keyspace, argv)\n    request", "_find(keyspace, argv)[1]\n    request")],
     ),
     _simulated(
         "search: expired documents stay until the sweep",

@@ -132,3 +132,61 @@ def test_abandoned_cursors_stay_within_the_limit(tmp_path):
         assert isinstance(replies[10], list)
         assert "open cursors fill the memory limit" in replies[-1]
         assert peak_mebibytes(server) < 128
+
+
+TOO_LARGE = "OOM the result does not fit into the memory limit of the server (128 MiB). Ask for"
+SEARCH = "FT.SEARCH idx * LIMIT 0 %d"
+LOAD = "FT.AGGREGATE idx * LOAD 1 @v"
+
+
+@pytest.fixture
+def large_documents(tmp_path):
+    """A server with 100 MB of them, of which a result may hold about half."""
+    with (
+        ServerProcess(tmp_path, "--memory-limit", "128mb") as server,
+        InlineClient(server) as client,
+    ):
+        client("FT.CREATE idx SCHEMA t TAG")
+        for start in range(0, 2_000, 20):
+            numbers = range(start, start + 20)
+            client.pipeline(*[["HSET", f"d{at}", "v", b"%050000d" % at] for at in numbers])
+        yield server, client
+
+
+@linux
+@pytest.mark.system
+@pytest.mark.parametrize("hello", ["HELLO 2", "HELLO 3", "CLIENT SETINFO LIB-NAME GlidePy"])
+def test_only_a_result_that_does_not_fit_is_refused(large_documents, hello):
+    server, client = large_documents
+    client.pipeline("HELLO 3", hello)
+    for query in (
+        SEARCH % 2_000,
+        LOAD,
+        f"{LOAD} SORTBY 1 @v MAX 2000",
+        f"{LOAD} GROUPBY 0 REDUCE COUNT_DISTINCT 1 @v",
+    ):
+        assert client(query)[: len(TOO_LARGE)] == TOO_LARGE
+    for query in (SEARCH % 700, f"{LOAD} LIMIT 0 700 GROUPBY 0 REDUCE TOLIST 1 @v"):
+        assert len(str(client(query))) // 50_000 in (700, 701)
+    cursor = client(f"{LOAD} WITHCURSOR COUNT 1")[1]
+    assert client(f"FT.CURSOR READ idx {cursor} COUNT 2000").startswith(TOO_LARGE)
+    parts = [str(client(f"FT.CURSOR READ idx {cursor} COUNT 500")) for _ in range(4)]
+    assert [len(part) // 50_000 for part in parts] == [500, 500, 500, 499]
+    assert client("SET new 1") == b"OK"
+    assert peak_mebibytes(server) < 128
+
+
+@linux
+@pytest.mark.system
+@pytest.mark.parametrize("query", [SEARCH, f"{LOAD} LIMIT 0 %d"])
+def test_a_result_is_refused_only_before_any_effect(large_documents, query):
+    server, client = large_documents
+    read, delete = "local r = redis.pcall(unpack(ARGV))", "redis.call('DEL', 'd0')"
+    for count in (800, 2_000):  # the first fits only without its copy in Lua
+        words = (query % count).split()
+        assert client.call("EVAL", f"{read} {delete}", "0", *words).startswith(TOO_LARGE)
+    assert client("EXISTS d0") == 1
+    assert peak_mebibytes(server) < 128
+    assert client.call("EVAL", f"{delete} {read} return r[1]", "0", *words) == 1_999
+    found, deleted = client.pipeline("MULTI", words, "DEL d1", "EXEC")[-1]
+    assert (found[0], deleted) == (1_999, 1)

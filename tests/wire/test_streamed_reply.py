@@ -7,7 +7,16 @@ from typing import Any
 import pytest
 
 from respkv.steps import Steps
-from respkv.wire.reply import MapReply, PairMap, Pairs, Reply, SetReply, SteppedReply, encode
+from respkv.wire.reply import (
+    MapReply,
+    PairMap,
+    Pairs,
+    PerProtocol,
+    Reply,
+    SetReply,
+    SteppedReply,
+    encode,
+)
 from respkv.wire.streamed_reply import LONG_ITEMS, PART_BYTES, StreamedReply, joined
 
 SMALL = [b"%d" % number for number in range(LONG_ITEMS)]
@@ -135,3 +144,12 @@ def test_failed_reply_is_freed_after_its_error() -> None:
     send(long, parts)
     assert b"".join(parts) == b"+failed\r\n"
     assert held == []
+
+
+@pytest.mark.parametrize("resp", [2, 3])
+def test_nested_arrays_and_maps_of_a_search_are_sent_in_parts(resp: int) -> None:
+    rows = [{b"v": bytes(100_000), b"none": None}] * 20 + [{b"list": [b"x"] * 5_000}, {}]
+    reply = [MapReply([b"results", b"total", b"warning"], [rows, 22, []]), 7]
+    parts = list(iter(StreamedReply(PerProtocol(lambda _: reply), resp).next_part, None))
+    assert b"".join(parts) == encode(reply, resp)
+    assert max(map(len, parts)) < 400_000

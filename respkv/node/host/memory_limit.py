@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 
 from respkv.config import Config
 from respkv.config.options import OPTIONS
+from respkv.errors import Refused
 from respkv.keyspace.cache.cache import UNLIMITED
 from respkv.keyspace.types.document import PARSED_BYTES_MIN, TREE_FACTOR, TREES
 from respkv.replica.admission.refusals import PENDING_BYTES_MAX
@@ -60,6 +61,10 @@ _INDEX_FULL: Final = (
 _PROCESS_FULL: Final = (
     "OOM command not allowed when the process has filled the memory limit of the server (%d MiB). "
     "Delete keys or large values, close clients with large buffers, or raise that limit."
+)
+_RESULT_TOO_LARGE: Final = (
+    b"OOM the result does not fit into the memory limit of the server (%d MiB). %b, or raise that "
+    b"limit."
 )
 
 
@@ -338,6 +343,22 @@ class MemoryLimit:
         if free is None:
             free = (self._usable_bytes - self._unevictable_bytes - used) * self._host.scale
         return max(free - unused, self.share_bytes() // COMMAND_SHARE_MIN)
+
+    def check_result(self, held_bytes: int, more_bytes: int, advice: bytes) -> None:
+        """Raise `Refused` if the measured process has no room for a read to go on, and take more.
+
+        The cache gives way first. Until it is empty, and for a small result, the last mark applies.
+        """
+        resident, storage = self._resident, self._runtime.storage
+        last = resident.last_mark_bytes() - self.gap_bytes()
+        is_small = held_bytes <= self.share_bytes() // COMMAND_SHARE_MIN
+        mark = last if is_small else resident.build_mark_bytes()
+        while resident.exceeds(mark - more_bytes):
+            cache = storage.budget.used_bytes
+            storage.trim_cache(0, GROWTH_FACTOR * MIB)
+            if storage.budget.used_bytes >= cache or resident.exceeds(last + cache - more_bytes):
+                raise Refused(_RESULT_TOO_LARGE % (self.limit_bytes // MIB, advice))
+            mark = last
 
     def has_free(self, wanted_bytes: int) -> bool:
         """Return whether the process is measured to have room to grow by so much."""

@@ -3,6 +3,7 @@
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from itertools import islice
 from typing import Final
 
 from respkv.clock import Clock, Rng
@@ -30,6 +31,9 @@ class Output:
         self.held.add(size)
         self.rows.append(row)
         self.sizes.append(size)
+
+    def size_of(self, count: int) -> int:
+        return sum(islice(self.sizes, min(count, len(self.sizes))))
 
     def take(self, count: int) -> list[Reply]:
         taken = range(min(count, len(self.rows)))

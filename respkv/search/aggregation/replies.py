@@ -3,24 +3,25 @@
 from functools import partial
 from typing import Final
 
-from respkv.errors import CommandError
+from respkv.errors import CommandError, copy_of
 from respkv.search.aggregation.cursors import NOT_FOUND, Cursor, Cursors, Output
 from respkv.search.aggregation.request import Aggregation
 from respkv.search.aggregation.rows import CHUNK_ROWS, Row, Rows, size_of_row
 from respkv.search.aggregation.stages import Evaluate, Group, Limit
 from respkv.search.aggregation.values import printed
 from respkv.search.arguments import invalid
+from respkv.search.room import Room
 from respkv.steps import Steps, finish
-from respkv.wire.reply import MapReply, PerProtocol, Reply, SteppedReply
+from respkv.wire.reply import LARGE_BYTES, MapReply, PerProtocol, Reply, SteppedReply
 
 ROWS_MAX: Final = 100_000  # of one reply
 AHEAD_BYTES_MAX: Final = 4 << 20  # of the rows that a cursor computes before they are asked for
 _INLINE_STEPS: Final = 16
 
 
-def aggregated(request: Aggregation, rows: Rows, cursors: Cursors) -> Reply:
+def aggregated(request: Aggregation, rows: Rows, cursors: Cursors, room: Room) -> Reply:
     """Return the reply; it is computed in steps unless a few of them suffice."""
-    steps = _or_error(_run(request, rows, cursors))
+    steps = _or_error(_run(request, rows, cursors, room))
     try:
         for _ in range(0 if rows.is_long else _INLINE_STEPS):
             next(steps)
@@ -33,10 +34,10 @@ def _or_error(steps: Steps[Reply]) -> Steps[Reply]:
     try:
         return (yield from steps)
     except CommandError as error:
-        return CommandError(error.text)
+        return copy_of(error)
 
 
-def _run(request: Aggregation, rows: Rows, cursors: Cursors) -> Steps[Reply]:
+def _run(request: Aggregation, rows: Rows, cursors: Cursors, room: Room) -> Steps[Reply]:
     count: int | None = rows.count
     for stage in request.stages:
         count = None if count is None else stage.expect(count)
@@ -48,14 +49,16 @@ def _run(request: Aggregation, rows: Rows, cursors: Cursors) -> Steps[Reply]:
     for step in pipeline:
         if len(output.rows) > ROWS_MAX and not request.cursor_rows:
             raise invalid(f"a reply may have at most {ROWS_MAX} rows; add LIMIT or WITHCURSOR")
+        room.check(sum([stage.held_bytes for stage in request.stages], output.held.size))
         yield step
         if may_suspend and output.held.size > max(AHEAD_BYTES_MAX, rows.size):
             cursor.pipeline = pipeline
             break
     cursor.total = _total(request, len(output.rows) if count is None else count)
     if not request.cursor_rows:
+        room.check(output.held.size, output.held.size)
         return PerProtocol(partial(_shape, cursor.total, list(output.rows)))
-    return (yield from _reading(cursors, cursor, cursor.count))
+    return (yield from _reading(cursors, cursor, cursor.count, room))
 
 
 def _pipeline(request: Aggregation, rows: Rows, output: Output) -> Steps[None]:
@@ -94,17 +97,19 @@ def _total(request: Aggregation, rows: int) -> int:
     return rows
 
 
-def next_part(cursors: Cursors, cursor: Cursor) -> Reply:
+def next_part(cursors: Cursors, cursor: Cursor, room: Room) -> Reply:
     """Return a cursor's next rows, and its ID unless they are the last."""
-    steps = _or_error(_reading(cursors, cursor, cursor.count))
-    return finish(steps) if cursor.pipeline is None else SteppedReply(steps, [])
+    steps = _or_error(_reading(cursors, cursor, cursor.count, room))
+    is_short = cursor.pipeline is None and cursor.output.size_of(cursor.count) < LARGE_BYTES
+    return finish(steps) if is_short else SteppedReply(steps, [])
 
 
-def _reading(cursors: Cursors, cursor: Cursor, count: int) -> Steps[Reply]:
+def _reading(cursors: Cursors, cursor: Cursor, count: int, room: Room) -> Steps[Reply]:
     """Several of these may run for one cursor. One more row than `count` shows that it goes on."""
     count = min(count, ROWS_MAX)
     while cursor.pipeline is not None and len(cursor.output.rows) <= count:
         cursors.renew(cursor)
+        room.check(cursor.output.held.size)  # a refusal leaves the cursor as it is
         try:
             step = next(cursor.pipeline)
         except StopIteration:
@@ -117,6 +122,7 @@ def _reading(cursors: Cursors, cursor: Cursor, count: int) -> Steps[Reply]:
             yield step
     if cursor.has_failed:
         raise CommandError(NOT_FOUND)
+    room.check(0, cursor.output.size_of(count))
     part = cursor.output.take(count)
     return PerProtocol(partial(_shape_part, cursor.total, part, cursors.keep(cursor)))
 

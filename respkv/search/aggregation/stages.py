@@ -17,6 +17,8 @@ _REDUCER_BYTES: Final = 300
 
 
 class Stage:
+    held_bytes = 0  # as of its last step
+
     def run(self, chunks: Chunks) -> Chunks:
         raise NotImplementedError
 
@@ -93,8 +95,9 @@ class Group(Stage):
                     for reducer in groups[key]:
                         reducer.add(row)
                     if (work := work + 1 + len(self.reducers)) > _STEP_PARTS:
-                        work = 0
+                        work, self.held_bytes = 0, held.size
                         yield []
+            self.held_bytes = held.size
             yield []
         keys = list(groups)
         for start in range(0, len(keys), CHUNK_ROWS // 8):
@@ -124,6 +127,7 @@ class Sort(Stage):
         wanted = None if self.limit is None else self.limit.offset + self.limit.count
         for rows in chunks:
             held.add_rows(rows)
+            self.held_bytes = held.size
             total, count = total + len(rows), count + len(rows)
             runs[-1] += rows
             if len(runs[-1]) * len(self.order) >= _RUN_ROWS:

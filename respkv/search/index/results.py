@@ -5,17 +5,25 @@ from functools import partial
 from math import inf
 from typing import Any, Final
 
-from respkv.errors import CommandError
+from respkv.errors import CommandError, copy_of
 from respkv.json.budget import Budget
 from respkv.json.paths import Path, compile_paths
 from respkv.keyspace.types.document import parse_json, print_json
 from respkv.search.arguments import invalid
-from respkv.search.documents import Source, size_of
+from respkv.search.documents import Load, Source, Sources, size_of
 from respkv.search.index.documents import loaded
 from respkv.search.query.request import Request
+from respkv.search.room import Room
 from respkv.search.schema import Schema
 from respkv.steps import Steps
-from respkv.wire.reply import DoubleText, MapReply, PerProtocol, Reply, SteppedReply
+from respkv.wire.reply import (
+    DoubleText,
+    MapReply,
+    PerProtocol,
+    Reply,
+    SteppedReply,
+    stepped_if_large,
+)
 
 Fields = dict[bytes, bytes]
 
@@ -85,24 +93,27 @@ class Results:
         """Return the fields of a hash that the reply has; None for all."""
         return None if self._request.returned is None else tuple(self._selected.values())
 
-    def reply(self) -> Reply:
+    def reply(self, load: Load) -> Reply:
         if is_long(len(self._keys) * (1 + len(self._selected) // 8), self.sources):
-            return SteppedReply(self._in_steps(), [self.sources])
+            room = Room(load.keyspace if isinstance(load, Sources) else None)
+            return SteppedReply(self._in_steps(room), [self.sources])
         if not self._request.has_content:
             return self._finish(None)
         if not self._selected:
             return self._finish([self._whole(loaded(each)) for each in self.sources])
-        return self._finish([self._fields(at) for at in range(len(self._keys))])
+        contents = [self._fields(at) for at in range(len(self._keys))]
+        return stepped_if_large(self._finish(contents), self._size)
 
-    def _in_steps(self) -> Steps[Reply]:
+    def _in_steps(self, room: Room) -> Steps[Reply]:
         if not self._request.has_content:
             return self._finish(None)
         contents = []
         for at in range(len(self._keys)):
             try:
                 contents.append(self._fields(at))
+                room.check(self._size, self._size if len(contents) == len(self._keys) else 0)
             except CommandError as error:
-                return CommandError(error.text)
+                return copy_of(error)
             yield 0
         return self._finish(contents)
 
@@ -176,4 +187,4 @@ def _shape(
     names = [*columns, b"values"]
     results = [MapReply(names, [*row, ()]) for row in zip(*columns.values(), strict=True)]
     parts = [b"attributes", b"format", b"results", b"total_results", b"warning"]
-    return MapReply(parts, [[], b"STRING", results, total, []])  # streaming empties these lists
+    return MapReply(parts, [[], b"STRING", results, total, []])

@@ -107,7 +107,7 @@ class Search(Matches):
             else:
                 select_fields(self._load, results.needed_fields())
                 results.sources = self._sources(keys, _PAGE_ADVICE)
-        return results.reply()
+        return results.reply(self._load)
 
     def _page(self, start: int, stop: int) -> list[int]:
         ids, name = self._matches, self._request.sort_by

@@ -23,7 +23,8 @@ def _run(handler: Handler, keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 def _in_steps(steps: Steps[Reply]) -> Steps[Reply]:
-    return _as_arrays((yield from steps))
+    reply = _as_arrays((yield from steps))
+    return PerProtocol(lambda _: reply) if isinstance(reply, list) else reply  # is sent in parts
 
 
 def _as_arrays(reply: Reply) -> Reply:

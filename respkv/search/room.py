@@ -1,0 +1,26 @@
+"""Ends a search or an aggregation whose result does not fit into the memory limit."""
+
+from typing import Final
+
+from respkv.commands.memory.needs import LOGGED_COPIES
+from respkv.keyspace.keyspace import Keyspace
+
+CHECKED_BYTES: Final = 1 << 20
+ADVICE: Final = b"Ask for fewer documents or fields at a time"
+
+
+class Room:
+    """That of one call. Its steps may run later, so it notes now whether it may be refused."""
+
+    def __init__(self, keyspace: Keyspace | None = None) -> None:
+        self._check, self._copies, self._checked_bytes = None, 0, 0
+        if keyspace is not None and not (keyspace.context.applying or keyspace.context.must_finish):
+            self._check, context = keyspace.node.check_result, keyspace.context
+            self._copies = 1 if context.in_script else (LOGGED_COPIES - 1) * context.logs_replies
+
+    def check(self, held_bytes: int, reply_bytes: int = 0) -> None:
+        """Measure the process after each MiB. Lua or the log may need copies of a finished reply."""
+        more = self._copies * reply_bytes
+        if self._check and max(held_bytes - self._checked_bytes, more) >= CHECKED_BYTES:
+            self._checked_bytes = held_bytes
+            self._check(held_bytes, more, ADVICE)
