@@ -83,7 +83,9 @@ def file_text(path: str) -> bytes:
             with open(path, "rb") as file:
                 data = file.read()
     except OSError as error:
-        raise ConfigError(f"{path}: {error.strerror}") from None
+        raise ConfigError(
+            f"{path}: {error.strerror}; name a file that this user can read"
+        ) from None
     data = data.removeprefix(codecs.BOM_UTF8)
     for mark, encoding in _BYTE_ORDER_MARKS:
         if data.startswith(mark):

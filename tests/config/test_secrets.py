@@ -38,7 +38,7 @@ def test_file_without_exactly_one_secret_is_refused(
 
 
 def test_a_missing_file_and_a_second_password_are_refused(tmp_path: Path) -> None:
-    with pytest.raises(ConfigError, match=r"requirepass-file .*nosuch: No such file"):
+    with pytest.raises(ConfigError, match=r"requirepass-file .*nosuch: No such file.*; name a"):
         read_config(None, [["requirepass-file", str(tmp_path / "nosuch")]])
     with pytest.raises(ConfigError, match="remove one of them") as refused:
         read_config(None, [["requirepass-file", written(tmp_path, b"x")], ["requirepass", "0pen!"]])
