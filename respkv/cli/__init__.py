@@ -14,6 +14,10 @@ _TABLE = {
   respkv server --cluster-enabled yes --processes N
                                         run N cluster nodes as one service, to use N cores
 """),
+        "init": ("init.main:init", """
+  respkv init HOST HOST HOST [--dir DIR] [--cluster] [--backup URL] [--renew]
+                                        write the secrets and set-up files for production hosts
+"""),
         "http": ("http:http", """
   respkv http [--port 8080] [--bind ADDRESS] [--node HOST:PORT] [--password P]
 """),

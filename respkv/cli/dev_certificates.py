@@ -1,23 +1,20 @@
 """Generates the localhost-only certificates of `respkv dev-cluster --tls`."""
 
 import os
-import shutil
 import ssl
-import subprocess
 import time
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from respkv.admin.dev_state import DevError
+from respkv.cli.init.certificates import create_authority, issue
 from respkv.network.tls.certificates import parse_expiries
 
-VALIDITY_DAYS: Final = 825  # some clients reject certificates that are valid for longer
 MIN_REMAINING_SECONDS: Final = 86_400  # validity that a certificate must have left to be reused
 _NAMES: Final = "subjectAltName=DNS:localhost,IP:127.0.0.1,IP:::1"
 _CA_NAME: Final = "respkv dev-cluster"
-_FILES: Final = ("ca.crt", "ca.key", "ca.srl", "node.crt", "node.key", "node.csr", "names")
-_KEY: Final = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes")
+_FILES: Final = ("ca.crt", "ca.key", "node.crt", "node.key", "names")
 
 
 class DevCertificates:
@@ -78,21 +75,10 @@ class DevCertificates:
 
     def _generate(self) -> None:
         Path(self._path("names")).write_text(_NAMES, "ascii")
-        days = ("-days", str(VALIDITY_DAYS))
-        ca_files = ("-keyout", self._path("ca.key"), "-out", self.ca_file)
-        _openssl("req", "-x509", *_KEY, *days, "-subj", f"/CN={_CA_NAME}", *ca_files)
-        request = ("-keyout", self._path("node.key"), "-out", self._path("node.csr"))
-        _openssl("req", "-new", *_KEY, "-subj", "/CN=localhost", *request)
-        signing = ("-CA", self.ca_file, "-CAkey", self._path("ca.key"), "-CAcreateserial")
-        files = ("-in", self._path("node.csr"), "-out", self._path("node.crt"))
-        _openssl("x509", "-req", *files, *signing, *days, "-extfile", self._path("names"))
-
-
-def _openssl(*arguments: str) -> None:
-    program = shutil.which("openssl")
-    if program is None:
-        raise DevError("--tls requires the openssl program to generate certificates; install it")
-    result = subprocess.run([program, *arguments], capture_output=True, text=True, check=False)
-    if result.returncode:
-        reason = (result.stderr.strip() or "no error output").splitlines()[-1]
-        raise DevError(f"openssl {arguments[0]} failed to generate a certificate: {reason}")
+        directory = Path(self._directory)
+        (directory / "node.key").unlink(missing_ok=True)
+        try:
+            create_authority(directory, _CA_NAME)
+            issue(directory, "node", ["localhost", "127.0.0.1", "::1"])
+        except OSError as error:
+            raise DevError(f"--tls: {error}") from None

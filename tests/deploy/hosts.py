@@ -16,7 +16,6 @@ from tests.deploy.service import Service
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 ADDRESSES = ("10.0.0.1", "10.0.0.2", "10.0.0.3")
-SECRETS = f"{HOME}/respkv-secrets"
 _REQUESTS = "/run/systemctl"
 
 
@@ -32,35 +31,44 @@ class Host:
         self.machine = machine
         self.services: dict[str, Service] = {}
         self._wrapper = wrapper
-        machine.add_program("apt-get", "true")
+        machine.add_program(
+            "apt-get", "mkdir -p /etc/haproxy /var/lib/haproxy; : > /etc/haproxy/haproxy.cfg"
+        )
         machine.add_program("systemctl", f'echo "$@" >> {_REQUESTS}')
 
     def follow(self, script: str) -> None:
         """Run a block of the page, and then start or restart the units that it named."""
         self.machine.write(_REQUESTS, "")
-        self.machine.run(script)
+        self.machine.run(f"cd {HOME}\n{script}")
         for request in self.machine.path(_REQUESTS).read_text().splitlines():
             match request.split():
-                case ["restart", "haproxy"]:
+                case ["daemon-reload"] | ["enable", _]:
+                    pass
+                case ["reload-or-restart", "haproxy"]:
                     self._start_haproxy()
-                case ["enable", "--now", name]:
+                case ["reload-or-restart", name] if name in self.services:
+                    self.services[name].reload()
+                case ["restart" | "reload-or-restart", name]:
+                    if name in self.services:
+                        self.services[name].stop()
                     self.services[name] = Service(self.machine, name, self._wrapper)
                     self.services[name].start()
                     self.services[name].wait_for_start()
-                case ["restart", name]:
-                    self.services[name].stop()
-                    self.services[name].start()
-                    self.services[name].wait_for_start()
-                case ["reload", name]:
-                    self.services[name].reload()
                 case _:
                     raise AssertionError(f"unexpected: systemctl {request}")
+
+    def keep_backup_running(self) -> None:
+        """Do what the unit's Restart=always does."""
+        backup = self.services.get("respkv-backup")
+        if backup and backup.process.poll() is not None:
+            backup.start()
 
     def follow_until_it_works(self, script: str) -> None:
         """Repeat a check, as a reader does while a service starts."""
         failures: list[AssertionError] = []
 
         def works() -> bool:
+            self.keep_backup_running()
             try:
                 self.follow(script)
             except AssertionError as failure:
@@ -85,30 +93,31 @@ class Deployment:
         haproxy = shutil.which("haproxy")
         mounts = {str(Path(haproxy).parent): Path(haproxy).parent} if haproxy else {}
         self.own = Host(Machine(directory / "own", mounts=mounts))
-        for folder in ("/etc/haproxy", "/var/lib/haproxy"):  # created by Debian's package
-            self.own.machine.path(folder).mkdir()
-        self.own.follow(*step("2. Create the secrets"))
-        self._secrets = self.own.machine.path(SECRETS)
+        self.own.follow(step("2. Generate the files")[0])
+        self._generated = self.own.machine.path(f"{HOME}/respkv-deploy")
+        self._secrets = self._generated / "secrets"
+        self._copy("applications", self.own)
         self._password = (self._secrets / "password").read_text().strip()
         self.nodes = [
             Host(Machine(directory / address, address), wrapper if address == ADDRESSES[0] else ())
             for address in ADDRESSES
         ]
-        start, check = step("3. Start the nodes")
         for node in self.nodes:
-            shutil.copytree(self._secrets, node.machine.path(SECRETS))
-            node.follow(start)
-        self.nodes[0].follow_until_it_works(check)
+            self.set_up(node)
+        self.nodes[0].follow_until_it_works(step("3. Start the nodes")[1])
 
-    def renew_certificate(self, node: Host) -> None:
-        """Give one node a new certificate, and wait until it presents that."""
-        (create,) = step("2. Create the secrets")
-        self.own.follow(f"cd {SECRETS} && {create.splitlines()[-1]}")
-        for name in ("node.crt", "node.key"):
-            shutil.copy(self._secrets / name, node.machine.path(HOME))
-        node.follow(*step("Renew the certificate"))
-        renewed = (self._secrets / "node.crt").read_text()
-        wait_until(lambda: ssl.get_server_certificate((node.machine.address, 6379)) == renewed)
+    def _copy(self, folder: str, host: Host) -> None:
+        shutil.copytree(
+            self._generated / folder, host.machine.path(HOME) / folder, dirs_exist_ok=True
+        )
+
+    def set_up(self, node: Host) -> None:
+        """Run the script of a node's folder, and wait until it presents that folder's certificate."""
+        address = node.machine.address
+        self._copy(address, node)
+        node.follow(step("3. Start the nodes")[0].replace(ADDRESSES[0], address))
+        certificate = (self._generated / address / "node.crt").read_text()
+        wait_until(lambda: ssl.get_server_certificate((address, 6379)) == certificate)
 
     def application(self) -> redis.Redis:
         """Return a plain client of HAProxy's address, without timeouts or retries."""

@@ -11,8 +11,8 @@ import httpx
 import redis
 import yaml
 
-from tests.deploy.hosts import Deployment, Host, step
-from tests.deploy.pages import DEPLOY
+from tests.deploy.hosts import ADDRESSES, Deployment, Host, step
+from tests.deploy.machines import HOME, Machine
 from tests.deploy.writer import ERRORS, Writer, assert_stored
 from tests.harness.wait import TimedOut, wait_until
 
@@ -133,7 +133,7 @@ def _fail_leader(deployment: Deployment, fault: Fault) -> list[str]:
 
 def _scrape(host: Host) -> list[str]:
     """Return the metrics of each target, requested as prometheus.yml says."""
-    config = yaml.safe_load((DEPLOY / "hosts/prometheus.yml").read_text())
+    config = yaml.safe_load(host.machine.path(f"{HOME}/applications/prometheus.yml").read_text())
     assert all(host.machine.path(file).exists() for file in config["rule_files"])
     (job,) = config["scrape_configs"]
     token = host.machine.path(job["authorization"]["credentials_file"]).read_text().strip()
@@ -150,26 +150,39 @@ def _scrape(host: Host) -> list[str]:
 def run(directory: Path) -> None:
     deployment = Deployment(directory)
     first = deployment.nodes[0]
-    start_backup, verify_backup = step("5. Back up")
+    (verify_backup,) = step("5. Back up")
     deployment.own.follow(*step("4. Give applications one address"))
-    first.follow(start_backup)
+    first.follow_until_it_works(verify_backup)
     deployment.own.follow(*step("6. Monitor"))
     keys = []
     for fault in (killed, frozen, cut_off, cut_off_from_its_peers):
         while not (written := _fail_leader(deployment, fault)):
             pass
         keys += written
-        if first.services["respkv-backup"].process.poll() is not None:  # Restart=always
-            first.services["respkv-backup"].start()
+        first.keep_backup_running()
     _leader(deployment)
     pages = _scrape(deployment.own)
     assert all("\nredis_up 1" in page for page in pages)
     assert any("\nrespkv_backup_follow_age_seconds " in page for page in pages)
     first.services["respkv-backup"].stop()
     first.follow(verify_backup)
-    deployment.renew_certificate(first)
-    for block in step("Maintenance"):
-        first.follow(block)
-    with deployment.client_of(first) as client:
+    config = first.machine.path("/etc/respkv/respkv.conf")
+    config.write_text(edited := config.read_text() + "maxclients 500\n")
+    deployment.own.follow(*step("Renew the certificate"))
+    wait = step("3. Start the nodes")[1]
+    with deployment.application() as client, Writer(client) as writer:
+        for node in deployment.nodes:
+            deployment.set_up(node)
+            node.follow(*step("Maintenance"))
+            node.follow(wait)
+            url = f"https://{node.machine.address}:8080/health/ready"
+            assert httpx.get(url, verify=False, trust_env=False, timeout=30).is_success
+    keys += writer.keys
+    assert config.read_text() == edited
+    deployment.own.follow(f"respkv init {' '.join(ADDRESSES)} 10.0.0.4")
+    deployment.set_up(added := Host(Machine(directory / "10.0.0.4", "10.0.0.4")))
+    first.follow_until_it_works(f"{wait}respkv cluster add 10.0.0.4:6379")
+    added.follow(wait)
+    with deployment.client_of(added) as client:
         assert_stored(client, keys)
     print(f"all {len(keys)} acknowledged writes are stored", flush=True)

@@ -1,11 +1,13 @@
 """The deployment on three hosts, as docs/deploy/README.md describes it."""
 
+import re
 import shutil
 import subprocess
 import sys
 
 import pytest
 
+from respkv.cli.init.main import TEMPLATES
 from tests.deploy.__main__ import TIMED_OUT
 from tests.deploy.machines import ISOLATED
 from tests.deploy.pages import DEPLOY
@@ -26,7 +28,17 @@ def test_a_client_of_haproxy_writes_again_within_3_s_after_the_leader_fails() ->
     assert done.returncode == 0
 
 
+def test_the_recipe_has_at_most_12_command_lines() -> None:
+    blocks = re.findall(r"```sh\n(.*?)```", (DEPLOY / "README.md").read_text(), re.DOTALL)
+    assert "".join(blocks).count("\n") <= 12
+
+
+def test_init_writes_the_alerts_of_the_manual() -> None:
+    alerts = ROOT / "docs/monitoring/alerts.yml"
+    assert (TEMPLATES / alerts.name).read_text() == alerts.read_text(), f"cp {alerts} {TEMPLATES}"
+
+
 def test_both_units_have_the_same_sandbox() -> None:
-    units = sorted(DEPLOY.glob("hosts/*.service"))
+    units = sorted(TEMPLATES.glob("*.service"))
     first, second = [unit.read_text().split("\nUMask=")[1] for unit in units]
     assert first == second

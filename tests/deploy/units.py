@@ -47,8 +47,7 @@ def _check_trace(trace: str, service: Service) -> None:
 def run(directory: Path) -> None:
     deployment = Deployment(directory, _TRACE)
     host = deployment.nodes[0]
-    start_backup, verify_backup = step("5. Back up")
-    host.follow(start_backup)
+    (verify_backup,) = step("5. Back up")
     with deployment.client_of(host) as client:
         assert client.eval("return redis.call('SET', KEYS[1], cjson.encode({1}))", 1, "a")
         client.config_set("snapshot-log-bytes", "1mb")  # starts a snapshot at a low priority

@@ -8,7 +8,7 @@ from tests.harness.certificates import Authority
 from tests.harness.ports import listening_port
 from tests.harness.process import Process
 
-EXAMPLE = Path(__file__).parents[2] / "docs" / "deploy" / "hosts" / "nginx.conf"
+EXAMPLE = Path(__file__).parents[2] / "docs" / "deploy" / "nginx.conf"
 TEMPORARY = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
 
 

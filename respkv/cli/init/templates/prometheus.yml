@@ -11,5 +11,5 @@ scrape_configs:
     authorization:
       credentials_file: /etc/prometheus/respkv/password
     static_configs:
-      - targets: ["10.0.0.1:8080", "10.0.0.2:8080", "10.0.0.3:8080"]
+      - targets: @TARGETS@
         labels: {deployment: production} # give each deployment its own entry and name

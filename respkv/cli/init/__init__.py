@@ -1,0 +1,1 @@
+"""`respkv init`: the files of a production deployment."""

@@ -1,0 +1,107 @@
+# Prometheus alerts: list this file in rule_files. The scrape job's name must contain "respkv".
+# Aggregations drop only the labels of a node, so any other label keeps two deployments apart.
+groups:
+  - name: respkv
+    rules:
+      - alert: RespkvNodeDown
+        expr: redis_up{job=~".*respkv.*"} == 0 or up{job=~".*respkv.*"} == 0 # with --http-port, the HTTP process exits with its node
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is down"
+          description: "Restart the node. Other replicas serve its keys only while they have a quorum."
+      - alert: RespkvPartitionWithoutLeader
+        expr: max without (instance, pod, node, host, zone) (respkv_partitions_without_leader) > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} partitions have no leader"
+          description: "Their keys cannot be read or written. Start the nodes that are down; if their data is lost, run respkv cluster check."
+      - alert: RespkvAlarm
+        expr: respkv_alarms > 0
+        for: 30s
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value }} alarms"
+          description: "Run respkv cluster check, or see alarm_* in the node's INFO."
+      - alert: RespkvLogNotWritable
+        expr: redis_aof_last_write_status{job=~".*respkv.*"} == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is refusing writes"
+          description: "The WAL cannot be written. The disk may be full: see the server's log."
+      - alert: RespkvFollowerSilent
+        expr: max without (instance, pod, node, host, zone) (respkv_raft_lag_seconds) > 30
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Follower {{ $labels.peer }} has not responded to a leader for {{ $value }} s"
+          description: "New writes are under-replicated. Check the follower's disk and network."
+      - alert: RespkvNodeCannotVote
+        expr: respkv_ability{ability="vote"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "No quorum can count on {{ $labels.instance }}"
+          description: "Stop no other node. Run respkv cluster check, which names the node's condition."
+      - alert: RespkvUnderReplicated
+        expr: min without (instance, pod, node, host, zone) (respkv_under_replicated_partitions) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} partitions lack a live replica"
+          description: "Stop no node. Run respkv cluster check, which shows what holds the repair back."
+      - alert: RespkvManyElections
+        expr: sum without (instance, pod, node, host, zone) (increase(respkv_raft_elections_total[10m])) / sum without (instance, pod, node, host, zone) (respkv_partitions_led) > 5
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} elections per partition in 10 minutes"
+          description: "Heartbeats are late or lost. Check for process pauses and network problems."
+      - alert: RespkvSlowSyncs
+        expr: rate(respkv_sync_seconds_total[5m]) / rate(respkv_syncs_total[5m]) > 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "An fsync takes {{ $value }} s on {{ $labels.instance }}"
+          description: "Writes wait for fsync. The disk is slow or overloaded."
+      - alert: RespkvMemoryNearLimit
+        expr: redis_memory_used_bytes{job=~".*respkv.*"} / (redis_memory_max_bytes{job=~".*respkv.*"} > 0) > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of maxmemory"
+          description: "At the limit the node evicts keys or refuses writes, depending on maxmemory-policy."
+      - alert: RespkvCertificateExpires
+        expr: respkv_tls_server_certificate_seconds < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: "Clients reject an expired certificate. Replace the file, and send the server SIGHUP."
+      # A node that was down has missed the reports of the backup tools, so the lowest age is the true one.
+      - alert: RespkvBackupFollowBehind
+        expr: min without (instance, pod, node, host, zone) (respkv_backup_follow_age_seconds) > 60
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "respkv backup follow is {{ $value | humanizeDuration }} behind"
+          description: "Start it again, or check its output. If it was stopped permanently, run respkv backup release."
+      - alert: RespkvBackupOld
+        expr: min without (instance, pod, node, host, zone) (respkv_backup_age_seconds) > 86400
+        for: 1h # a daily backup needs time to finish
+        labels: {severity: warning}
+        annotations:
+          summary: "The newest backup is {{ $value | humanizeDuration }} old"
+          description: "Later writes cannot be restored. Check the job that runs respkv backup create or follow."
+      - alert: RespkvBackupGap
+        expr: min without (instance, pod, node, host, zone) (respkv_backup_gap_age_seconds) < 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "respkv backup follow found a gap {{ $value | humanizeDuration }} ago"
+          description: "The times in the gap cannot be restored: see respkv backup list. If this recurs, raise backup-keep-bytes."
+      - alert: RespkvInternalError
+        expr: increase(respkv_internal_errors_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A command hit an internal error on {{ $labels.instance }}"
+          description: "The server's log has the traceback: please report it."
