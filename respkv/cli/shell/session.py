@@ -162,9 +162,10 @@ class Session:
             return False
         self._socket.setblocking(False)
         try:
-            return bool(
-                self._stream.peek(1) or socket.socket.recv(self._socket, 1, socket.MSG_PEEK)
-            )
+            if self._stream.peek(1):
+                return True
+            # Without TLS, `peek` also returns nothing on an idle connection, instead of raising.
+            return not self._target.tls and bool(self._socket.recv(1, socket.MSG_PEEK))
         except OSError as error:
             return isinstance(error, BlockingIOError | ssl.SSLWantReadError)
         finally:
