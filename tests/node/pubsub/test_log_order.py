@@ -4,6 +4,7 @@ import random
 
 import pytest
 
+from respkv.keyspace.slots import slot_of
 from tests.harness.client import Command
 from tests.node.frontend.placements import placed
 from tests.node.pubsub.listener import Listener
@@ -27,7 +28,7 @@ def saying(way: str, verb: str, room: bytes, text: str) -> list[Command]:
 @pytest.mark.parametrize("ways", [*[[way] for way in WAYS], WAYS], ids=[*WAYS, "mixed"])
 def test_the_messages_of_a_key_arrive_in_log_order(ways: list[str], verb: str) -> None:
     """Reads delay a client in one partition only, so clients also come to wait for each other."""
-    rng = random.Random(1)
+    rng = random.Random(f"{ways} {verb}")
     with placed("cluster") as place:
         node, rooms = place.node, place.cluster.keys_led_by(place.node, 4)
         assert node.call("FUNCTION", "LOAD", LIBRARY) == b"chat"
@@ -75,3 +76,23 @@ def test_clients_that_share_keys_keep_the_order_of_their_own_messages() -> None:
         place.cluster.advance(0.2)
         for letter in b"abcd":
             assert [int(each[1:]) for each in listener.poll() if each[0] == letter] == [*range(12)]
+
+
+def test_clients_whose_reads_are_overtaken_do_not_wait_for_each_other() -> None:
+    """A key expires during each read's round, so the read moves behind the other client's write."""
+    with placed("cluster") as place:
+        node = place.node
+        first, *_, last = sorted(place.cluster.keys_led_by(node, 8), key=slot_of)
+        listener = Listener(node, "PSUBSCRIBE *")
+        clients = {node.raw_client(): (first, last), node.raw_client(): (last, first)}
+        for peer in place.cluster.nodes:
+            place.cluster.delay(node, peer, 0.04)
+        node.pipeline(*[["SET", b"{%b}" % room, "1", "PX", "70"] for room in (first, last)])
+        for client, (room, _) in clients.items():
+            client.send_all("MULTI", ["GET", b"{%b}" % room], ["PUBLISH", room, "read"], "EXEC")
+        place.cluster.advance(0.002)
+        for client, (_, room) in clients.items():
+            client.send_all(*saying("transaction", "PUBLISH", room, "written"))
+        assert [client.replies(8)[3::4] for client in clients] == [[[None, 1], [1, 1]]] * 2
+        place.cluster.advance(0.1)
+        assert sorted(listener.poll()) == [b"read"] * 2 + [b"written"] * 2
