@@ -83,9 +83,16 @@ MODULES = {
     "node/": ("node", "script_control"),
     "node/routing/": ("fan_out", "reply_order", "router"),
     "node/stats/": ("counters",),
-    "node/waiting/": ("inbox", "query_buffer", "reasons"),
+    "node/waiting/": ("inbox", "query_buffer", "reasons", "timer"),
     "pubsub/": ("peer_streams",),
-    "runtime/": (*("asyncio_runtime", "fsync", "fsync_process", "no_peers", "node_runtime"),),
+    "runtime/": (
+        "asyncio_runtime",
+        "fsync",
+        "fsync_process",
+        "history",
+        "no_peers",
+        "node_runtime",
+    ),
     "server/commands/": ("connection",),
     "replica/": (
         *("batch", "client", "cluster_time", "log_writer", "outages", "peer_clocks", "room"),

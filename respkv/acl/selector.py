@@ -39,6 +39,15 @@ _OPEN_ENDED: Final = re.compile(rb"(?:[^\\[]|\\.)*\*", re.DOTALL)
 _ONE_CHANNEL: Final = frozenset((b"PUBLISH", b"SPUBLISH"))
 _MANY_CHANNELS: Final = frozenset((b"SUBSCRIBE", b"SSUBSCRIBE"))
 CHANNEL_COMMANDS: Final = _ONE_CHANNEL | _MANY_CHANNELS | {b"PSUBSCRIBE"}
+# These follow the permission of another command. Release 0.6.0 would take all permissions from a
+# user whose stored rules name one of them, so no rule does.
+_CHECKED_AS: Final = {
+    b"HOTKEYS": b"SLOWLOG",
+    b"HOTKEYS|GET": b"SLOWLOG|GET",
+    b"HOTKEYS|HELP": b"SLOWLOG|HELP",
+    **dict.fromkeys((b"HOTKEYS|START", b"HOTKEYS|STOP", b"HOTKEYS|RESET"), b"SLOWLOG|RESET"),
+    b"RESPKV.TOP": b"INFO",
+}
 
 
 class BadRule(Exception):
@@ -51,8 +60,12 @@ class BadRule(Exception):
 
 @cache
 def all_names() -> frozenset[bytes]:
-    """Return the names of all commands and subcommands that clients can see."""
-    return frozenset([name for command in commands() for name in _with_subcommands(command)])
+    """Return the names of all commands and subcommands that rules can name."""
+    return frozenset([name for command in _named_commands() for name in _with_subcommands(command)])
+
+
+def _named_commands() -> list[Command]:
+    return [command for command in commands() if command.name not in _CHECKED_AS]
 
 
 def _with_subcommands(command: Command) -> list[bytes]:
@@ -69,7 +82,7 @@ class Category:
         self.name = name.encode()
         self.members: set[bytes] = set()
         self.affected: set[bytes] = set()
-        for command in commands():
+        for command in _named_commands():
             if name in command.categories:
                 self.members.add(command.name)
                 self.affected.update(_with_subcommands(command))
@@ -211,7 +224,9 @@ class Selector:
     def denial(self, command: Command, argv: Argv) -> Denial | None:
         """Return why this selector denies the call, or None if it allows it."""
         name = command.name
-        if command.flags & INTERNAL:  # sent by the admin tools; no rule can name these
+        if name in _CHECKED_AS:
+            name = _CHECKED_AS[name]
+        elif command.flags & INTERNAL:  # sent by the admin tools; no rule can name these
             if name in (b"RESPKV.NOTE", b"RESPKV.PIPELINE"):  # they access no data themselves
                 return None
             if name.startswith(
@@ -308,7 +323,7 @@ class Selector:
             granted = granted - chosen.affected if sign == b"-" else granted | chosen.affected
             words.append(sign + b"@" + chosen.name)
         granted -= granted_only_by_name(self.commands) & self.commands
-        for command in commands():
+        for command in _named_commands():
             for each in (command, *command.subcommands.values()):
                 is_allowed = each.name in self.commands
                 if is_allowed != (each.name in granted):
@@ -336,7 +351,7 @@ def needed_access(access: str) -> int:
 
 def _command(name: bytes) -> Command:
     command = find(name)
-    if command is None:
+    if command is None or command.name in _CHECKED_AS:
         raise BadRule(UNKNOWN)
     return command
 

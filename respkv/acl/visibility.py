@@ -18,6 +18,18 @@ def shown_to(user: User | None, argv: Argv, is_whole: bool = True) -> Argv:
     return [argv[0], REDACTED]
 
 
+def may_read(user: User | None, key: bytes) -> bool:
+    """Return whether the user's key patterns allow reading a key."""
+    return user is None or any(
+        [each.all_keys or each.allows_key(key, "access") for each in (user.root, *user.selectors)]
+    )
+
+
+def may_call(user: User | None, *argv: bytes) -> bool:
+    """Return whether the user may make this call."""
+    return user is None or user.denial(resolve(list(argv)), list(argv)) is None
+
+
 def _may_see(user: User, argv: Argv, is_whole: bool) -> bool:
     if argv[0].upper() in (b"PUBLISH", b"SPUBLISH"):
         return user.may_subscribe(argv[1], is_pattern=False)
@@ -30,10 +42,7 @@ def _may_see(user: User, argv: Argv, is_whole: bool) -> bool:
         return False
     if command.flags & AS_USER or not is_whole:  # the keys cannot be determined
         return False
-    return all(
-        any([selector.allows_key(argv[at], "access") for selector in selectors])
-        for at, _ in used_keys(command, argv)
-    )
+    return all(may_read(user, argv[at]) for at, _ in used_keys(command, argv))
 
 
 def stats_shown_to(user: User | None, stats: Reply) -> Reply:

@@ -117,6 +117,9 @@ _TABLE = {
 """),
     },
     "Inspect and repair": {
+        "top": ("top:top", """
+  respkv top [--once | --json]          show what is slow, busy, large or running out, on all nodes
+"""),
         "wal": ("wal:wal", """
   respkv wal dump FILE|DIR              print the write-ahead log (WAL) as text
   respkv wal salvage DIR [--accept-loss]
@@ -136,7 +139,7 @@ _TABLE = {
     },
 }  # fmt: skip
 _FOOTER = """\
-The probes, respkv cli, cluster, backup, restore, import, export, feed and skip-entry connect with:
+The probes, cli, top, cluster, backup, restore, import, export, feed and skip-entry connect with:
   [--host H] [--port P] [--user U] [--password P] [--tls --cacert FILE [--cert FILE --key FILE]]
 
 Run respkv COMMAND --help for details; respkv server --help lists the directives.

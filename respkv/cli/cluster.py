@@ -73,6 +73,12 @@ def fetch_status(client: RespClient) -> dict[str, Any]:
         "slots": SLOTS,
         "slots_led": min(led, int(fields["cluster_slots_ok"])),
         "term": int(fields["cluster_current_epoch"]),
+        "leaders": {
+            f"{node['host']}:{node['port']}": node["slots"]
+            for node in nodes
+            if node["up"] and node["slots"] and int(fields["cluster_slots_ok"])
+            if node["term"] or not int(fields["cluster_slots_fail"])  # see `fetch_leaders`
+        },
         "down": [f"{node['host']}:{node['port']}" for node in nodes if not node["up"]],
         "partitions": parse_partitions(client.call_text("INFO", "partitions")),
     }
@@ -163,6 +169,8 @@ def _format_status(status: dict[str, Any], unknown_releases: set[str]) -> str:
         f"slots  {status['slots_led']} of {status['slots']} with a live leader",
         f"term   {status['term']}",
     ]
+    for address, slots in status["leaders"].items():
+        lines.append(f"leader {address}" + (f" of {slots} slots" if slots < SLOTS else ""))
     lines += [f"down   {address}" for address in status["down"]]
     health = f"health {status['health']}"
     if status["failures_tolerated"] is not None and status["health"] != "down":

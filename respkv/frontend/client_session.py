@@ -128,6 +128,7 @@ class ClientSession(Session):
             self.node.call_soon(self.close_now)
         elif self.blocked is not wait:  # otherwise it blocks again, and its timer continues
             self.blocked = wait
+            self.inbox.timer.stop()  # the client has asked for this wait
             if wait.timeout_ms:
                 self.details.blocked_timer = self.node.call_later(
                     wait.timer_ms / 1000, wait.time_out
@@ -221,6 +222,9 @@ class ClientSession(Session):
 
     def output_bytes(self) -> int:
         return self.output.size(self)
+
+    def sent_bytes(self) -> int:
+        return self.output.sent_bytes
 
     def request_bytes(self) -> int:
         size, submitted = self.inbox.parsed_bytes(), self.details.submitted_bytes

@@ -29,6 +29,7 @@ from respkv.node.waiting.inbox import CLOSED, IDLE
 from respkv.node.waiting.query_buffer import CHUNK_BYTES
 from respkv.replica.client import UNDATED
 from respkv.replica.outages import STALL_MS
+from respkv.wire.run import Run
 
 UNANSWERED_BYTES_MAX: Final = 4 << 20  # of requests, after which the next ones await their replies
 COMMAND_BYTES_MAX: Final = 1 << 30  # unless client-query-buffer-limit is higher
@@ -79,6 +80,7 @@ class Connection:
             return
         node.stats.input_bytes += len(data)
         node.stats.socket_reads += 1
+        session.details.input_bytes += len(data)
         session.details.last_input = node.turn_time
         arrived_ms = UNDATED if node.cluster is None else self._date_input(len(data))
         if inbox.state == IDLE and (len(data) <= CHUNK_BYTES or inbox.parser.in_long_argument):
@@ -171,6 +173,7 @@ class Connection:
         inbox.begin_dispatch()
         self._dispatcher.begin_input()
         parsed_bytes = self._parse(data, arrived_ms) if len(data) else 0
+        runs = inbox.runs
         self._dispatch()
         while inbox.parser.held and inbox.wait is None and inbox.state != CLOSED:
             parsed_bytes += self._parse(b"", arrived_ms)  # the last command may have been AUTH
@@ -184,12 +187,25 @@ class Connection:
         runtime.current_client = None
         if inbox.parser.error is not None or inbox.is_ending:
             self._close_if_done()
+        is_in_flight = not node.router.is_idle(session)
+        if is_in_flight or inbox.wait is not None or session.output.streamed.is_pending:
+            self._start_timer(runs)
         if not session.replies:
             return
-        if inbox.wait is None and not node.router.is_idle(session):
+        if inbox.wait is None and is_in_flight:
             runtime.input_partly_answered(session)
         else:
             runtime.input_answered(session)
+
+    def _start_timer(self, runs: list[Run]) -> None:
+        session, timer, runtime = self.session, self._inbox.timer, self._node.runtime
+        if not runs or session.blocked is not None or session.output.muted:
+            return
+        if not timer.is_running:
+            now_ms = runtime.fast_monotonic_ms()
+            timer.start(now_ms, runtime.clients_work_ms, session.input_serial, runs)
+        elif timer.input_serial != session.input_serial:
+            timer.later_runs = timer.later_runs or runs
 
     def _parse(self, data: bytes, arrived_ms: int) -> int:
         """Parse the next input, and return the size of the requests that it completes."""
@@ -199,6 +215,10 @@ class Connection:
         is_idle = node.router.is_idle(session)
         if is_idle:
             session.details.submitted_bytes = self._unanswered_bytes = 0
+            if self._inbox.timer.is_running and not (
+                session.replies or session.output.streamed.is_pending
+            ):
+                self._inbox.timer.stop()  # the last reply was muted
         parser.bulk_bytes_max = node.bulk_bytes_max
         size = parser.buffered_bytes + len(data)
         session.arrived_ms = self._inbox.parse(data, arrived_ms)
@@ -228,6 +248,9 @@ class Connection:
             return
         if error is not None:
             self._node.router.answer(session, error)
+            if inbox.parser.is_over_limit:
+                limit = self._node.bulk_bytes_max
+                self._node.log_limit(session.label, f"proto-max-bulk-len ({limit} bytes)")
         elif inbox.state != IDLE:
             return
         elif session.socket.state == OPEN and session.has_more_input():
@@ -259,6 +282,7 @@ class Connection:
         counted = size - inbox.parser.parsed_bytes + session.multi.queued_bytes
         if counted > limit or size > max(limit, COMMAND_BYTES_MAX):
             node.stats.input_limit_closes += 1
+            node.log_limit(session.label, f"client-query-buffer-limit ({limit} bytes)")
             session.abort()
         else:
             node.client_memory.update(session)

@@ -181,6 +181,7 @@ class Dispatcher:
     def _count(self, command: Command, calls: int) -> None:
         self._session.last_command = command.display_name
         self._node.command_stats.call(command.stats_number, calls)
+        self._session.details.commands += calls
 
     def _submit_ordinary(self, command: Command, argvs: list[Argv], raw: bytes) -> bool:
         """Submit or queue a run of an ordinary command. Return False if each call needs `_run`."""
@@ -449,6 +450,7 @@ class Dispatcher:
 
     def _put_back(self, command: Command, argv: Argv) -> None:
         self._node.command_stats.retract(command.display_name)
+        self._session.details.commands -= 1
         self._session.inbox.put_back([argv])
 
     def _change_tracking(self, command: Command, argv: Argv) -> None:

@@ -44,6 +44,7 @@ COUNTED_BYTES_MIN: Final = (
 )  # less input or output does not count as memory while it is in flight
 # A reply in more pieces is joined at once: the final join needs 80 bytes of memory for each piece.
 PIECES_MAX: Final = 64
+_BEFORE_LOGIN: Final = "the output buffer limit of a client that has not logged in"
 
 FLOWING: Final = 0
 SLOW: Final = 1
@@ -95,7 +96,7 @@ class Output:
         session.replies.clear()
         self._withheld.clear()
         self._withheld_bytes = 0
-        self.streamed.discard()
+        self.streamed.discard(session)
         self.resume(session)
         session.inbox.end_wait(reasons.STREAMING)
 
@@ -190,12 +191,32 @@ class Output:
         if self.streamed.is_pending:
             self._begin_long(session)
             return
+        if session.inbox.timer.is_running:
+            self._check_timer(session)
         if not session.replies:
             return
         replies: list[Any] = session.replies
         data = concatenate(replies)
         session.replies.clear()
         self._write(session, data)
+
+    def _check_timer(self, session: Session) -> None:
+        """Stop the timer at the last reply. If input keeps coming, it runs from reply to reply."""
+        node, inbox, timer = self._node, session.inbox, session.inbox.timer
+        wait = inbox.wait
+        is_waiting = wait is not None and (wait.is_pending or len(inbox.runs) > 0)
+        is_done = not is_waiting and node.router.is_idle(session)
+        if not is_done and (timer.input_serial == session.input_serial or not session.replies):
+            return
+        now_ms, runs = node.runtime.fast_monotonic_ms(), timer.later_runs or timer.runs
+        duration_ms = now_ms - timer.began_ms
+        if duration_ms >= node.runtime.slow_request_ms and node.stats.samples_request(
+            now_ms, duration_ms
+        ):
+            node.slow_calls.record_timed(session)
+        timer.stop()
+        if not is_done:
+            timer.start(now_ms, node.runtime.clients_work_ms, session.input_serial, runs)
 
     def _write(self, session: Session, data: bytes) -> None:
         if session.awaited_message or session.awaited_report or self._holds:
@@ -276,7 +297,7 @@ class Output:
             return True
         if long.looks_up and not long.is_computed and streamed.reads_old_keyspace():
             long.end_with(TryAgain())
-        data, has_more = streamed.next_slice(long)
+        data, has_more = streamed.next_slice(session, long)
         self._streamed_bytes += len(data)
         if data:
             self._write(session, data)
@@ -393,6 +414,8 @@ class Output:
             self._node.stats.samples.output_buffer.note(size)
         if 0 < limit.hard < size or (self.reads_slowly and self._must_log_in(session)):
             self._node.stats.output_limit_closes += 1
+            name = "the hard client-output-buffer-limit" if 0 < limit.hard < size else _BEFORE_LOGIN
+            self._node.log_limit(session.label, name)
             session.abort()
         elif not limit.soft or size <= limit.soft:
             self._over_soft_since = 0.0
@@ -401,6 +424,7 @@ class Output:
             self._reader = min(self._reader, SLOW)
         elif time.monotonic() - self._over_soft_since > limit.seconds:
             self._node.stats.output_limit_closes += 1
+            self._node.log_limit(session.label, "the soft client-output-buffer-limit")
             session.abort()
         if size:
             self._node.client_memory.update(session)

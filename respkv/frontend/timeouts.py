@@ -1,5 +1,7 @@
 """Client timeouts: closes idle clients and slow readers."""
 
+import logging
+
 from respkv.frontend.client_session import sessions_of
 from respkv.node.clients.session import Session
 from respkv.node.node import Node
@@ -19,6 +21,7 @@ def close_due(node: Node) -> None:
             < idle_seconds
             < node.turn_time - max(client.details.last_input, client.details.last_waited)
         ):
+            node.log_limit(client.label, f"the idle timeout ({idle_seconds} s)", logging.INFO)
             if client.output_bytes():  # a close would wait for the client to read them
                 client.abort()
             else:

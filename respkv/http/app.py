@@ -90,10 +90,13 @@ def create_app(
         app.state.upstash_scripts = UpstashScripts()
         app.state.collector = Collector(monitor, is_dev=bool(dev_control))
         app.state.collector.start()
+        app.state.views = {}  # see `routes.diagnose`
         app.state.dev_control = dev_control
         app.state.dev_writer = DevWriter(Nodes(topology, Login(DEFAULT_USER, credentials.login)))
         yield
         await app.state.dev_writer.close()
+        for view in app.state.views.values():
+            view.close()
         await app.state.collector.close()
         app.state.users.close()
         monitor.close()

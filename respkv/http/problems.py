@@ -1,17 +1,21 @@
 """HTTP errors as problem details (RFC 9457)."""
 
+from __future__ import annotations
+
 import json
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from redis.exceptions import ResponseError
-from starlette.responses import Response
-from starlette.types import Receive, Scope, Send
 
 from respkv.remote.refusals import (
     is_brief,
     is_node_state,
     is_outcome_unknown,
 )
+
+if TYPE_CHECKING:  # `respkv top` uses the backend without the extra `http`
+    from starlette.responses import Response
+    from starlette.types import Receive, Scope, Send
 
 TITLES: Final = {
     400: "Bad request",
@@ -50,6 +54,8 @@ class Problem(Exception):
 
     def response(self) -> Response:
         """Return the `application/problem+json` response."""
+        from starlette.responses import Response
+
         body = {
             "type": "about:blank",
             "title": TITLES.get(self.status, "Error"),
@@ -89,6 +95,8 @@ def response_to(problem: Problem, scope: Scope) -> Response:
             BEARER_CHALLENGE if is_script else 'Basic realm="respkv", charset="UTF-8"'
         )
     if problem.status == 503 and _is_feed_subscriber(scope):
+        from starlette.responses import Response
+
         # An EventSource gives up after any status but 200, and reconnects if the stream ends.
         body = f": {json.dumps(problem.detail)}\nretry: 1000\n\n"
         return Response(body, headers={"Cache-Control": "no-store"}, media_type="text/event-stream")

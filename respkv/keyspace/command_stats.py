@@ -14,6 +14,8 @@ SECOND: Final = 1_000_000_000  # longer durations share the last bucket
 SLOW_NEVER: Final = 1e9
 SPELLINGS_MAX: Final = 1_024  # of command names, cached for handlers that are wrapped
 
+# Gets a call, its duration, its client, and whether it has kept this node's other clients waiting.
+SlowCallHook = Callable[[list[bytes], float, object, bool], None]
 
 _numbers: Final[dict[str, int]] = {}
 
@@ -73,9 +75,11 @@ class CommandStats:
         self.counts_durations = False
         self.total_calls: i64 = 0
         self._slow_seconds = SLOW_NEVER
-        self._on_slow_call: Callable[[Any, list[bytes], float, object], None] = lambda *_: None
+        self._on_slow_call: SlowCallHook = lambda *_: None
         # Receives calls, their replies and their client; None unless large replies are logged.
         self.on_replies: Callable[[list[list[bytes]], list[Any], object], None] | None = None
+        # Likewise with their duration, also for the commands of transactions; None unless sampling.
+        self.on_calls: Callable[[list[list[bytes]], list[Any], object, float], None] | None = None
         self._names = {} if names is None else dict(names)
         self._quick = frozenset(quick)
         self._by_handler: dict[Any, CommandTimes] = {}
@@ -87,10 +91,8 @@ class CommandStats:
         # Reads and writes wait for the disk or other nodes, and writers before that for admission.
         self.waits = {kind: CommandTimes() for kind in ("read", "write", "admission")}
 
-    def report_slow_calls(
-        self, seconds: float, report: Callable[[Any, list[bytes], float, object], None]
-    ) -> None:
-        """Pass the handler, arguments, duration and client of each call this slow to `report`."""
+    def report_slow_calls(self, seconds: float, report: SlowCallHook) -> None:
+        """Pass each call that is this slow to `report`."""
         self._slow_seconds, self._on_slow_call = seconds, report
 
     def call(self, number: i64, calls: i64 = 1) -> None:
@@ -140,26 +142,59 @@ class CommandStats:
         now = self.clock()
         if self.on_replies is not None and replies:
             self.on_replies([unwrapped(argv) for argv in argvs], replies, client)
+        if self.on_calls is not None:
+            self.on_calls(
+                [unwrapped(argv) for argv in argvs[:calls]], replies or [], client, now - began
+            )
         spent = self._times_of(handler, argvs[0])
         if ends:
             for position, end in enumerate(ends):
                 if self._add(spent, 1, end - began):
-                    self._report_slow(handler, argvs[position], end - began, client)
+                    self._report_slow(argvs[position], end - began, client)
                 began = end
         elif self._add(spent, calls, now - began):
             for argv in argvs[:calls]:
-                self._report_slow(handler, argv, (now - began) / calls, client)
+                self._report_slow(argv, (now - began) / calls, client)
         return now
 
-    def record_one(self, handler: Any, argv: list[bytes], began: float, client: object) -> float:
+    def record_one(
+        self, handler: Any, argv: list[bytes], began: float, client: object, reply: object = None
+    ) -> float:
         """Like `record`, for a single call."""
         now = self.clock()
+        if self.on_calls is not None:
+            self.on_calls([unwrapped(argv)], [reply], client, now - began)
         if self._add(self._times_of(handler, argv), 1, now - began):
-            self._report_slow(handler, argv, now - began, client)
+            self._report_slow(argv, now - began, client)
         return now
 
-    def _report_slow(self, handler: Any, argv: list[bytes], seconds: float, client: object) -> None:
-        self._on_slow_call(handler, unwrapped(argv), seconds, client)
+    def record_forwarded(
+        self, handler: Any, argv: list[bytes], seconds: float, client: object, reply: object
+    ) -> None:
+        """Record a call that the leader has run for a client of this node."""
+        if self.on_calls is not None:
+            self.on_calls([unwrapped(argv)], [reply], client, seconds)
+        if self._add(self._times_of(handler, argv), 1, seconds):
+            self._on_slow_call(unwrapped(argv), seconds, client, False)
+
+    def note_run_for_peer(self, argv: list[bytes], seconds: float) -> None:
+        """Report a forwarded call if it was slow. Its client's node counts its time."""
+        if seconds >= self._slow_seconds:
+            self._report_slow(argv, seconds, None)
+
+    def record_slices(self, name: str, argv: list[bytes], seconds: float, client: object) -> None:
+        """Add the later slices of a call. In the histogram they replace the shortest call."""
+        spent = self.spent[name] = self.spent.get(name) or CommandTimes()
+        spent.seconds += seconds
+        durations, nanoseconds = spent.durations(), int(min(seconds, 1.0) * 1e9)
+        if self.counts_durations and durations and min(durations) < bucket_of(nanoseconds):
+            spent.count_duration(bucket_upper_bound(min(durations)), -1)
+            spent.count_duration(nanoseconds, 1)
+        if seconds >= self._slow_seconds:
+            self._on_slow_call(argv, seconds, client, False)
+
+    def _report_slow(self, argv: list[bytes], seconds: float, client: object) -> None:
+        self._on_slow_call(unwrapped(argv), seconds, client, True)
 
     def _add(self, spent: CommandTimes, calls: int, total_seconds: float) -> bool:
         """Add calls that took equally long; return whether they were slow."""
@@ -170,14 +205,19 @@ class CommandStats:
             spent.count_duration(int(seconds * 1e9) if seconds < 1.0 else SECOND, calls)
         return seconds >= self._slow_seconds
 
-    def record_wait(self, kind: str, calls: int, since: float) -> None:
-        """Record calls that waited together from `since`, the arrival of the first, until now."""
+    def record_wait(self, kind: str, calls: int, since: float) -> float:
+        """Record calls that waited together since the first one arrived; return for how long."""
         waits = self.waits[kind]
         waits.calls += calls
         seconds = self.clock() - since
         waits.seconds += calls * seconds
         if self.counts_durations and seconds >= 0.0:
             waits.count_duration(int(seconds * 1e9), calls)  # no limit: a failover takes seconds
+        return seconds
+
+    def call_of(self, argv: list[bytes]) -> list[bytes]:
+        """Return the call that statistics show for a request: it has no RESPKV.ONCE around it."""
+        return unwrapped(argv)
 
     def name_of(self, handler: Any, argv: list[bytes]) -> str:
         """Return the name of the command that a handler runs."""

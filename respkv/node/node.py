@@ -80,6 +80,7 @@ from respkv.wire.run import Argv
 logger = logging.getLogger("respkv")
 
 BROWSER_WARNING_MS: Final = 60_000
+LIMIT_WARNING_MS: Final = 10_000
 PROTECTED_MODE_ERROR: Final = (
     b"DENIED Redis is running in protected mode because protected mode is enabled and no password "
     b"is set for the default user. In this mode connections are only accepted from the loopback "
@@ -156,7 +157,7 @@ class Node:
             names_by_handler() | self.scripts.handlers, clock, fast_handlers()
         )
         self.environment = NodeEnvironment(self.command_stats, self)
-        self.slow_calls = SlowCommandRecorder(config, runtime.now_ms, self.command_stats)
+        self.slow_calls = SlowCommandRecorder(config, runtime, self.command_stats)
         self.monitors = Monitors(self._monitors_changed)
         self.pause = Pause(reasons.PAUSE, loop, runtime.monotonic_ms, self._pause_changed)
         self.pauses = Pauses(self.pause, loop, runtime.monotonic_ms)
@@ -322,6 +323,9 @@ class Node:
         self.stats.connections_received += 1
         if len(self.clients) >= self.config["maxclients"] or not self.descriptors.admits_session():
             self.stats.connections_rejected += 1
+            limit = self.config["maxclients"]
+            name = f"maxclients ({limit})" if len(self.clients) >= limit else "the open file limit"
+            self.log_limit(client.peer, name)
             return TOO_MANY_CLIENTS
         if self.protected_mode_refuses(is_local):
             self.stats.connections_rejected += 1
@@ -355,6 +359,13 @@ class Node:
                 "most once a minute",
                 client.peer,
             )
+
+    def log_limit(self, client: str, limit: str, level: int = logging.WARNING) -> None:
+        """Log that a limit closes a client. Each limit is logged at most every ten seconds."""
+        now_ms, logged = self.runtime.monotonic_ms(), self.stats.limits_logged_ms
+        if limit not in logged or now_ms - logged[limit] >= LIMIT_WARNING_MS:
+            logged[limit] = now_ms
+            logger.log(level, "closed the client %s, which exceeded %s", client, limit)
 
     def check_stall(self) -> None:
         """See `Stalls.check`. While a standalone server stalls, no write overtakes another."""

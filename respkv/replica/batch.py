@@ -110,7 +110,7 @@ class Batch:
         """Return an empty batch for some of this one's items."""
         part = Batch(self.serial, QUEUED)
         part.began_ms, part.arrivals = self.began_ms, self.arrivals
-        part.began_work_ms = self.began_work_ms
+        part.since, part.began_work_ms = self.since, self.began_work_ms
         return part
 
     def mark_proposed(self, term: int, index: int) -> None:

@@ -213,6 +213,8 @@ class MemoryGuard:
                 evicting_bytes = self._evict_from(replica, min(share, wanted - logged))
                 self._evicting_bytes[replica.partition] = evicting_bytes
                 logged += evicting_bytes
+                seconds = (self._clock.fast_monotonic_ms() - now_ms) / 1000
+                replica.runtime.note_latency("eviction-cycle", seconds)
         # Only in proportion, or every leader would come to expect the whole excess from the others.
         for replica, share in shares:
             if logged and not replica.serving:

@@ -62,6 +62,14 @@ class Runtime(Clock):
     sent_messages: SentMessages | None = None  # of the forwarded batch that is being applied
     may_be_busy: bool = False  # set when a replica begins to reply BUSY; the node clears it
     send_broadcasts: Callable[[], None] | None = None  # set while BCAST invalidations wait
+    slow_request_ms: int = 1 << 60  # `slowlog-log-slower-than`
+    spike_seconds: float = 1e9  # `latency-monitor-threshold`
+    on_spike: Callable[[str, float], None]
+
+    def note_latency(self, event: str, seconds: float) -> None:
+        """Pass a duration to the latency monitor, if it reaches the threshold."""
+        if seconds >= self.spike_seconds:
+            self.on_spike(event, seconds)
 
     def monotonic_us(self) -> int:
         """Like `monotonic_ms`, in microseconds."""

@@ -126,6 +126,7 @@ class AsyncioRuntime(NodeRuntime):
             self._quick_syncs = min(self._quick_syncs + 1, 2 * QUICK_SYNCS_MIN)
         else:
             self._quick_syncs = max(self._quick_syncs - 8, 0)
+            self._time_sync(seconds)
 
     def _sync_failed(self, lsn: int, written: bool, error: int) -> None:
         if not written and error in DISK_FULL_ERRNOS:

@@ -228,6 +228,7 @@ class CheckpointScheduler:
     def _ended(self, then: Callable[[bool], None] | None) -> None:
         now = self._runtime.now_ms() / 1000
         self.last_seconds = max(int(now - self.began), 0)
+        self._runtime.note_latency("checkpoint", now - self.began)
         if self.last_ok:
             self.done += 1
             self.last_time, self.consecutive_failures = now, 0

@@ -12,6 +12,7 @@ from respkv.replica.log_writer import LogWriter
 from respkv.replica.outages import Intervals
 from respkv.replica.peer_clocks import PeerClocks
 from respkv.replica.runtime import Runtime
+from respkv.runtime.history import SPAN_SECONDS_MIN, SPANS_MAX, History
 from respkv.runtime.loop import Loop
 from respkv.steps import Waits
 
@@ -42,6 +43,7 @@ class NodeRuntime(Runtime):
         self.blocking_calls = 0  # that threads are running
         self.syncs = 0  # number of WAL syncs
         self.sync_seconds = 0.0  # total duration of those syncs
+        self.sync_spans = History(SPANS_MAX)  # the end and the milliseconds of the slow ones
         self.turn_seconds = 0.0  # delay before the end of each turn, to throttle writes
         self.seals = False  # once the WAL is open: seal it with an empty batch when idle
         self._call_soon: Callable[[Callable[[], object]], object] = loop.call_soon
@@ -210,6 +212,13 @@ class NodeRuntime(Runtime):
 
     def _write_back_seal(self) -> None:
         """Begin to write the seal's page, or the next direct write would have to do that first."""
+
+    def _time_sync(self, seconds: float) -> None:
+        is_awaited = self.log_writer.wait_for_sync
+        self.note_latency("aof-fsync-always" if is_awaited else "aof-fsync-background", seconds)
+        if is_awaited and seconds >= SPAN_SECONDS_MIN:
+            duration_ms = int(seconds * 1000)
+            self.sync_spans.add(duration_ms, [self.now_ms(), duration_ms])
 
     def _end_sync(self, lsn: int) -> None:
         """Apply the entries that a background sync has made durable now, not in the next turn."""

@@ -51,7 +51,7 @@ LOG_LEVELS: Final = (logging.DEBUG, logging.INFO, logging.INFO, logging.WARNING)
 
 ARGUMENT_TYPES: Final = b"ERR Lua redis lib command arguments must be strings or integers"
 NO_ARGUMENT: Final = b"ERR Please specify at least one argument for this redis lib call"
-NO_MEMORY: Final = b"ERR not enough memory"
+NO_MEMORY: Final = b"ERR not enough memory: a script may use at most 512 MiB"
 KILLED: Final = b"ERR Script killed by user with SCRIPT KILL..."
 _CHUNKS: Final = (
     *("sandbox", "guard", "base", "bounded", "replies", "redis", "binary", "json", "json_decode"),
@@ -507,8 +507,8 @@ def check_source_size(source: bytes, is_library: bool) -> None:
     if len(source) <= SOURCE_BYTES_MAX:
         return
     if not is_library:
-        raise _not_compiled(b"user_script:1: chunk has too many lines")
-    raise CommandError(b"ERR Error compiling function: user_function:1: chunk has too many lines")
+        raise _not_compiled(b"a script may have at most 4 MiB")
+    raise CommandError(b"ERR Error compiling function: a library may have at most 4 MiB")
 
 
 def _not_compiled(problem: bytes) -> CommandError:

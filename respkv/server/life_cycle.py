@@ -358,11 +358,13 @@ class LifeCycle:
         while True:
             due_ms = runtime.monotonic_ms() + TICK_MS
             yield TICK_MS / 2000
+            runtime.note_latency("stall", (runtime.monotonic_ms() - due_ms + TICK_MS / 2) / 1000)
             self.node.check_stall()
             for replica in self.node.replicas():
                 replica.sweep()  # with ticks alone, an `expired` event could be over 100 ms late
             yield (due_ms - runtime.monotonic_ms()) / 1000
             self.node.check_stall()
+            runtime.note_latency("stall", (runtime.monotonic_ms() - due_ms) / 1000)
             if self.coordinator is not None and runtime.monotonic_ms() - due_ms > STALLED_MS:
                 yield from self.coordinator.member.network.draining()
             ticks += 1
@@ -393,6 +395,7 @@ class LifeCycle:
         if runtime.storage.is_crowded:
             runtime.storage.is_crowded = any([each.is_crowded for each in node.replicas()])
         take_sample(node)
+        node.slow_calls.update_samplers()
         if not self._is_freeing:
             runtime.run_waits(self._freeing())
         self._tick_storage(ticks)

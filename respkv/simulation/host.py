@@ -135,9 +135,11 @@ class Host(NodeRuntime):
             file.datasync()
             self.log_writer.synced(lsn)
             return
+        began = self.world.now
 
         def complete() -> None:
             file.datasync()
+            self._time_sync((self.world.now - began) / MILLISECOND / 1000)
             self.background_syncs += 1
             self._end_sync(lsn)
 

@@ -142,6 +142,13 @@ class System(ABC):
         """Return how many files and sockets this process may have open."""
         return SELECTED_FILES_MAX
 
+    def open_files(self) -> int | None:
+        """Return how many files and sockets this process has open, or None if that is unknown."""
+        try:
+            return len(os.listdir("/dev/fd")) - 1
+        except OSError:
+            return None
+
     def allow_files(self, count: int) -> None:
         """Raise `files_max` to `count`, or as far as permitted."""
 

@@ -99,6 +99,7 @@ class SteppedReply:
         self.steps = steps
         self.held = held
         self.looks_up = looks_up
+        self.call: list[bytes] | None = None  # the command to which the time of the steps counts
         self.items_min: int = 0  # that the result is known to have
 
     def finish(self) -> Reply:
@@ -112,6 +113,12 @@ class SteppedReply:
             return finish(self.steps)
         except CommandError as error:
             return error.without_frames()
+
+
+def note_call(reply: Reply, argv: list[bytes]) -> None:
+    """Let any steps of a reply count towards this command."""
+    if isinstance(reply, SteppedReply):
+        reply.call = argv
 
 
 class ArrayInParts(SteppedReply):

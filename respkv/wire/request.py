@@ -31,6 +31,7 @@ class RequestParser:
 
     def __init__(self, bulk_bytes_max: int = BULK_BYTES_MAX) -> None:
         self.error: ProtocolError | None = None
+        self.is_over_limit = False  # that error is for an argument above `bulk_bytes_max`
         self.authenticated = True  # False: no more than ten arguments of 16 KiB are accepted
         self.held = False  # True: a command waits for `feed(b"")`, since the one before may be AUTH
         self.bulk_bytes_max = bulk_bytes_max
@@ -211,6 +212,7 @@ class RequestParser:
             )
         length = _strict_int(rest[start + 1 : end])
         if length is None or length < 0 or length > self.bulk_bytes_max:
+            self.is_over_limit = length is not None and length > 0
             raise ProtocolError(b"ERR Protocol error: invalid bulk length")
         if length > 16384 and not self.authenticated:
             raise ProtocolError(b"ERR Protocol error: unauthenticated bulk length")

@@ -39,6 +39,7 @@ class StreamedReply:
 
     def __init__(self, reply: Reply, resp: int) -> None:
         self.looks_up = isinstance(reply, SteppedReply) and reply.looks_up
+        self._call = reply.call if isinstance(reply, SteppedReply) else None
         self._resp = resp
         self._steps: Steps[Reply] | None = None
         self._held: list[list[Any]] = []  # the lists that the steps work on
@@ -222,6 +223,11 @@ class StreamedReply:
                 self._items = self._items.copy()
             return header
         return self._next_of_replies() if self._replies else None
+
+    def next_call(self) -> list[bytes] | None:
+        """Return the command to which the next part belongs, or None if it is only encoded."""
+        inner = self._replies[-1] if self._replies else None
+        return self._call or (inner.next_call() if isinstance(inner, StreamedReply) else None)
 
     def pop_probe(self) -> Any:
         """Return a probe with the cold records that the next part reads, or None."""

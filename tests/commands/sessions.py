@@ -21,6 +21,7 @@ _SERVER_SPECIFIC = [
     (re.compile(rb"\bage=\d+ idle=\d+"), rb"age idle"),
     (re.compile(rb"\b(qbuf|qbuf-free|argv-mem|multi-mem|rbs|rbp|tot-mem)=\d+"), rb"\1"),
     (re.compile(rb" (capa=\S* watch=\d+ )?lib-name=\S* lib-ver=\S*"), b""),  # newer than Redis 7.0
+    (re.compile(rb" tot-net-in=\d+ tot-net-out=\d+ tot-cmds=\d+( wait=\S+)?"), b""),  # likewise
     (re.compile(rb"^([$=])\d+\r\n(txt:)?id addr"), rb"\1SIZE\r\n\2id addr"),
 ]
 

@@ -156,15 +156,15 @@ def test_latency_counts_calls_and_records_slow_ones(server: ServerProcess) -> No
         client.config_set("latency-monitor-threshold", 0)
         found = client.execute_command("LATENCY", "HISTOGRAM", "get")["get"]
         assert found["calls"] == max(found["histogram_usec"].values()) == 3
-        [[event, _, last, longest]] = client.execute_command("LATENCY", "LATEST")
-        assert event == "command"
+        events = {name: rest for name, *rest in client.execute_command("LATENCY", "LATEST")}
+        _, last, longest = events["command"]
         assert 1 <= last <= longest
         assert client.execute_command("LATENCY", "HISTORY", "command")[-1][1] == last
         assert f"all time high {longest} ms" in client.execute_command(
             "LATENCY", "GRAPH", "command"
         )
         assert f"maximum {longest} ms" in client.execute_command("LATENCY", "DOCTOR")
-        assert client.execute_command("LATENCY", "RESET") == 1
+        assert client.execute_command("LATENCY", "RESET") == len(events)
         found = client.info("latencystats")
         assert set(found["latency_percentiles_usec_get"]) == {"p50", "p99", "p99.9"}
 

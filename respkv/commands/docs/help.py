@@ -357,6 +357,17 @@ STREAM <key> [FULL [COUNT <count>]
 MEMORY <key> [<path>]
     Return the size of each selected value's text.
 """,
+    "HOTKEYS": """
+START <METRICS count [CPU] [NET]> [COUNT k] [DURATION duration] [SAMPLE ratio] [SLOTS count slot...]
+    Rank the <k> busiest keys (default 10) for <duration> seconds, or until STOP, from one in
+    <ratio> commands.
+STOP
+    End the session, and keep its results.
+GET
+    Return the results so far.
+RESET
+    Discard the results of a session that has ended.
+""",
     "LATENCY": """
 DOCTOR
     Summarize the recorded latency spikes as text.

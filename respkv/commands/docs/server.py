@@ -254,6 +254,26 @@ TEXTS: Final = {
         syntax="[async(ASYNC@4.0.0 | SYNC@6.2.0)]",
         history=(("4.0.0", _ASYNC), ("6.2.0", _SYNC)),
     ),
+    "HOTKEYS": Text(
+        "Find the keys that take the most time and traffic on this node",
+        since="8.6.0",
+        complexity=BY_SUBCOMMAND,
+    ),
+    "HOTKEYS|GET": Text(
+        "Return the busiest keys of the current or the last session",
+        since="8.6.0",
+        complexity="O(N) for N ranked keys",
+    ),
+    "HOTKEYS|HELP": Text(HELP_SUMMARY, since="8.6.1"),
+    "HOTKEYS|RESET": Text("Discard the results of a session that has ended", since="8.6.0"),
+    "HOTKEYS|START": Text(
+        "Begin a session that ranks keys by execution time, by bytes, or by both",
+        since="8.6.0",
+        syntax="METRICS metrics(count:integer [CPU] [NET]) [COUNT k:integer] "
+        "[DURATION seconds:integer] [SAMPLE ratio:integer] "
+        "[SLOTS slots(count:integer slot:integer...)]",
+    ),
+    "HOTKEYS|STOP": Text("End the session, and keep its results", since="8.6.0"),
     "INFO": Text(
         "Report this node's state and counters, by section",
         since="1.0.0",

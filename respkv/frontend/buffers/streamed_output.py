@@ -3,6 +3,7 @@
 from typing import Final
 
 from respkv.errors import DataDamaged
+from respkv.node.clients.session import Session
 from respkv.node.node import Node
 from respkv.replica.apply.transaction import error_reply
 from respkv.storage.damage import RecordDamaged
@@ -28,6 +29,9 @@ class StreamedOutput:
         self.is_broken = False  # `current` has failed midway, and cannot be completed
         self.probe: Probe | None = None  # the cold records at which the last slice has ended
         self._node = node
+        self._call: list[bytes] | None = None  # the command whose slices are being timed
+        self._call_seconds = 0.0
+        self._call_bytes = 0
         self._keyspaces_replaced = 0  # the node's counter when `is_pending` became true
 
     def note_queued(self) -> None:
@@ -54,7 +58,7 @@ class StreamedOutput:
         """
         return self._keyspaces_replaced != self._node.keyspaces_replaced()
 
-    def next_slice(self, reply: StreamedReply) -> tuple[bytes, bool]:
+    def next_slice(self, session: Session, reply: StreamedReply) -> tuple[bytes, bool]:
         """Encode `reply` for one time slice. Return the bytes, and whether more will follow."""
         node = self._node
         parts: list[bytes] = []
@@ -62,6 +66,11 @@ class StreamedOutput:
         self.probe = None
         size = 0
         while part is not None and self.probe is None and node.long_replies.has_time():
+            call = reply.next_call()
+            if call is not self._call:
+                self._end_call(session)
+                self._call = call
+            began = 0.0 if call is None else node.command_stats.clock()
             try:
                 part = reply.next_part()
                 self.probe = reply.pop_probe()
@@ -72,20 +81,32 @@ class StreamedOutput:
                     self.is_broken = True
                     break
                 part = b""
+            if call is not None:
+                self._call_seconds += node.command_stats.clock() - began
+                self._call_bytes += len(part or b"")
             if part:
                 parts.append(part)
                 size += len(part)
                 if size >= SLICE_BYTES:
                     break
+        if part is None:
+            self._end_call(session)
         return b"".join(parts), part is not None
+
+    def _end_call(self, session: Session) -> None:
+        call = self._call
+        if call:
+            self._node.slow_calls.record_slices(session, call, self._call_seconds, self._call_bytes)
+        self._call, self._call_seconds, self._call_bytes = None, 0.0, 0
 
     def finish(self, buffer: list[Encoded]) -> None:
         """Record that `current` has been sent completely."""
         self.current = None
         self.is_pending = any([type(reply) is not bytes for reply in buffer])
 
-    def discard(self) -> None:
+    def discard(self, session: Session) -> None:
         """Free `current` incrementally. The connection has closed, and has cleared its buffer."""
+        self._end_call(session)
         reply, self.current = self.current, None
         if reply is not None:
             self._node.runtime.run_steps(reply.discard())

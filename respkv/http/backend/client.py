@@ -14,6 +14,7 @@ from typing import Any, Final
 from redis.exceptions import ResponseError
 
 import respkv.scripts.commands  # noqa: F401  registers EVAL and FCALL, for key extraction
+from respkv.cluster.client_ids import HTTP_CLIENT_NAME
 from respkv.commands.common.scan_cursor import EXTENDED, decode_cursor
 from respkv.commands.table import READONLY, Argv, keys_of, resolve, resolve_logged
 from respkv.errors import CommandError
@@ -65,11 +66,13 @@ _Gets = list[tuple[Argv, asyncio.Future[Any]]]
 class Nodes:
     """A client for one node or for its whole cluster, with the permissions of `login`."""
 
-    def __init__(self, topology: Topology, login: Login) -> None:
+    def __init__(
+        self, topology: Topology, login: Login, name: str = HTTP_CLIENT_NAME, db: int | None = None
+    ) -> None:
         self.host, self.port = topology.own_node
         self.topology = topology
         self.login = login
-        self.pool = Pool(login, topology.monitor.tls)
+        self.pool = Pool(login, topology.monitor.tls, name, db)
         self.permitted: dict[str, bool] = {}  # the nodes' last verdict, by command name
         self.scripts_denied_until = 0.0  # by the monotonic clock; see `store._write`
         self.tickets: Tickets | None = None

@@ -17,7 +17,7 @@ from redis.exceptions import ResponseError
 
 from respkv.cluster.client_ids import HTTP_CLIENT_NAME
 from respkv.http.backend.caller import current_caller
-from respkv.http.problems import Unauthorized
+from respkv.http.problems import Unauthorized, refused
 from respkv.remote.linearizable import READWRITE, is_harmless
 from respkv.remote.slot_map import Address
 
@@ -156,8 +156,17 @@ def checked(reply: Any) -> Any:
 class Pool:
     """The connections of one login. Without a login, they are kept even if the node wants one."""
 
-    def __init__(self, login: Login | None, tls: ssl.SSLContext | None) -> None:
+    def __init__(
+        self,
+        login: Login | None,
+        tls: ssl.SSLContext | None,
+        name: str = HTTP_CLIENT_NAME,
+        db: int | None = None,
+    ) -> None:
+        """With a `db`, the connections examine its keys, which does not count as their use."""
         self.login = login
+        self._name = name
+        self._db = db
         self._tls = tls
         self._open: set[Connection] = set()
         # By node, and by whether their reads are linearizable despite `replica-reads`
@@ -198,13 +207,15 @@ class Pool:
             return
         auth = () if login == ANONYMOUS else ("AUTH", *login)
         try:  # HELLO needs no permission, unlike CLIENT SETNAME
-            reply = await connection.call("HELLO", 2, *auth, "SETNAME", HTTP_CLIENT_NAME)
+            reply = await connection.call("HELLO", 2, *auth, "SETNAME", self._name)
         except OutcomeUnknown as error:
             raise ConnectionError(str(error)) from None
         if isinstance(reply, ResponseError):
             if not str(reply).startswith(("WRONGPASS", "NOAUTH")):
                 raise ConnectionError(str(reply))
             raise Unauthorized()
+        if self._db is not None:
+            await _select_for_scan(connection, self._db)
 
     async def exchange(
         self,
@@ -286,6 +297,16 @@ class Pool:
     def _discard(self, connection: Connection) -> None:
         connection.close()
         self._open.discard(connection)
+
+
+async def _select_for_scan(connection: Connection, db: int) -> None:
+    try:
+        await connection.call("CLIENT", "NO-TOUCH", "ON")  # the user may lack that permission
+        reply = await connection.call("SELECT", db) if db else None
+    except OutcomeUnknown as error:
+        raise ConnectionError(str(error)) from None
+    if isinstance(reply, ResponseError):
+        raise refused(reply)
 
 
 async def _read_linearizably(connection: Connection) -> None:

@@ -44,10 +44,15 @@ async def key_details(nodes: Nodes, keys: list[bytes]) -> list[KeyDetails]:
 
 async def key_sizes(nodes: Nodes, keys: list[bytes]) -> list[int]:
     """Return the memory of each key, or 0 if it is absent or hidden; raises like `key_details`."""
-    by_slot = sorted(keys, key=slot_of)
-    replies = await nodes.pipeline([[b"MEMORY", b"USAGE", key] for key in by_slot]) if keys else []
-    sizes = dict(zip(by_slot, _allowed(replies), strict=True))
+    sizes = await read_each(nodes, {key: [b"MEMORY", b"USAGE"] for key in keys})
     return [sizes[key] or 0 for key in keys]
+
+
+async def read_each(nodes: Nodes, commands: dict[bytes, list[bytes]]) -> dict[bytes, Any]:
+    """Call a command on each key, with None for an error reply; raises like `key_details`."""
+    by_slot = sorted(commands, key=slot_of)
+    replies = await nodes.pipeline([[*commands[key], key] for key in by_slot]) if commands else []
+    return dict(zip(by_slot, _allowed(replies), strict=True))
 
 
 def _allowed(replies: list[Any]) -> list[Any]:

@@ -38,8 +38,14 @@ class Monitor:
     """
 
     def __init__(
-        self, host: str, port: int, credentials: Credentials, tls: ssl.SSLContext | None
+        self,
+        host: str,
+        port: int,
+        credentials: Credentials,
+        tls: ssl.SSLContext | None,
+        own: Pool | None = None,
     ) -> None:
+        """`own` replaces the connections as `default`, whose password is in `credentials`."""
         self.host = host
         self.port = port
         self.tls = tls  # None: plain TCP
@@ -49,7 +55,7 @@ class Monitor:
         self._credentials = credentials
         self._without_login = Pool(None, tls)
         self._probing = asyncio.Lock()  # one connection suffices, and maxclients may allow no other
-        self._own = Pool(None, tls)
+        self._own, self._is_default = own or Pool(None, tls), own is None
         self._borrowed: list[Pool] = []  # newest first
         self._denied: dict[tuple[Pool, Address, Word], tuple[float, str]] = {}  # until, and why
 
@@ -135,7 +141,7 @@ class Monitor:
 
     def _own_pool(self) -> Pool:
         login = Login(DEFAULT_USER, self._credentials.login)
-        if login != self._own.login:
+        if self._is_default and login != self._own.login:
             self._own.close()
             self._own = Pool(login, self.tls)
         return self._own

@@ -1,8 +1,8 @@
-// The Diagnose page: slow commands, time per command, clients and the largest keys.
+// The Diagnose page: the tables of `respkv top`, slow commands, time per command and clients.
 
 import { asText, command, request } from "./lib/api.js";
 import { ask, draw, h, s, toast } from "./lib/dom.js";
-import { addressOf, bytes, count, duration, latency, moment, plural, quoted, visible } from "./lib/format.js";
+import { bytes, count, duration, latency, moment, plural, quoted, rate, visible } from "./lib/format.js";
 import { nodeOf } from "./lib/live.js";
 import { button, chip, choice, column, empty, table } from "./lib/parts.js";
 
@@ -10,7 +10,6 @@ export const title = "Diagnose";
 
 const PERIOD_MS = 2000;
 const CLIENTS_MAX = 200; // rows
-const KEYS_MAX = 50;
 
 let page = null;
 let loaded = {}; // by route: {data} or {error}; missing until the first response
@@ -21,8 +20,7 @@ export function enter(main) {
   page = h("div", { class: "page diagnose" });
   main.replaceChildren(page);
   loaded = {};
-  for (const route of ["slowlog", "commands", "clients"]) poll(page, route);
-  sample();
+  for (const route of ["top", "slowlog", "commands", "clients"]) poll(page, route);
   threshold = undefined;
 }
 
@@ -45,9 +43,10 @@ export function update() {
   draw(
     page,
     h("div", { class: "title" }, h("h1", null, "Diagnose"), h("p", null, "Commands, clients and keys of the reachable nodes")),
+    ...top(),
+    h("h2", { class: "question" }, "Logs and connections"),
     card("Slow commands", "slowlog", slowCommands),
     card("Time by command", "commands", commandTimes),
-    card("Largest keys", "keys", largestKeys),
     card("Clients", "clients", clients),
   );
 }
@@ -55,8 +54,7 @@ export function update() {
 /** Return a card; `content(data)` returns what goes beside its heading, and then its body. */
 function card(name, route, content) {
   const { data, error } = loaded[route] ?? {};
-  const retry = route === "keys" && h("div", { class: "row" }, button("Try again", sample));
-  const failure = error && (error.status === 403 ? empty("No permission", error.message) : empty("Unavailable", error.message, retry));
+  const failure = error && (error.status === 403 ? empty("No permission", error.message) : empty("Unavailable", error.message));
   const [beside, ...body] = data ? content(data) : [null, failure ?? h("p", { class: "wait" }, "Loading …")];
   return h("section", { class: `card of-${route}`, "aria-label": name }, h("header", null, h("h2", null, name), beside), body);
 }
@@ -82,12 +80,9 @@ const clientName = ({ name, address }) => (name ? `${visible(name)} ${address}` 
 
 function slowCommands({ commands, missing_nodes: missing }) {
   if (threshold === undefined) fetchThreshold();
-  // On an overloaded node, the polls of this page would bury the commands that matter.
-  const listed = commands.filter((row) => row.name !== "respkv-http" || !["INFO", "COMMAND", "SLOWLOG"].includes(row.arguments[0]));
-  const polls = commands.length - listed.length;
   const limit = threshold === null ? "slowlog-log-slower-than" : latency(threshold / 1000);
   const rule = threshold < 0 ? "SLOWLOG is off. To turn it on, run CONFIG SET slowlog-log-slower-than 10000." : `SLOWLOG records commands that run for ${limit} or longer, not counting fsync and replication.`;
-  const rows = sorted("slowlog", listed).map((row) =>
+  const rows = sorted("slowlog", commands).map((row) =>
     h(
       "tr",
       { "data-id": `${row.node}/${row.id}` },
@@ -95,14 +90,13 @@ function slowCommands({ commands, missing_nodes: missing }) {
       h("td", { class: "number" }, latency(row.duration_ms)),
       h("td", { class: "mono" }, asText(row.arguments).map((word) => (/^[^\s"'\\\p{C}]+$/u.test(word) ? word : quoted(word))).join(" ")),
       h("td", { class: "hide-small" }, chip(nodeOf(row.node))),
-      h("td", { class: "mono hide-small" }, clientName(row) || "(replication)"),
+      h("td", { class: "mono client hide-small" }, clientName(row) || "(of another node)"),
     ),
   );
   const columns = [column("Time"), column("Duration", "number"), column("Command"), column("Node", "hide-small"), column("Client", "hide-small")];
   return [
     sorter("slowlog", [["time", "Newest"], ["duration_ms", "Slowest"]]),
     rows.length ? [table("Slow log", columns, rows), h("p", { class: "hint" }, rule)] : empty("No slow commands recorded", rule),
-    polls > 0 && h("p", { class: "hint" }, `Not listed: ${plural(polls, "slow poll")} by the HTTP process.`),
     missing.length > 0 && h("p", { class: "hint" }, `The log of ${plural(missing.length, "node")} could not be read.`),
   ];
 }
@@ -145,7 +139,7 @@ function clients(all) {
     h(
       "tr",
       { "data-id": `${client.node}/${client.id}` },
-      h("td", { class: "mono" }, clientName(client)),
+      h("td", { class: "mono client" }, clientName(client)),
       h("td", { class: "hide-small" }, visible(client.user)),
       h("td", null, chip(nodeOf(client.node))),
       h("td", { class: "mono hide-small" }, client.command),
@@ -161,34 +155,40 @@ function clients(all) {
   ];
 }
 
-/** Examine more keys, and keep the largest ones seen since the page was opened. */
-async function sample() {
-  const before = loaded.keys?.data ?? { keys: [], seen: 0, cursor: "" };
-  try {
-    const found = await request(`diagnose/keys?cursor=${encodeURIComponent(before.cursor)}`);
-    const unique = new Map([...before.keys, ...found.keys].map((row) => [asText(row.key), row]));
-    const keys = [...unique.values()].sort((a, b) => b.memory_bytes - a.memory_bytes).slice(0, KEYS_MAX);
-    loaded.keys = { data: { keys, seen: before.seen + found.seen, cursor: found.cursor } };
-  } catch (error) {
-    loaded.keys = { error };
-  }
-  update();
+const NUMBERS = {
+  count,
+  rate,
+  bytes,
+  ms: latency,
+  seconds: duration,
+  share: (part) => `${count(100 * part)} %`,
+  trend: (change) => `${change > 0 ? "+" : change < 0 ? "−" : ""}${rate(Math.abs(change))}`,
+};
+
+/** Return the cards of `respkv top`, under their questions. The report describes its own tables. */
+function top() {
+  const report = loaded.top?.data;
+  if (!report) return [card("All nodes", "top")];
+  const tables = Object.entries(report.tables);
+  const missing = Object.entries(report.missing_nodes).map(([node, why]) => `${node} ${why}.`);
+  return [
+    h("p", { class: "missing" }, missing.length > 0 && `Left out: ${missing.join(" ")}`),
+    ...tables.flatMap(([name, { question, title, columns, rows, note }], at) => {
+      const isHalf = tables.some(([other, each]) => other !== name && each.question === question);
+      const head = columns.map(([, heading, unit]) => column(heading, unit in NUMBERS ? "number" : ""));
+      const body = rows.map((row) => h("tr", null, columns.map(([field, , unit]) => cell(name, row, field, unit))));
+      const shown = rows.length ? table(`Rows: ${title}`, head, body) : h("p", { class: "hint" }, "Nothing to show.");
+      const section = h("section", { class: `card of-top${isHalf ? " half" : ""}`, "aria-label": title }, h("header", null, h("h3", null, title), h("p", { class: "hint" }, note)), shown);
+      return question === tables[at - 1]?.[1].question ? [section] : [h("h2", { class: "question" }, question), section];
+    }),
+  ];
 }
 
-function largestKeys({ keys, seen, cursor }) {
-  const rows = keys.map((row) =>
-    h(
-      "tr",
-      null,
-      h("td", { class: "mono" }, h("a", { href: addressOf(asText(row.key)) }, visible(asText(row.key)))),
-      h("td", null, row.type),
-      h("td", { class: "number" }, bytes(row.memory_bytes)),
-      h("td", { class: "hide-small" }, bar(row.memory_bytes / keys[0].memory_bytes)),
-    ),
-  );
-  return [
-    h("div", { class: "buttons" }, cursor && button("Sample more", sample)),
-    rows.length ? table("Sampled keys", [column("Key"), column("Type"), column("Size", "number"), column("", "hide-small")], rows) : empty("No keys found", "The largest keys that you may read are listed here."),
-    h("p", { class: "hint" }, `${plural(seen, "key")} examined.`, cursor && " Larger keys may exist outside this sample."),
-  ];
+function cell(name, row, field, unit) {
+  const value = row[field];
+  if (unit in NUMBERS) return h("td", { class: "number" }, value === null ? "–" : NUMBERS[unit](value));
+  if (unit === "parts") return h("td", null, Object.entries(value).map(([cause, ms], at) => h(at ? "span" : "strong", null, `${at ? ", " : ""}${cause} ${latency(ms)}`)));
+  if (unit === "word" || value === null) return h("td", null, value ?? "–");
+  const isBrowsable = name === "largest" && row.db === 0; // the Data page has only that database
+  return h("td", { class: "mono", title: value }, isBrowsable ? h("a", { href: `#data/${encodeURIComponent(value)}` }, value) : value);
 }

@@ -75,6 +75,7 @@ OWN: Final = {
     "mem_limit": ("gauge", "memory_limit_bytes", "The memory limit in effect; 0: none"),
     "disk_live_bytes": ("gauge", "disk_live_bytes", "Size of the current values on disk"),
     "disk_total_bytes": ("gauge", "disk_total_bytes", "Size of the record, value and index files"),
+    "disk_free_bytes": ("gauge", "disk_free_bytes", "Free space of the data directory"),
     "disk_written_bytes": ("counter", "disk_written_bytes_total", "Bytes written beside the WAL"),
     "compactions_running": ("gauge", "compactions_running", "Replicas that are compacting"),
     "compactions": ("counter", "compactions_total", "Completed compactions of record files"),

@@ -9,7 +9,7 @@ from respkv.cluster.info_parser import parse_info_value
 MONITORING_COMMANDS: Final = frozenset(
     """info command client|list auth hello client|setinfo client|setname slowlog|get slowlog|len
     respkv.cluster respkv.form respkv.members respkv.probe respkv.semantics cluster|slots
-    acl|getuser config|get latency|latest""".split()
+    acl|getuser config|get latency|latest respkv.top client|no-touch""".split()
 )
 COMMAND_KINDS: Final = ("read", "write", "other")
 _TIMERS: Final = {  # the INFO fields with the count and the total time

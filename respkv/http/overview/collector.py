@@ -110,7 +110,8 @@ class Collector:
         self._numbers: dict[int, str] = {}  # Raft member number -> node id
         self._layout = Layout(0)
         self._counters: dict[str, Activity] = {}  # of the previous poll, by node id
-        self._infos: dict[str, dict[str, str]] = {}  # likewise
+        self.infos: dict[str, dict[str, str]] = {}  # likewise
+        self.cpu_shares: dict[str, float] = {}  # of one core, between the last two polls
         self._asked = 0.0
         self._is_denied = False  # the latest poll had no login that may run INFO
         self._idle_task: asyncio.Task[None] | None = None
@@ -132,6 +133,11 @@ class Collector:
                 each for each in events if each["kind"] == "leader" and each["time"] > after
             ],
         )
+
+    def databases(self) -> list[int]:
+        """Return database 0, and the others that had keys at the last poll."""
+        names = [name for fields in self.infos.values() for name in fields if name[:2] == "db"]
+        return sorted({0, *[int(name[2:]) for name in names if name[2:].isdigit()]})
 
     async def latest(self) -> Overview:
         """Return an overview that is at most one second old."""
@@ -257,7 +263,14 @@ class Collector:
         ]
         modes = [answer.fields.get("redis_mode") for answer in answers.values()]
         is_cluster = bool(self._known) or "cluster" in modes
-        loads, self._infos = partition_loads(self._infos, infos, seconds), infos
+        self.cpu_shares = {
+            node_id: round(
+                max(_cpu_seconds(info) - _cpu_seconds(self.infos[node_id]), 0) / seconds, 3
+            )
+            for node_id, info in infos.items()
+            if node_id in self.infos
+        }
+        loads, self.infos = partition_loads(self.infos, infos, seconds), infos
         partitions = self._partition_rows(members, answers, is_cluster, loads)
         addresses = addresses_of(rows)
         problems = [f"{addresses[row['id']]} is unreachable" for row in rows if not row["up"]]
@@ -368,6 +381,10 @@ class Collector:
 
     def _name(self, number: int) -> str:
         return self._numbers.get(number, str(number))
+
+
+def _cpu_seconds(fields: dict[str, str]) -> float:
+    return float(fields.get("used_cpu_user", 0)) + float(fields.get("used_cpu_sys", 0))
 
 
 def _partition_count(info: NodeInfo) -> int:

@@ -1,26 +1,31 @@
 """`/diagnose`: slow commands, command statistics, clients and large keys of all reachable nodes."""
 
 import asyncio
+import time
 from typing import Any, Final
 
 from fastapi import APIRouter, Request
 from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
 
-from respkv.cluster.client_ids import HTTP_CLIENT_NAME, may_have_issued
+from respkv.cluster.client_ids import OWN_CLIENT_NAMES, may_have_issued
 from respkv.cluster.info_parser import parse_info, parse_info_value
 from respkv.http.backend.client import NODE_ERRORS
+from respkv.http.backend.connection import Login
 from respkv.http.backend.key_details import Key, key_details
 from respkv.http.codec.values import text_or_base64
 from respkv.http.overview.activity import MONITORING_COMMANDS
 from respkv.http.overview.model import NodeRow
 from respkv.http.problems import Problem, unavailable
 from respkv.http.routes.common import nodes_of, problems
+from respkv.http.top.tables import Report
+from respkv.http.top.view import View
 
 REPLY_TIMEOUT_SECONDS: Final = 3.0  # a slower node is left out
 SAMPLE: Final = 200  # keys sampled per node and request
 SCANS: Final = 32
 SLOW_COMMANDS_MAX: Final = 128  # per node, and in total
 KEYS_MAX: Final = 50  # keys returned
+VIEW_SECONDS: Final = 60.0  # for which a user's scan and its connections are kept unused
 
 router = APIRouter(prefix="/diagnose", tags=["diagnose"], responses=problems(503))
 
@@ -70,6 +75,7 @@ class ClientRow(TypedDict):
 class KeyRow(TypedDict):
     """A key and its memory usage; a binary key is given as `{"base64": ...}`."""
 
+    db: int
     key: Key
     type: str
     memory_bytes: int
@@ -83,6 +89,28 @@ class Sample(TypedDict):
     cursor: str
 
 
+@router.get("/top")
+async def top(request: Request) -> Report:
+    """Return the report of `respkv top`. Repeat the request to get rates and to advance the scan."""
+    return await _view_of(request).report()
+
+
+def _view_of(request: Request) -> View:
+    nodes = nodes_of(request)
+    views: dict[Login, View] = request.app.state.views
+    if nodes.login not in views:
+        views[nodes.login] = View(request.app.state.collector, nodes.topology, nodes.login)
+        _close_when_unused(views, nodes.login)
+    return views[nodes.login]
+
+
+def _close_when_unused(views: dict[Login, View], login: Login) -> None:
+    if time.monotonic() - views[login].reported_at < VIEW_SECONDS:
+        asyncio.get_running_loop().call_later(VIEW_SECONDS, _close_when_unused, views, login)
+    else:
+        views.pop(login).close()
+
+
 @router.get("/slowlog")
 async def slowlog(request: Request) -> SlowLog:
     """Return the newest 128 entries of the nodes' SLOWLOG."""
@@ -91,14 +119,14 @@ async def slowlog(request: Request) -> SlowLog:
         SlowCommand(
             node=node["id"],
             id=number,
-            time=time,
+            time=logged,
             duration_ms=usec / 1000,
             arguments=[text_or_base64(argument) for argument in argv],
             address="" if address == b"?:0" else address.decode(errors="replace"),
             name=name.decode(errors="replace"),
         )
         for node, entries in logs
-        for number, time, usec, argv, address, name, *_ in entries
+        for number, logged, usec, argv, address, name, *_ in entries
     ]
     rows.sort(key=lambda row: -row["time"])
     answered = {node["id"] for node, _ in logs}
@@ -143,7 +171,7 @@ async def clients(request: Request) -> list[ClientRow]:
     for node, listed in await _ask_all(request, "CLIENT", "LIST"):
         for line in listed.decode(errors="replace").splitlines():
             fields = dict(field.partition("=")[::2] for field in line.split(" "))
-            if fields["name"] != HTTP_CLIENT_NAME and may_have_issued(
+            if fields["name"].encode() not in OWN_CLIENT_NAMES and may_have_issued(
                 int(fields["id"]), node["id"]
             ):
                 rows.append(
@@ -182,18 +210,21 @@ async def close_client(request: Request, node: str, client: int) -> dict[str, in
 
 @router.get("/keys")
 async def keys(request: Request, cursor: str = "") -> Sample:
-    """Sample about 200 keys per node and return the largest. Pass `cursor` to continue."""
+    """Sample about 200 keys per node and database, and return the largest. Pass `cursor` to continue."""
     nodes = {row["id"]: row for row in await _nodes_up(request) if row["leads"]}
     if not nodes:
         raise unavailable("No partition has a reachable leader")
-    begins = dict(part.partition(":")[::2] for part in cursor.split(",") if part)
+    begins = dict(part.rpartition(":")[::2] for part in cursor.split(",") if part)
     if not all(at.isascii() and at.isdecimal() and len(at) < 20 for at in begins.values()):
         raise Problem(400, "cursor: omit it, or pass the cursor of the previous response")
+    infos = [parse_info(info.decode()) for _, info in await _ask_all(request, "INFO", "keyspace")]
+    databases = {0, *[int(name[2:]) for info in infos for name in info if name[2:].isdigit()]}
     found = await asyncio.gather(
         *(
-            _largest(request, node, begins.get(node_id, "0"))
+            _largest(request, node, db, begins.get(f"{node_id}/{db}", "0"))
             for node_id, node in nodes.items()
-            if node_id in begins or not begins
+            for db in databases
+            if f"{node_id}/{db}" in begins or not begins
         )
     )
     rows = sorted((row for _, some in found for row in some), key=lambda row: -row["memory_bytes"])
@@ -201,11 +232,21 @@ async def keys(request: Request, cursor: str = "") -> Sample:
     return Sample(seen=len(rows), keys=rows[:KEYS_MAX], cursor=following)
 
 
-async def _largest(request: Request, node: NodeRow, begin: str) -> tuple[str, list[KeyRow]]:
+async def _largest(
+    request: Request, node: NodeRow, db: int, begin: str
+) -> tuple[str, list[KeyRow]]:
     """Sample one node's keys; return the next cursor (empty at the end) and their sizes."""
     names: list[bytes] = []
+    client, address = _view_of(request).client_of(db), (node["host"], node["port"])
     for _ in range(SCANS):  # each SCAN stops at the end of a partition
-        reply = await _ask(request, node, "SCAN", begin, "COUNT", SAMPLE)
+        try:
+            reply = await client.try_node(
+                REPLY_TIMEOUT_SECONDS, *address, "SCAN", begin, "COUNT", SAMPLE
+            )
+        except Problem as problem:
+            if db and problem.status == 403:  # the user may not SELECT
+                return "", []
+            raise
         if reply is None:
             raise unavailable(f"{node['host']}:{node['port']} did not answer SCAN")
         begin = reply[0].decode()
@@ -213,11 +254,11 @@ async def _largest(request: Request, node: NodeRow, begin: str) -> tuple[str, li
         if begin == "0" or len(names) >= SAMPLE:
             break
     rows = [
-        KeyRow(key=row["key"], type=row["type"], memory_bytes=row["memory_bytes"])
-        for row in await key_details(nodes_of(request), names)
+        KeyRow(db=db, key=row["key"], type=row["type"], memory_bytes=row["memory_bytes"])
+        for row in await key_details(client, names)
         if row["type"] and row["memory_bytes"]  # otherwise just deleted, or not this user's
     ]
-    return "" if begin == "0" else f"{node['id']}:{begin}", rows
+    return "" if begin == "0" else f"{node['id']}/{db}:{begin}", rows
 
 
 async def _nodes_up(request: Request) -> list[NodeRow]:

@@ -194,11 +194,18 @@ class Broadcaster:
         """Take over a command that is broadcast; return False for any other."""
         if command.name not in BROADCAST_COMMANDS or client.transaction is not None:
             return False
+        stats = self._node.command_stats
+        began = stats.clock()
+        self._run_for(client, command, argv)
+        stats.record_one(command.handler, argv, began, client)
+        return True
+
+    def _run_for(self, client: Session, command: Command, argv: Argv) -> None:
         known = (client.details.peer_replies or {}).pop(id(argv), None)
         if known is not None:
             replies = [execute(command.handler, client, argv), *known]
             self._node.router.answer(client, _merged(client, command, replies))
-            return True
+            return
         others, wait = len(self._view.reachable_peers()), client.inbox.begin_wait(reasons.PEERS)
 
         def answer(replies: list[Reply]) -> None:
@@ -232,7 +239,6 @@ class Broadcaster:
             self._call(self._view.reachable_peers(), argv, kill_locally)
         else:
             self._call([self._view.own_number, *self._view.reachable_peers()], argv, answer_all)
-        return True
 
     def _pause(self, argv: Argv, began_ms: int, answer: Callable[[list[Reply]], None]) -> None:
         """Broadcast CLIENT PAUSE; reply once all nodes pause and the last write is applied.

@@ -3,6 +3,7 @@
 from respkv.errors import CommandError
 from respkv.node.clients.memory import total_bytes
 from respkv.node.clients.session import Session
+from respkv.node.waiting.inbox import DISPATCHING
 from respkv.pubsub.broker import KINDS, Subscriptions
 
 
@@ -25,6 +26,7 @@ def describe(client: Session, now: float) -> str:
     tracking = client.tracking
     queued = len(transaction.commands) if transaction else -1
     redirect = -1 if tracking is None else tracking.redirect
+    is_in_command = client.inbox.state == DISPATCHING or client.blocked is not None
     return (
         f"id={client.id} addr={client.peer} laddr={client.socket.local} fd={client.socket.fd()} "
         f"name={client.name.decode()} age={max(0, int(now - client.details.created))} "
@@ -35,8 +37,21 @@ def describe(client: Session, now: float) -> str:
         f"cmd={client.last_command or 'NULL'} user={client.login.user_name.decode(errors='replace')} "
         f"redir={redirect} resp={client.resp} "
         f"capa={client.details.capabilities} watch={len(client.watched_keys())} "
-        f"lib-name={client.details.library.decode()} lib-ver={client.details.library_version.decode()}"
+        f"lib-name={client.details.library.decode()} lib-ver={client.details.library_version.decode()} "
+        f"tot-net-in={client.details.input_bytes} tot-net-out={client.sent_bytes()} "
+        f"tot-cmds={max(0, client.details.commands - is_in_command)} wait={_wait_of(client)}"
     )
+
+
+def _wait_of(client: Session) -> str:
+    wait = client.inbox.wait
+    if wait is not None and wait.is_pending:
+        return wait.reason.name
+    if client.awaited_message or client.awaited_report:
+        return "messages"
+    if client.output_bytes():
+        return "slow-reader"
+    return "commit" if client.inbox.timer.is_running and not client.is_answered else "none"
 
 
 def _subscribed(client: Session) -> str:

@@ -76,6 +76,9 @@ class Details:
         self.created = now
         self.last_input = now
         self.last_waited = now  # for a reply, or read a long one; only for `timeout`
+        self.commands = 0
+        self.input_bytes = 0
+        self.slow_entry: object = None  # in SLOWLOG, of `RequestTimer.slow_call`
         self.no_evict = False
         self.submitted_bytes = 0  # of large input, since the client was last found idle
         self.blocked_timer: Timer | None = None  # of `Session.blocked`
@@ -120,6 +123,11 @@ class Session(Client):
     def peer(self) -> str:
         """The client's address and port."""
         return self.socket.peer
+
+    @property
+    def label(self) -> str:
+        """The client, for a log line."""
+        return f"{self.peer} (name={self.name.decode()} cmd={self.last_command})"
 
     @property
     def host(self) -> str:
@@ -256,6 +264,10 @@ class Session(Client):
     def send_some(self) -> bool:
         """Send one slice of the streamed reply. Return whether more can be sent at once."""
         raise NotImplementedError
+
+    def sent_bytes(self) -> int:
+        """Return the size of all output so far."""
+        return 0
 
     def output_bytes(self) -> int:
         """Return the size of the unsent output. A streamed reply's share is an estimate."""

@@ -18,7 +18,7 @@ from respkv.replica.client import Client
 from respkv.replica.replica import Replica
 from respkv.semantics import SPLIT_SEMANTICS
 from respkv.steps import Steps
-from respkv.wire.reply import OK, Reply, SteppedReply
+from respkv.wire.reply import OK, Reply, SteppedReply, note_call
 from respkv.wire.run import Argv, encode_command
 
 CHANGES_LIBRARIES: Final = frozenset(
@@ -83,13 +83,14 @@ class FanOut:
         done: Callable[[Reply], None],
     ) -> None:
         self.has_unknown = False  # a partition may or may not have run the command
+        self.client: Client | None = None  # to whom the time of the parts counts
         self._view = view
         self._known_partitions = view.partitions  # when `wanted` was chosen
         self._replicas = replicas
         self._shares = shares
         self._calls = calls
         self._command = command
-        self._argv = argv
+        self.argv = argv
         self._cursor = 0  # of SCAN
         self._only_slot: int | None = None  # that its pattern can match
         self._combine = FAN_OUT_COMMANDS[command.name]
@@ -106,8 +107,8 @@ class FanOut:
         name, self._wanted = self._command.name, wanted
         if name == b"SCAN":
             try:
-                options = ScanOptions(parse_cursor(self._argv[1]))
-                options.parse(self._argv, 2, accepts_type=True)
+                options = ScanOptions(parse_cursor(self.argv[1]))
+                options.parse(self.argv, 2, accepts_type=True)
             except CommandError as error:
                 self._finish(error)
                 return
@@ -117,7 +118,7 @@ class FanOut:
         if name in CHANGES_LIBRARIES:
             self._wanted = [0]
             part = self.parts[0] = PartitionCall(self, 0, None)
-            libraries.submit_command(self._argv, part)
+            libraries.submit_command(self.argv, part)
             return
         if name in SHOWS_LIBRARIES:  # every partition has all libraries
             leading = [number for number, replica in self._replicas.items() if replica.leads]
@@ -178,11 +179,11 @@ class FanOut:
             return
         self._wanted, self._known_partitions = [page.partition], self._view.partitions
         self._combine = lambda replies: page.reply(replies[0][1])
-        self._argv = [self._argv[0], b"%d" % page.position, *self._argv[2:]]
+        self.argv = [self.argv[0], b"%d" % page.position, *self.argv[2:]]
         self._submit(page.partition)
 
     def _submit(self, partition: int) -> None:
-        replica, command, argv = self._replicas.get(partition), self._command, self._argv
+        replica, command, argv = self._replicas.get(partition), self._command, self.argv
         is_remote = command.flags & WRITE != 0
         if replica is not None and replica.leads:
             is_remote = False
@@ -233,6 +234,7 @@ class FanOut:
         """Deliver the reply, and break the reference cycles through `parts` and the callback."""
         done, self._done = self._done, None
         if done is not None:
+            note_call(reply, self.argv)
             done(reply)
         self.parts.clear()
 

@@ -69,7 +69,8 @@ class KeylessScripts:
         keyspace.libraries = libraries or keyspace.libraries
         began_ms = [runtime.monotonic_ms()]
         task = Task(
-            lambda: _execute(handler, keyspace, argv), lambda: runtime.is_time_up(began_ms[0])
+            lambda: _execute(client, handler, keyspace, argv),
+            lambda: runtime.is_time_up(began_ms[0]),
         )
         if task.resume():
             self._answer(client, _reply_of(task))
@@ -91,10 +92,15 @@ class KeylessScripts:
         return False
 
 
-def _execute(handler: Callable[[Any, Argv], Reply], keyspace: Keyspace, argv: Argv) -> Reply:
+def _execute(
+    client: Session, handler: Callable[[Any, Argv], Reply], keyspace: Keyspace, argv: Argv
+) -> Reply:
     keyspace.context.effects = EntryEffects(keyspace, _WRITTEN_MAX, growth_refusal=b"")
     try:
-        return execute(handler, keyspace, argv)
+        began = keyspace.node.command_stats.clock()
+        reply = execute(handler, keyspace, argv)
+        keyspace.node.command_stats.record_one(handler, argv, began, client)
+        return reply
     finally:
         keyspace.context.effects = None  # they refer to the keyspace
 

@@ -600,6 +600,7 @@ class ClusterRouter:
     def _uncount(self, connection: Session, calls: int) -> None:
         """Retract calls of the current command, which the dispatcher counts before it submits."""
         self._stats.retract(connection.last_command, calls)
+        connection.details.commands -= calls
 
     def _reject(self, connection: Session, error: CommandError) -> None:
         """Refuse one call. As in Redis, it counts as rejected, and not as a call."""
@@ -757,6 +758,7 @@ class ClusterRouter:
             partial(self._retry_fan_out, writer, self._runtime.monotonic_ms()),
             lambda reply: self._end_fan_out(connection, reply_order, command, fan_out, reply),
         )
+        fan_out.client = connection
         if is_listing:
             fan_out.start_listing(wanted, has_missed_loss, adds_lost)
         else:

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Final
 
-from respkv.cluster.client_ids import HTTP_CLIENT_NAME
+from respkv.cluster.client_ids import OWN_CLIENT_NAMES
 from respkv.commands.table import READONLY, lookup
 from respkv.keyspace.command_stats import (
     MICROSECOND,
@@ -28,9 +28,8 @@ def activity_fields(stats: CommandStats, clients: Iterable[Session]) -> dict[str
         for name, times in stats.spent.items()
         if (command := lookup(name.encode())) is not None and command.flags & READONLY
     ]
-    http_name = HTTP_CLIENT_NAME.encode()
     return {
-        "http_clients": sum([client.name == http_name for client in clients]),
+        "http_clients": sum([client.name in OWN_CLIENT_NAMES for client in clients]),
         "write_wait_histogram_usec": _histogram([stats.waits["write"]]),
         "read_wait_histogram_usec": _histogram([stats.waits["read"]]),
         "read_execution_histogram_usec": _histogram(reads),

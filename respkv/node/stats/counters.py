@@ -7,6 +7,7 @@ from respkv.errors import CommandError
 from respkv.node.stats.samples import Samples
 
 ERROR_NAMES_MAX: Final = 1_000
+SLOW_REQUESTS_MAX: Final = 8  # in a second; under overload, every request is slow
 _LINE_ENDS: Final = bytes.maketrans(b"\r\n", b"  ")  # the same replacement as in the reply
 _UNSAFE: Final = bytes.maketrans(b"#:", b"__")
 
@@ -28,6 +29,18 @@ class NodeStats:
         self.errors: dict[str, int] = {}
         self.error_replies = 0
         self.samples = Samples()
+        self.limits_logged_ms: dict[str, int] = {}  # see `Node.log_limit`
+        self._requests_until_ms = self._requests = self._longest_request_ms = 0
+
+    def samples_request(self, now_ms: int, duration_ms: int) -> bool:
+        """Return whether to record a slow request: it is early in its second, or clearly longest."""
+        if now_ms >= self._requests_until_ms:
+            self._requests_until_ms, self._requests, self._longest_request_ms = now_ms + 1000, 0, 0
+        self._requests += 1
+        if self._requests > SLOW_REQUESTS_MAX and 4 * duration_ms <= 5 * self._longest_request_ms:
+            return False
+        self._longest_request_ms = max(self._longest_request_ms, duration_ms)
+        return True
 
     def count_error(self, error: CommandError) -> None:
         """Count an error reply for INFO errorstats."""

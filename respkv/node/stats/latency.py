@@ -6,6 +6,14 @@ from typing import Final
 SAMPLES_MAX: Final = 160
 GRAPH_WIDTH: Final = 80
 GRAPH_HEIGHT: Final = 4
+_ADVICE: Final = {  # by the first word of an event
+    "aof": "The disk is slow to sync the WAL: test it with respkv doctor.",
+    "checkpoint": "Checkpoints run beside the commands, but compete for the CPU and the disk.",
+    "commit": "Writes have waited for the disk, a quorum or a script: respkv top shows which.",
+    "eviction": "The node is at maxmemory, and evicts many or large keys.",
+    "expire": "Many or large keys have expired together: spread their TTLs.",
+    "stall": "The event loop was late: look for a slow command, a CPU limit or swapping.",
+}
 
 
 class Event:
@@ -71,7 +79,7 @@ def report(latency: Latency, threshold: int) -> str:
         if threshold:
             return f"No latency spikes are recorded. The threshold is {threshold} ms.\n"
         return (
-            "Latency monitoring is off. To record commands that take 100 ms or more, run "
+            "Latency monitoring is off. To record events that take 100 ms or more, run "
             "CONFIG SET latency-monitor-threshold 100.\n"
         )
     lines = []
@@ -81,6 +89,8 @@ def report(latency: Latency, threshold: int) -> str:
             f"{name}: samples {len(lengths)}, mean {sum(lengths) // len(lengths)} ms, "
             f"maximum {event.longest} ms."
         )
+        if advice := _ADVICE.get(name.partition("-")[0]):
+            lines.append(f"  {advice}")
     lines.append(
         "Use SLOWLOG GET to find the slow commands, and LATENCY GRAPH to see when they ran."
     )

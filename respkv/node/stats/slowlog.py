@@ -1,20 +1,24 @@
 """Records slow and large commands for SLOWLOG, COMMANDLOG and LATENCY, truncated and redacted."""
 
 from collections import deque
-from collections.abc import Callable
-from itertools import islice
+from itertools import chain, islice
 from typing import Final
 
 from respkv.acl.user import User
 from respkv.acl.visibility import REDACTED, shown_to
+from respkv.cluster.client_ids import OWN_CLIENT_NAMES, TOP_CLIENT_NAME
 from respkv.commands.common.blocking import BlockedReply
-from respkv.commands.table import FAST, INTERNAL, SKIP_SLOWLOG, lookup
+from respkv.commands.table import CONNECTION, FAST, INTERNAL, SCRIPT, SKIP_SLOWLOG, WRITE, lookup
 from respkv.config import Config
 from respkv.keyspace.command_stats import SLOW_NEVER, CommandStats
 from respkv.node.clients.session import Session
+from respkv.node.routing.fan_out import PartitionCall
 from respkv.node.routing.reply_order import PartitionClient
 from respkv.node.stats.latency import Latency
+from respkv.node.stats.load import LEASE_MS, HotKeys, LoadSampler, command_and_keys, wire_bytes
 from respkv.replica.apply.transaction import DeferredReply
+from respkv.replica.runtime import Runtime
+from respkv.runtime.history import SPAN_SECONDS_MIN, SPANS_MAX, History
 from respkv.wire.reply import Reply, encode_into
 from respkv.wire.run import Argv
 from respkv.wire.streamed_reply import is_long
@@ -38,6 +42,20 @@ _SECRET_OPTIONS: Final = frozenset(
     )
 )
 _AUTH_WORDS: Final = {b"AUTH": 1, b"AUTH2": 2}  # MIGRATE options, and how many secrets follow each
+REQUESTS_MAX: Final = 16  # slow requests of each magnitude
+_EVENTS: Final = {
+    b"RESPKV.SWEEP": "expire-cycle",
+    b"RESPKV.EXPIRE": "expire-cycle",
+    b"RESPKV.EVICT": "eviction-del",
+}
+# What the HTTP process and `respkv top` ask all the time, and what the latter's scan adds.
+_POLLS: Final = frozenset(
+    b"""HELLO INFO COMMAND PING ACL|GETUSER CLIENT|LIST CLUSTER|INFO CLUSTER|SLOTS CONFIG|GET
+    LATENCY|LATEST SLOWLOG|GET SLOWLOG|LEN""".split()
+)
+_SCANS: Final = frozenset(
+    b"CLIENT|NO-TOUCH SELECT SCAN TYPE PTTL MEMORY|USAGE LLEN ZCARD XLEN XINFO|GROUPS".split()
+)
 
 
 class LoggedCommand:
@@ -71,13 +89,14 @@ class CommandLog:
 
     def add(
         self, time: int, amount: int, argv: Argv, peer: bytes, name: bytes, max_length: int
-    ) -> None:
+    ) -> LoggedCommand:
         """Add a command, and drop the oldest entries beyond `max_length`."""
         entry = LoggedCommand(self._next_number, time, amount, redacted(argv), peer, name)
         self._commands.appendleft(entry)
         self._next_number += 1
         while len(self._commands) > max_length:
             self._commands.pop()
+        return entry
 
     def latest(self, count: int) -> list[LoggedCommand]:
         """Return the newest `count` entries, or all if `count` is negative."""
@@ -133,38 +152,154 @@ def _hide(argv: Argv, indexes: "range | list[int]") -> Argv:
 
 
 class SlowCommandRecorder:
-    """Feeds the command logs and the latency monitor."""
+    """Feeds the command logs, the latency monitor and the samplers; see "Diagnosis" in DESIGN.md."""
 
-    def __init__(self, config: Config, now_ms: Callable[[], int], stats: CommandStats) -> None:
+    def __init__(self, config: Config, runtime: Runtime, stats: CommandStats) -> None:
         self.logs = {kind: CommandLog() for kind in _OPTIONS}
         self.latency = Latency()
+        self.requests = History(REQUESTS_MAX)  # the results of `timed`
+        self.script_spans, self.command_spans = History(SPANS_MAX), History(SPANS_MAX)
+        self.hot_keys: HotKeys | None = None
+        self._load: LoadSampler | None = None
         self._config = config
-        self._now_ms = now_ms
+        self._runtime = runtime
+        runtime.on_spike = self._record_spike
         self._stats = stats
 
     def config_changed(self) -> None:
         """Apply the thresholds of the slow log and the latency monitor."""
         config = self._config
         slower, longer = config["slowlog-log-slower-than"], config["latency-monitor-threshold"]
-        seconds = min(
-            slower / 1e6 if slower >= 0 else SLOW_NEVER, longer / 1e3 if longer else SLOW_NEVER
-        )
+        runtime = self._runtime
+        runtime.spike_seconds = longer / 1e3 if longer else SLOW_NEVER
+        runtime.slow_request_ms = max(slower // 1000, 1) if slower >= 0 else 1 << 60
+        seconds = min(slower / 1e6, SPAN_SECONDS_MIN) if slower >= 0 else SLOW_NEVER
+        seconds = min(seconds, runtime.spike_seconds)
         self._stats.report_slow_calls(seconds, self._record_slow)
         self._stats.counts_durations = config["latency-tracking"]
         measures_replies = config["commandlog-reply-larger-than"] >= 0
         self._stats.on_replies = self._record_replies if measures_replies else None
 
-    def _record_slow(self, _: object, argv: Argv, seconds: float, client: object) -> None:
-        command = lookup(argv[0])
-        if command is None or command.flags & (INTERNAL | SKIP_SLOWLOG):
+    def _record_spike(self, event: str, seconds: float) -> None:
+        self.latency.add(event, self._runtime.now_ms() // 1000, round(seconds * 1000))
+
+    def _record_slow(self, argv: Argv, seconds: float, client: object, is_span: bool) -> None:
+        if isinstance(client, PartitionCall):
+            argv, client = client.fan_out.argv, client.fan_out.client
+        command, session, runtime = lookup(argv[0]), _session_of(client), self._runtime
+        if command is None or command.flags & SKIP_SLOWLOG:
             return
-        if client is not None and _session_of(client) is None:
-            return  # an internal subrequest of a client's command
-        config, now, microseconds = self._config, self._now_ms() // 1000, int(seconds * 1e6)
-        self._add(SLOW, microseconds, argv, _session_of(client))
-        if 0 < config["latency-monitor-threshold"] <= microseconds // 1000:
-            kind = "fast-command" if command.flags & FAST else "command"
-            self.latency.add(kind, now, microseconds // 1000)
+        if is_span and seconds >= SPAN_SECONDS_MIN:
+            spans = self.script_spans if command.flags & SCRIPT else self.command_spans
+            spans.add(int(seconds * 1000), [runtime.now_ms(), int(seconds * 1000)])
+        if command.name in _EVENTS:
+            runtime.note_latency(_EVENTS[command.name], seconds)
+        if command.flags & INTERNAL or (client is not None and session is None):
+            return
+        runtime.note_latency("fast-command" if command.flags & FAST else "command", seconds)
+        if session is None or session.blocked is not None:
+            self._add(SLOW, int(seconds * 1e6), argv, session)
+            return
+        timer, entry = session.inbox.timer, session.details.slow_entry
+        if not timer.is_running:
+            began_ms = runtime.monotonic_ms() - int(seconds * 1000)
+            timer.start(began_ms, runtime.clients_work_ms, session.input_serial, [])
+        timer.add("execution", seconds * 1000)
+        if timer.slow_call is argv and isinstance(entry, LoggedCommand):
+            entry.amount += int(seconds * 1e6)  # its later slices, or another partition's part
+        else:
+            session.details.slow_entry = self._add(SLOW, int(seconds * 1e6), argv, session)
+        timer.slow_call = argv
+
+    def record_slices(self, client: Session, argv: Argv, seconds: float, size: int) -> None:
+        """Record the time and the bytes of a reply that was computed incrementally."""
+        argv = self._stats.call_of(argv)
+        if (command := command_and_keys(argv)[0]) is None:
+            return
+        self._stats.record_slices(command.display_name, argv, seconds, client)
+        if self._load is not None and not _is_poll(client, argv):
+            self._load.add(client, [argv], 0, seconds)
+        if (hot_keys := self.active_hot_keys()) is not None:
+            hot_keys.add(argv, seconds, size)
+
+    # --- whole requests ----------------------------------------------------------------------
+
+    def record_timed(self, client: Session) -> None:
+        """Record the requests whose timer is about to stop."""
+        if (request := self.timed(client)) is not None:
+            self.requests.add(request[0].amount, request)
+
+    def timed(self, client: Session) -> tuple[LoggedCommand, int, list[Reply]] | None:
+        """Describe the timed requests if they are slow, in milliseconds.
+
+        Returns their main command, the time for which batches have run meanwhile, and their waits.
+        """
+        runtime, timer, wait = self._runtime, client.inbox.timer, client.inbox.wait
+        now_ms, parts = runtime.monotonic_ms(), dict(timer.parts or {})
+        calls = [
+            self._stats.call_of(argvs[0])
+            for argvs, _ in islice(chain(timer.runs, client.inbox.runs), ARGUMENTS_MAX)
+        ]
+        argv = timer.slow_call or max(calls, key=_importance, default=[b""])
+        duration_ms = now_ms - timer.began_ms
+        if duration_ms < runtime.slow_request_ms or not _importance(argv) or _is_poll(client, argv):
+            return None
+        if wait is not None and wait.is_pending and wait.reason.is_cause:
+            parts[wait.reason.name] = parts.get(wait.reason.name, 0) + now_ms - wait.began_ms
+        argv = argv[:1] if argv[0] == b"RESPKV.PIPELINE" else redacted(argv)
+        peer = client.peer.encode()
+        return (
+            LoggedCommand(0, runtime.now_ms(), duration_ms, argv, peer, client.name),
+            runtime.clients_work_ms - timer.began_work_ms,
+            [[reason.encode(), round(waited_ms)] for reason, waited_ms in parts.items()],
+        )
+
+    # --- sampling ----------------------------------------------------------------------------
+
+    def active_hot_keys(self) -> HotKeys | None:
+        """Return the session of HOTKEYS, unless it has ended."""
+        return self.hot_keys if self.hot_keys is not None and self.hot_keys.is_active else None
+
+    def sample_load(self) -> LoadSampler:
+        """Start the sampler of `respkv top`, or keep it running."""
+        now_ms = self._runtime.monotonic_ms()
+        load = self._load = self._load or LoadSampler(now_ms)
+        load.deadline_ms = now_ms + LEASE_MS
+        self.update_samplers()
+        return load
+
+    def update_samplers(self) -> None:
+        """Stop the samplers whose time is over, and pass calls only to those that run."""
+        now_ms, hot_keys = self._runtime.monotonic_ms(), self.active_hot_keys()
+        if hot_keys is not None and now_ms >= hot_keys.deadline_ms:
+            hot_keys.stop()
+        if self._load is not None:
+            self._load.tick(now_ms)
+            if now_ms >= self._load.deadline_ms:
+                self._load = None
+        self._stats.on_calls = self._sample if self._load or hot_keys else None
+
+    def _sample(
+        self, argvs: list[Argv], replies: list[Reply], client: object, seconds: float
+    ) -> None:
+        load, hot_keys, calls = self._load, self.active_hot_keys(), len(argvs)
+        weight = 0 if load is None else load.weight_of_next(seconds)
+        if not (weight or hot_keys):
+            return
+        if isinstance(client, PartitionCall):  # only the first part counts as a call
+            calls *= client is next(iter(client.fan_out.parts.values()), None)
+            client = client.fan_out.client
+        session = _session_of(client)
+        if session is None or _is_poll(session, argvs[0]):
+            return
+        if load is not None and weight:
+            load.add(session, argvs, calls * weight, seconds * weight)
+        if hot_keys is not None:
+            for at, argv in enumerate(argvs):
+                size = wire_bytes(argv) + (wire_bytes(replies[at]) if at < len(replies) else 0)
+                hot_keys.add(argv, seconds / len(argvs), size)
+
+    # --- large requests and replies ----------------------------------------------------------
 
     def record_request(self, client: Session, argv: Argv, size: int) -> None:
         """Log a request of `size` bytes if it is large."""
@@ -190,17 +325,35 @@ class SlowCommandRecorder:
         if client.details.streamed_commands:
             self._add(LARGE_REPLY, size, client.details.streamed_commands.pop(0), client)
 
-    def _add(self, kind: bytes, amount: int, argv: Argv, client: Session | None) -> None:
+    def _add(
+        self, kind: bytes, amount: int, argv: Argv, client: Session | None
+    ) -> LoggedCommand | None:
         """Log a command that reaches the log's threshold. `client` is None on another node."""
         threshold, max_length = _OPTIONS[kind]
         if not (argv and 0 <= self._config[threshold] <= amount):
-            return
+            return None
         command = lookup(argv[0])
-        if command is None or command.flags & INTERNAL:
-            return
+        if command is None or command.flags & INTERNAL or (client and _is_poll(client, argv)):
+            return None
         peer, name = (b"?:0", b"") if client is None else (client.peer.encode(), client.name)
-        now = self._now_ms() // 1000
-        self.logs[kind].add(now, amount, argv, peer, name, self._config[max_length])
+        now = self._runtime.now_ms() // 1000
+        return self.logs[kind].add(now, amount, argv, peer, name, self._config[max_length])
+
+
+def _is_poll(client: Session, argv: Argv) -> bool:
+    command = command_and_keys(argv)[0] if client.name in OWN_CLIENT_NAMES else None
+    return command is not None and (
+        command.name in _POLLS
+        or (command.name in _SCANS and client.name == TOP_CLIENT_NAME.encode())
+    )
+
+
+def _importance(argv: Argv) -> int:
+    """Rank a call as the name of its pipeline; 0 if it must not be shown."""
+    command = command_and_keys(argv)[0]
+    if command is None:
+        return int(argv[0] == b"RESPKV.PIPELINE")
+    return 3 if command.flags & (WRITE | SCRIPT) else 1 if command.flags & CONNECTION else 2
 
 
 def _session_of(client: object) -> Session | None:

@@ -21,6 +21,7 @@ from respkv.clock import Clock
 from respkv.errors import InvariantViolation
 from respkv.node.waiting.query_buffer import QueryBuffer
 from respkv.node.waiting.reasons import Reason
+from respkv.node.waiting.timer import RequestTimer
 from respkv.runtime.loop import Loop
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Argv, Run, encode_command
@@ -72,6 +73,7 @@ class Inbox:
         self.runs = NO_RUNS
         self.parser = RequestParser(0)
         self.backlog = QueryBuffer()
+        self.timer = RequestTimer()
         self.wait: Wait | None = None  # it stays here after its end, until the requests run again
         self.resumed: Wait | None = None  # while DISPATCHING: the wait that has just ended
         self.is_interrupted = False  # the rest of the current segment must be put back
@@ -184,6 +186,10 @@ class Inbox:
     def wait_ended(self, wait: Wait) -> None:
         """Handle `Wait.end`."""
         assert wait is self.wait
+        if self.timer.is_running and wait.reason.is_cause:
+            waited_ms = self._ready.clock.fast_monotonic_ms() - wait.began_ms
+            if waited_ms:
+                self.timer.add(wait.reason.name, float(waited_ms))
         if self.state != WAITING:
             return  # `end_dispatch` follows
         if self.has_requests or self.is_ending or self.parser.error or wait.clean_up is not None:

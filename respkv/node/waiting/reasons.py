@@ -30,6 +30,7 @@ class Reason:
         is_reported_blocked: bool = False,
         writes: bool = False,
         divides: str = "",
+        is_cause: bool = True,
     ) -> None:
         self.name = name
         self.on_close = on_close
@@ -39,6 +40,7 @@ class Reason:
         # Where it may divide a short pipeline, in the manual's words. Without this, it may begin
         # only before a segment, or at a command that is declared to divide a pipeline.
         self.divides = divides
+        self.is_cause = is_cause  # of a slow request; otherwise the client's own commands are
         REASONS.append(self)
 
 
@@ -47,7 +49,7 @@ class Reason:
 READ_AHEAD: Final = Reason("read-ahead", reads=TO_THE_CLOSE)  # after a long stall
 ADMISSION: Final = Reason("admission")
 RECORDS: Final = Reason("disk-read")
-REPLIES: Final = Reason("earlier-replies")
+REPLIES: Final = Reason("earlier-replies", is_cause=False)
 ACL: Final = Reason("acl")
 PEERS: Final = Reason("peers")
 INDEX_BACKLOG: Final = Reason("index-backlog")
@@ -65,6 +67,7 @@ ROOM: Final = Reason(
 )
 STREAMING: Final = Reason(
     "long-reply",
+    is_cause=False,
     reads=UNTIL_IT_READS,
     divides="after a very long KEYS, SCAN or SORT that looks up other keys while its reply is sent",
 )
@@ -72,7 +75,7 @@ STREAMING: Final = Reason(
 # --- at a command --------------------------------------------------------------------------------
 
 BLOCKED: Final = Reason(
-    "blocked", on_close=CANCEL, reads=TO_THE_CLOSE
+    "blocked", on_close=CANCEL, reads=TO_THE_CLOSE, is_cause=False
 )  # reported once it is applied
 REPLICATION: Final = Reason("replication", on_close=CANCEL, is_reported_blocked=True)  # WAIT
 MESSAGES: Final = Reason("messages")  # of pub/sub, that are on their way between nodes
@@ -81,6 +84,7 @@ COMMAND: Final = Reason("command")  # one that takes time, such as SAVE
 LONG_WRITE: Final = Reason("long-write", writes=True)  # likewise, and it takes several entries
 TRANSACTION: Final = Reason(
     "transaction",
+    is_cause=False,
     divides="at an EXEC with one of the commands above, CLIENT REPLY or SCRIPT FLUSH; after one that "
     "caches a new script after WATCH or beside SCRIPT EXISTS; and after one with SELECT or CLIENT "
     "TRACKING that follows WATCH, is wrapped in RESPKV.ONCE or runs in cluster mode",
@@ -91,9 +95,10 @@ LEADER: Final = Reason(
 )
 FAN_OUT: Final = Reason(
     "all-partitions",
+    is_cause=False,
     writes=True,
     divides="in cluster mode, at a command for all partitions, such as DBSIZE",
 )
 KEYLESS_SCRIPT: Final = Reason(
-    "script", divides="in cluster mode, after a slow script that has no key"
+    "script", is_cause=False, divides="in cluster mode, after a slow script that has no key"
 )

@@ -7,6 +7,9 @@ has failed by then.
 If a client of the batch uses CLIENT TRACKING, the results also list the keys that each item changed
 and the commands that read in between. Replaying the entry shows neither who wrote a key, which
 NOLOOP needs, nor whether a read came before or after a write.
+
+The last entry of a batch ends with the microseconds of each call, for the follower's statistics.
+Release 0.6.0 neither writes them nor reads that far.
 """
 
 import struct
@@ -27,6 +30,7 @@ from respkv.commands.arguments import parse_int64
 from respkv.commands.common.blocking import BlockedReply
 from respkv.commands.table import AS_USER, PUBSUB, READONLY, SCRIPT, Argv, lookup
 from respkv.errors import CommandError, InvariantViolation
+from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.local import Change
 from respkv.keyspace.positions.requests import unwrapped
 from respkv.replica.apply.client_handlers import Publication, Track, TrackedRead, tracking_of
@@ -254,7 +258,9 @@ def _write_changes(out: BytesWriter, outcome: Outcome, semantics: int) -> None:
     out.write(b"".join(parts))
 
 
-def encode_results(outcomes: list[Outcome], batch: Batch, semantics: int) -> bytes:
+def encode_results(
+    outcomes: list[Outcome], batch: Batch, semantics: int, stats: CommandStats
+) -> bytes:
     """Encode the replies of a forwarded batch, each in its client's RESP version."""
     out = BytesWriter()
     parts: list[bytes] = []  # what precedes `out`; a large reply is copied only once
@@ -288,7 +294,27 @@ def encode_results(outcomes: list[Outcome], batch: Batch, semantics: int) -> byt
             else:
                 parts += (out.getvalue(), encoded)
                 out.truncate(0)
+    if len(outcomes) == len(batch.items):
+        for outcome in outcomes:
+            _write_times(out, outcome, stats)
     return b"".join([*parts, out.getvalue()])
+
+
+def _write_times(out: BytesWriter, outcome: Outcome, stats: CommandStats) -> None:
+    """Write the mean time of an item's calls, how many were timed one by one, and their times."""
+    item, began, ends = outcome.item, outcome.began, outcome.ends
+    seconds = (outcome.ended - began) / len(item.argvs)
+    write_u32_le(out, int(min(seconds * 1e6, 4e9)))
+    if ends is None:
+        write_u32_le(out, 0)
+        stats.note_run_for_peer(item.argvs[0], seconds)
+        return
+    calls = _calls_of(item)
+    write_u32_le(out, len(ends))
+    for position, end in enumerate(ends):
+        write_u32_le(out, int(min((end - began) * 1e6, 4e9)))
+        stats.note_run_for_peer(calls[position][1], end - began)
+        began = end
 
 
 class Results:
@@ -345,6 +371,23 @@ class Results:
         if isinstance(handler, Publication) and not isinstance(replies[0], CommandError):
             return [handler.reply(item.argvs[0])], None
         return replies, None
+
+    def pop_times(self, item: Item, replies: list[Reply], stats: CommandStats) -> None:
+        """Record the next item's times, which follow the results of all items."""
+        seconds, count = self._number() / 1e6, self._number()
+        is_transaction = isinstance(item.handler, Transaction)
+        if count:
+            for at, (handler, argv) in enumerate(_calls_of(item)[:count]):
+                reply = None if is_transaction or at >= len(replies) else replies[at]
+                stats.record_forwarded(handler, argv, self._number() / 1e6, item.client, reply)
+        if is_transaction or not count:
+            for at, argv in enumerate(item.argvs):
+                reply = replies[at] if at < len(replies) else None
+                stats.record_forwarded(item.handler, argv, seconds, item.client, reply)
+
+    def _number(self) -> int:
+        self._at += 4
+        return int(read_u32_le(self._payload, self._at - 4))
 
     def _reply(self) -> Reply:
         is_error, size = self._payload[self._at], int(read_u32_le(self._payload, self._at + 1))

@@ -23,7 +23,7 @@ from respkv.replica.client import Item
 from respkv.replica.pipeline import COMMANDS_MAX
 from respkv.scripts.preemption import Task
 from respkv.semantics import LOG_TIME_SEMANTICS
-from respkv.wire.reply import EncodedReply, Reply, encode, frozen, is_error
+from respkv.wire.reply import EncodedReply, Reply, encode, frozen, is_error, note_call
 
 Message = tuple[bytes, bytes, bool]  # channel, message, whether it is a shard channel
 OVERFLOW_BYTES_MAX: Final = 1 << 20  # that a full entry takes to complete a pipeline
@@ -38,6 +38,9 @@ class Outcome:
         self.blocked: tuple[int, BlockedReply] | None = None  # the position of a call that blocked
         self.messages: list[Message] = []
         self.changed: list[Change] | None = None  # None unless changes are recorded
+        # Of a forwarded item: when it ran, and when each call ended if they are timed one by one.
+        self.began = self.ended = 0.0
+        self.ends: list[float] | None = None
 
 
 class Speculation:
@@ -178,6 +181,9 @@ class Speculation:
         keyspace.context.effects = None if is_replayed else effects
         ends = keyspace.node.command_stats.ends_of(handler, argvs)
         began = keyspace.node.command_stats.clock()
+        outcome.began, outcome.ends = began, ends
+        if self.batch.origin is not None and isinstance(handler, Transaction):
+            outcome.ends = handler.ends = []
         call = handler if is_plain else checked(handler, principal, keyspace)
         may_divide = kind == COMPOSED and not self.is_logged and self.batch.origin is None
         for count, argv in enumerate(item.argvs):
@@ -209,6 +215,7 @@ class Speculation:
             if type(reply) is BlockedReply:
                 outcome.blocked = keyspace.context.position, reply
             else:
+                note_call(reply, argv)
                 outcome.replies.append(frozen(reply))
             if is_plain or is_replayed or (kind == COMPOSED and effects.end(db)):
                 keyspace.context.applying = True
@@ -217,9 +224,12 @@ class Speculation:
                 keyspace.context.position += 1
             if ends is not None:
                 ends.append(keyspace.node.command_stats.clock())
-        keyspace.node.command_stats.record(
-            handler, argvs, len(argvs), began, client, ends, outcome.replies
-        )
+        if self.batch.origin is not None:
+            outcome.ended = keyspace.node.command_stats.clock()
+        else:
+            keyspace.node.command_stats.record(
+                handler, argvs, len(argvs), began, client, ends, outcome.replies
+            )
         if keyspace.local.changed:
             outcome.changed, keyspace.local.changed = keyspace.local.changed, []
 

@@ -41,7 +41,7 @@ from respkv.replica.principal import NODE, NOT_CURRENT, Principal
 from respkv.scripts.queued import CachingScript
 from respkv.semantics import PARTS_SEMANTICS
 from respkv.storage.damage import RecordDamaged, RecordLost, RecordUnreadable
-from respkv.wire.reply import NULL_ARRAY, Replies, Reply, frozen, is_error
+from respkv.wire.reply import NULL_ARRAY, Replies, Reply, frozen, is_error, note_call
 from respkv.wire.streamed_reply import joined
 
 logger = logging.getLogger(__name__)
@@ -102,7 +102,7 @@ def execute(
 ) -> Reply:
     """Run one handler and convert its exception to an error reply, as `error_reply` does."""
     try:
-        return handler(subject, argv)
+        reply = handler(subject, argv)
     except Exception as error:
         if isinstance(subject, Keyspace):
             reply = error_reply(error, argv, subject)
@@ -110,6 +110,8 @@ def execute(
             return reply
         # No other replica runs a command of the connection.
         return DataDamaged() if type(error) is RecordDamaged else error_reply(error, argv)
+    note_call(reply, argv)
+    return reply
 
 
 class DeferredReply:
@@ -141,6 +143,7 @@ class Transaction:
         self.ran = False  # it was neither aborted by WATCH nor refused
         self.replies: list[Reply] = []  # filled by speculative execution
         self.ticket: list[bytes] | None = None  # a call of `TICKET_COMMAND`
+        self.ends: list[float] | None = None  # of its commands, if a follower has forwarded it
         self.is_repeat = False  # its replies are those of an earlier run
         self.time_slice: TimeSlice | None = None  # in a replay: when to pause between two commands
         self.is_paused = False  # its reply is void, and the next call continues it
@@ -234,7 +237,7 @@ class Transaction:
             replies.append(reply if keeps_replies else None)
             if self.client is not None:  # as outside a transaction, replay is not timed
                 began = keyspace.node.command_stats.record_one(
-                    handler, command_argv, began, self.client
+                    handler, command_argv, began, self.client, reply
                 )
                 if is_error(reply):
                     self.client.count_error(reply)
@@ -290,9 +293,12 @@ class Transaction:
                 reply = self._run(keyspace, handler, command_argv)
             else:
                 reply = self._run_logged(keyspace, effects, handler, command_argv)
-            began = keyspace.node.command_stats.record_one(
-                handler, command_argv, began, self.client
-            )
+            if self.ends is not None:
+                self.ends.append(keyspace.node.command_stats.clock())
+            else:
+                began = keyspace.node.command_stats.record_one(
+                    handler, command_argv, began, self.client, reply
+                )
             self.replies.append(reply)
         keyspace.context.applying = False
         keyspace.context.may_block = True

@@ -29,7 +29,7 @@ from respkv.replica.core.deferred_calls import (
 from respkv.replica.core.proposal_queue import ProposalQueue
 from respkv.semantics import CALLER_SEMANTICS
 from respkv.storage.damage import RecordDamaged
-from respkv.wire.reply import NULL_ARRAY, Reply
+from respkv.wire.reply import NULL_ARRAY, Reply, note_call
 from respkv.wire.run import encode_command
 
 REBLOCKED_COST_MAX: Final = 512 << 10  # of the dropped calls in flight; see `call_cost`
@@ -382,6 +382,7 @@ class BlockedClients:
             leader = replica.raft.leader_id
             reply = CommandError(replica.peers.redirection(call.client, leader, call.argv))
         call.client.written_index = replica.keyspace.context.index  # this entry has served it
+        note_call(reply, call.argv)
         self._finish_call(call, reply)
         replica.reply_all(call.client, [reply])
 

@@ -43,7 +43,7 @@ from respkv.replica.protocol.forward import Origin, with_origin
 from respkv.replica.runtime import Runtime
 from respkv.steps import Steps
 from respkv.storage.damage import RecordDamaged
-from respkv.wire.reply import Reply, SteppedReply, frozen
+from respkv.wire.reply import Reply, SteppedReply, frozen, note_call
 
 # The most that one script may write. With peers it is half, as their messages are limited to 1 GiB.
 SCRIPT_BYTES_MAX: Final = 512 << 20
@@ -96,7 +96,9 @@ class Executor:
             for argv in argvs:
                 keyspace.trim_cache()
                 try:
-                    replies.append(call(keyspace, argv))
+                    reply = call(keyspace, argv)
+                    note_call(reply, argv)
+                    replies.append(reply)
                 except Exception as error:
                     replies.append(error_reply(error, argv, keyspace))
                     keyspace.node.command_stats.fail(handler, argv)
@@ -251,7 +253,8 @@ class Executor:
         messages = None if batch.messages is None else add_to_outcomes(batch, speculation.outcomes)
         if origin is not None:
             node, kind = origin.sender, FORWARDED
-            results = encode_results(speculation.outcomes, batch, replica.raft.semantics)
+            stats = replica.keyspace.node.command_stats
+            results = encode_results(speculation.outcomes, batch, replica.raft.semantics, stats)
             has_rest = len(speculation.outcomes) < len(batch.items)
             payload = with_origin(node, origin.start, origin.number, payload, results, has_rest)
             # What the client publishes after its reply must follow its scripts' messages.
@@ -376,6 +379,7 @@ class Executor:
             replayed[:0] = reads
             replayed.extend(reads)
         done = 0
+        ran: list[tuple[Item, list[Reply]]] = []
         for item in items:
             client, kind = item.client, item.kind
             if kind == LOCAL:
@@ -383,6 +387,7 @@ class Executor:
             elif results:
                 changes = results.pop_changes(item) if results.has_changes else None
                 replies, blocked = results.pop(item)
+                ran.append((item, replies))
                 if client is not None:
                     client.written_index = index
                     if blocked is not None:
@@ -397,6 +402,9 @@ class Executor:
             else:
                 break  # the rest is in a later entry
             done += 1
+        if results:
+            for item, replies in ran:
+                results.pop_times(item, replies, replica.keyspace.node.command_stats)
         answered = items[:done] if origin.has_rest or batch.is_part else None
         del items[:done]
         if answered is not None:

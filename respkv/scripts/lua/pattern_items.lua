@@ -312,7 +312,7 @@ local function entry_of(pattern)
     end
   end
   if choices > CHOICES_MAX then
-    complain("pattern too complex")
+    complain("pattern too complex: at most 1000 items may repeat")
   end
   entry = {source = source, anchored = anchored, items = items, marks = marks, unfinished = #open > 0}
   mark_certain(items)

@@ -19,6 +19,7 @@ from respkv.server.commands import (
     tracking,
     unsupported,
 )
+from respkv.server.diagnosis import hotkeys, top
 
 __all__ = [
     "acl",
@@ -29,6 +30,7 @@ __all__ = [
     "cluster_unsupported",
     "connection",
     "debug",
+    "hotkeys",
     "membership",
     "memory",
     "migrate",
@@ -36,6 +38,7 @@ __all__ = [
     "scripts",
     "server",
     "slowlog_latency_monitor",
+    "top",
     "tracking",
     "unsupported",
 ]

@@ -72,8 +72,9 @@ def slowlog_len(session: ClientSession, argv: Argv) -> Reply:
 @command(name="SLOWLOG|RESET", arity=2, flags=_SLOWLOG | IN_ORDER, group="server",
          tips=(_ALL_NODES, "response_policy:all_succeeded"))  # fmt: skip
 def slowlog_reset(session: ClientSession, argv: Argv) -> Reply:
-    """Clear the slow log."""
+    """Clear the slow log, and the slow requests of `respkv top`."""
     _log(session, SLOW).clear()
+    session.node.slow_calls.requests.clear()
     return OK
 
 

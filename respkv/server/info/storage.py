@@ -25,6 +25,7 @@ def storage_fields(node: Node) -> dict[str, object]:
         "index_limit_bytes": node.memory_limit.index_bytes_max,
         "disk_live_bytes": sum([manager.live_bytes() for manager in managers]),
         "disk_total_bytes": sum([replica.store.disk_bytes() for replica in replicas]),
+        "disk_free_bytes": volume.fs.free_bytes(volume.directory),
         "disk_written_bytes": volume.written_bytes,
         "compactions_running": sum([each.reclaimer.compaction.is_running for each in managers]),
         "compactions": volume.compactions,

@@ -169,6 +169,7 @@ class SearchScheduler:
 
     def _put_back(self, client: Session, command: Command, sent: Argv) -> None:
         self._node.command_stats.retract(command.display_name)
+        client.details.commands -= 1
         client.inbox.put_back([sent])
 
     def _wait(self, wait: Wait, command: Command, argv: Argv) -> None:

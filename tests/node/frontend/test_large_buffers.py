@@ -233,6 +233,6 @@ def test_oversized_arguments_are_refused_before_they_are_logged(server):
             assert "32 MiB" in str(client.call("JSON.SET", "k", "$", numbers))
         assert "32 KiB" in str(client.call("JSON.DEL", "k", b"a" * 5_000_000))
         for words in ["FUNCTION", "LOAD"], ["SCRIPT", "LOAD"]:
-            assert "too many lines" in str(client.call(*words, b" " * 5_000_000))
+            assert "at most 4 MiB" in str(client.call(*words, b" " * 5_000_000))
         assert info(server)["commit_index"] == before
         assert client.call("JSON.SET", "k", "$", b"[1%b]" % (b" " * 34_000_000)) == b"OK"

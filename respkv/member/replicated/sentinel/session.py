@@ -115,6 +115,8 @@ class SentinelSession:
                 except CommandError as error:
                     self._send(error)
         if self._parser.error is not None:
+            if self._parser.is_over_limit:
+                self._node.log_limit(f"{self._id} of the Sentinel port", "64 KiB in an argument")
             self._send(self._parser.error)
             self._transport.close()
         elif self._parser.buffered_bytes > 2 * REQUEST_BYTES_MAX:
@@ -151,6 +153,7 @@ class SentinelSession:
         if not replies or self._transport.is_closing():
             return
         if self._transport.get_write_buffer_size() > UNREAD_BYTES_MAX:
+            self._node.log_limit(f"{self._id} of the Sentinel port", "1 MiB of unread replies")
             self._transport.abort()
         else:
             self._transport.write(b"".join([encode(reply, self._resp) for reply in replies]))

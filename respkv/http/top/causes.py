@@ -1,0 +1,80 @@
+"""Divides the time of slow requests among its causes.
+
+A node measures a request's execution, and its waits in the inbox. The rest is time in flight, whose
+cause may be on another node. It goes to the slow scripts, fsyncs and commands that overlap it.
+"""
+
+from typing import Any, Final
+
+from respkv.http.overview.model import NodeRow, Overview
+from respkv.http.top.tables import ROWS_MAX, Row
+
+RECENT_MS: Final = 60_000  # these requests come first
+KEPT_MS: Final = 3_600_000
+SYNCS_MAX: Final = 3  # that a request awaits in a row; a busy disk syncs during any longer wait
+
+Reports = list[tuple[NodeRow, dict[bytes, Any]]]  # the replies to RESPKV.TOP
+
+
+def address_of(node: NodeRow) -> str:
+    """Return the name under which a node is shown."""
+    return f"{node['host']}:{node['port']}"
+
+
+def slow_requests(overview: Overview, reports: Reports) -> list[Row]:
+    """Return the slowest requests of the last minute, and then those of the last hour."""
+    found = [
+        (report[b"now-ms"] - request[0], node, request)
+        for node, report in reports
+        for request in report.get(b"requests", ())
+        if report[b"now-ms"] - request[0] < KEPT_MS
+    ]
+    found.sort(key=lambda each: (each[0] > RECENT_MS, -each[2][1]))
+    rows = []
+    for age_ms, node, request in found[:ROWS_MAX]:
+        _, total_ms, argv, name, peer, *_ = request
+        waits = _divided(overview, reports, node, request)
+        rows.append({
+            "age_seconds": max(age_ms, 0) // 1000, "total_ms": total_ms,
+            "cause": next(iter(waits)), "waits_ms": waits, "command": b" ".join(argv),
+            "client": (name + b" " + peer).strip(), "node": address_of(node),
+        })  # fmt: skip
+    return rows
+
+
+def _divided(overview: Overview, reports: Reports, own: NodeRow, request: Any) -> dict[str, int]:
+    """Return the milliseconds of each cause, largest first. They add up to the request's time."""
+    end_ms, total_ms, *_, work_ms, measured = request
+    claims = {reason.decode(): waited_ms for reason, waited_ms in measured}
+    scripts, commands, disks = [0], [0], []
+    for node, report in reports:
+        end = end_ms + _offset_ms(node) - _offset_ms(own)
+        disks.append(sum(_overlaps(report, b"sync-spans", end, total_ms)[:SYNCS_MAX]))
+        if node is own or (node["leads"] and len(overview["partitions"]) == 1):
+            scripts.append(sum(_overlaps(report, b"script-spans", end, total_ms)))
+            commands.append(sum(_overlaps(report, b"command-spans", end, total_ms)))
+    executed = claims.get("execution", 0)
+    claims["script"] = max(max(scripts) - executed, 0)
+    # A quorum leaves out the slowest disks, unless nodes are down.
+    followers = max([len(each["followers"]) for each in overview["partitions"]], default=0)
+    spare = max(followers // 2 - sum([not node["up"] for node in overview["nodes"]]), 0)
+    claims["disk"] = max(sorted(disks, reverse=True)[spare:], default=0)
+    claims["commands"] = max(max(scripts) + max(commands), work_ms) - executed - claims["script"]
+    claims["quorum" if followers else "other"] = left = total_ms
+    waits = {}
+    for cause, claimed in claims.items():
+        if claimed > 0 and left > 0:
+            waits[cause] = min(claimed, left)
+            left -= claimed
+    return dict(sorted(waits.items(), key=lambda each: -each[1]))
+
+
+def _overlaps(report: dict[bytes, Any], kind: bytes, end_ms: int, length_ms: int) -> list[int]:
+    start_ms = end_ms - length_ms
+    overlaps = [min(end, end_ms) - max(end - ms, start_ms) for end, ms in report.get(kind, ())]
+    return sorted([each for each in overlaps if each > 0], reverse=True)
+
+
+def _offset_ms(node: NodeRow) -> int:
+    offset = node["clock_offset_ms"] or 0
+    return round(offset) if abs(offset) > (node["clock_error_ms"] or 0) else 0

@@ -1,0 +1,215 @@
+"""Collects one user's report from the overview, each node's RESPKV.TOP, and a paced scan."""
+
+import asyncio
+import time
+from collections import Counter
+from typing import Any, Final
+
+from redis.exceptions import ResponseError
+
+from respkv.cluster.client_ids import TOP_CLIENT_NAME
+from respkv.http.backend.client import Nodes
+from respkv.http.backend.connection import Login
+from respkv.http.backend.topology import Topology
+from respkv.http.overview.collector import Collector
+from respkv.http.overview.model import NodeRow, Overview
+from respkv.http.problems import Problem
+from respkv.http.top.causes import Reports, address_of, slow_requests
+from respkv.http.top.scan import Name, Queues, Scan
+from respkv.http.top.tables import Report, Row, Table, table
+
+REPLY_TIMEOUT_SECONDS: Final = 2.0
+SCAN_SECONDS: Final = 3.0  # for which the scan goes on after a report
+PAUSE_FACTOR: Final = 4  # it pauses this many times as long as a page took
+RESCAN_SECONDS: Final = 5.0
+QUEUE_SECONDS: Final = 1.0  # between two measurements of the queues
+_NAMES: Final = {  # the fields that identify a row of the sampler
+    "clients": ("name", "address"),
+    "commands": ("command",),
+    "keys": ("db", "key"),
+    "scripts": ("script", "source"),
+}
+
+
+class View:
+    """Runs every command about keys or clients as `login`, so the nodes enforce its ACL."""
+
+    def __init__(self, collector: Collector, topology: Topology, login: Login) -> None:
+        self.reported_at = time.monotonic()
+        self._collector = collector
+        self._topology = topology
+        self._login = login
+        self._clients: dict[int, Nodes] = {}
+        self._permissions: set[bytes] = set()  # under which the keys were scanned
+        self._active_keys: set[Name] = set()  # hot or awaited, and so perhaps queues
+        self._task: asyncio.Task[None] | None = None
+        self._forget_keys()
+
+    def _forget_keys(self) -> None:
+        if self._task is not None:
+            self._task.cancel()
+        self._task, self._queues, self._queue_error = None, Queues(), ""
+        self._scan: Scan | None = None
+        self._finished: Scan | None = None
+        self._rescan_at = self._measure_at = 0.0
+
+    @property
+    def has_scanned(self) -> bool:
+        """Whether a pass over all keys has ended."""
+        return self._finished is not None
+
+    def client_of(self, db: int) -> Nodes:
+        """Return the user's client of a database."""
+        if db not in self._clients:
+            self._clients[db] = Nodes(self._topology, self._login, TOP_CLIENT_NAME, db)
+        return self._clients[db]
+
+    def close(self) -> None:
+        """Stop the scan, and close the connections."""
+        self._forget_keys()
+        for client in self._clients.values():
+            client.pool.close()
+
+    async def report(self) -> Report:
+        """Return the current report. Rates, trends and the scan need several calls."""
+        overview = await self._collector.latest()
+        answers = await asyncio.gather(*map(self._ask, overview["nodes"]))
+        reports = [(node, answer) for node, answer in answers if isinstance(answer, dict)]
+        permissions = {report[b"permissions"] for _, report in reports}
+        if permissions != self._permissions:
+            self._permissions = permissions
+            self._forget_keys()
+        slow = slow_requests(overview, reports)
+        tables = {"slow": table("slow", slow, True, "A sample, with the slowest of each second")}
+        tables |= {kind: _busiest(kind, reports) for kind in _NAMES}
+        for name, each in tables.items():
+            if reports and (b"requests" if name == "slow" else name.encode()) not in reports[0][1]:
+                rule = "+client|list" if name == "clients" else "+slowlog|get"
+                each["note"] = f"No permission: this needs {rule}"
+        tables |= self._key_tables(overview, reports)
+        rows = [self._resources(overview, *each) for each in answers]
+        tables["nodes"] = table("nodes", rows, False, "")
+        self.reported_at = time.monotonic()
+        if self._task is None or self._task.done():
+            self._task = asyncio.create_task(self._examine_keys())
+        return Report(
+            time=overview["time"],
+            state=overview["state"],
+            reason=overview["reason"],
+            missing_nodes={address_of(node): why for node, why in answers if isinstance(why, str)},
+            tables=tables,
+        )
+
+    async def _ask(self, node: NodeRow) -> tuple[NodeRow, dict[bytes, Any] | str]:
+        """Return a node with its report, or with the reason why there is none."""
+        try:
+            async with asyncio.timeout(REPLY_TIMEOUT_SECONDS):
+                reply = await self.client_of(0).pool.call(
+                    (node["host"], node["port"]), "RESPKV.TOP"
+                )
+        except OSError:
+            return node, "did not answer"
+        except (ResponseError, Problem) as error:
+            is_old = str(error).startswith("ERR unknown command")
+            return node, "runs an older release" if is_old else f"refused: {error}"
+        return node, dict(zip(reply[::2], reply[1::2], strict=True))
+
+    def _resources(self, overview: Overview, node: NodeRow, answer: dict[bytes, Any] | str) -> Row:
+        info, role = self._collector.infos.get(node["id"], {}), "standalone"
+        if not node["up"]:
+            role = "unreachable"
+        elif len(overview["partitions"]) > 1:
+            role = f"leads {node['leads']}"
+        elif overview["is_cluster"]:
+            role = "leader" if node["leads"] else "follower"
+        files, files_max, limit = answer[b"resources"] if isinstance(answer, dict) else [None] * 3
+        memory = (
+            (node["process_memory_bytes"], limit),
+            (node["memory_bytes"], node["memory_limit_bytes"]),
+        )
+        return {
+            "node": address_of(node),
+            "role": role,
+            "cpu": self._collector.cpu_shares.get(node["id"]),
+            "memory_bytes": node["process_memory_bytes"] or None,
+            "memory_share": max([used / most for used, most in memory if most], default=None),
+            "disk_free_bytes": int(info["disk_free_bytes"]) if "disk_free_bytes" in info else None,
+            "descriptors": files,
+            "descriptor_share": files / files_max if files and files_max else None,
+        }
+
+    # --- keys --------------------------------------------------------------------------------
+
+    def _key_tables(self, overview: Overview, reports: Reports) -> dict[str, Table]:
+        blocked: Counter[Name] = Counter()
+        for _, report in reports:
+            blocked.update({(db, key): count for db, key, count in report[b"blocked"]})
+        hot = {(db, key) for _, report in reports for *_, db, key in report.get(b"keys", ())}
+        self._active_keys = hot | set(blocked)
+        scan = self._finished or self._scan or Scan([])
+        is_sample = self._finished is None or bool(scan.errors)
+        note = f"All {scan.seen:,} keys"
+        if is_sample:
+            note = f"A sample: {scan.seen:,} of {overview['keys']:,} keys"
+        if scan.hidden:
+            note += f", of which {scan.hidden:,} could not be read"
+        note += "".join([f"; database {db}: {error}" for db, error in scan.errors.items()])
+        return {
+            "prefixes": table("prefixes", scan.prefixes(), is_sample, note),
+            "largest": table("largest", scan.largest, is_sample, note),
+            "queues": table(
+                "queues", self._queues.rows(blocked), is_sample, self._queue_error or note
+            ),
+        }
+
+    async def _examine_keys(self) -> None:
+        while (began := time.monotonic()) < self.reported_at + SCAN_SECONDS:
+            if self._scan is None and began >= self._rescan_at:
+                self._scan = Scan(self._collector.databases())
+            if self._scan is not None:
+                await self._scan_page(self._scan)
+            if began >= self._measure_at:
+                await self._measure_queues()
+            pause = min(PAUSE_FACTOR * (time.monotonic() - began), SCAN_SECONDS)
+            await asyncio.sleep(pause if self._scan else max(pause, QUEUE_SECONDS))
+
+    async def _scan_page(self, scan: Scan) -> None:
+        for db in list(scan.cursors)[:1]:
+            try:
+                await scan.advance(db, self.client_of(db))
+            except (Problem, ResponseError) as error:
+                scan.errors[db] = str(error)
+                del scan.cursors[db]
+        if not scan.cursors:
+            self._scan, self._finished = None, scan
+            self._rescan_at, self._measure_at = time.monotonic() + RESCAN_SECONDS, 0.0
+
+    async def _measure_queues(self) -> None:
+        scans = [scan for scan in (self._finished, self._scan) if scan is not None]
+        names = self._active_keys.union(*[scan.longest for scan in scans])
+        names -= {name for name in names for scan in scans if name[0] in scan.errors}
+        self._measure_at = time.monotonic() + QUEUE_SECONDS
+        try:
+            await self._queues.measure(names, self.client_of)
+            self._queue_error = ""
+        except (Problem, ResponseError) as error:
+            self._queue_error = f"Not up to date: {error}"
+
+
+def _busiest(kind: str, reports: Reports) -> Table:
+    """Add up the nodes' samples, and rank them by their share of all calls plus that of all time."""
+    merged: dict[tuple[Any, ...], Row] = {}
+    for node, report in reports:
+        seconds = report[b"sampled-ms"] / 1000
+        for calls, usec, *name in report.get(kind.encode(), ()) if seconds else ():
+            row = dict(zip(_NAMES[kind], name, strict=True))
+            if kind == "clients":
+                row |= {"client": b" ".join(name).strip(), "node": address_of(node)}
+            row = merged.setdefault(tuple(row.values()), row)
+            row["calls_per_second"] = round(row.get("calls_per_second", 0) + calls / seconds, 1)
+            row["time_share"] = round(row.get("time_share", 0) + usec / 1e6 / seconds, 6)
+    rows, figures = list(merged.values()), ("calls_per_second", "time_share")
+    totals = {figure: sum([row[figure] for row in rows]) or 1 for figure in figures}
+    rows.sort(key=lambda row: -sum([row[figure] / totals[figure] for figure in figures]))
+    sampled_ms = max([report[b"sampled-ms"] for _, report in reports], default=0)
+    return table(kind, rows, True, f"A sample of the last {sampled_ms / 1000:.0f} s")

@@ -1,0 +1,1 @@
+"""HOTKEYS, and the report from which `respkv top` is built."""

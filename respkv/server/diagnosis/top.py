@@ -1,0 +1,89 @@
+"""RESPKV.TOP: this node's part of `respkv top`. `http/top` combines those of all nodes."""
+
+from collections import Counter
+from typing import Final
+
+from respkv.acl.visibility import may_call, may_read, shown_to
+from respkv.commands.table import CONNECTION, INTERNAL, LOADING, STALE, command
+from respkv.frontend.client_session import ClientSession
+from respkv.node.stats.load import command_and_keys
+from respkv.replica.core.blocked_call import BlockedClientCall
+from respkv.system import system
+from respkv.wire.reply import Reply
+from respkv.wire.run import Argv
+
+ROWS_MAX: Final = 50
+
+
+@command(name="RESPKV.TOP", arity=1, flags=CONNECTION | INTERNAL | LOADING | STALE, group="server")
+def top(session: ClientSession, argv: Argv) -> Reply:
+    """Return a map without the parts that the user may not see, and keep the sampler running."""
+    node, user = session.node, session.permissions
+    load = node.slow_calls.sample_load()
+    selectors = [] if user is None else [user.root, *user.selectors]
+    report: dict[bytes, Reply] = {
+        b"now-ms": node.runtime.now_ms(),
+        b"permissions": b" ".join(
+            [b"%b %d" % (each.key_rules(), len(each.commands)) for each in selectors]
+        ),
+        b"resources": [system.open_files(), system.files_max(), node.memory_limit.limit_bytes],
+        b"sampled-ms": load.covered_ms(node.runtime.monotonic_ms()),
+        b"commands": load.busiest("commands", ROWS_MAX),
+        b"blocked": _blocked(session),
+    }
+    if may_call(user, b"CLIENT", b"LIST"):
+        report[b"clients"] = load.busiest("clients", ROWS_MAX)
+    if may_call(user, b"SLOWLOG", b"GET"):
+        report[b"keys"] = [row for row in load.busiest("keys", ROWS_MAX) if may_read(user, row[3])]
+        report[b"scripts"] = [
+            [*row, shown_to(user, [b"EVAL", source, b"0"])[1]]
+            for *row, source in load.busiest("scripts", ROWS_MAX)
+        ]
+        report |= _slow(session)
+    return report
+
+
+def _slow(session: ClientSession) -> dict[bytes, Reply]:
+    """Return the slow requests and the spans that may explain them, also those in progress."""
+    node, recorder = session.node, session.node.slow_calls
+    waiting = [
+        each
+        for each in node.clients.values()
+        if each.inbox.timer.is_running and (each.is_waiting or not each.is_answered)
+    ]
+    waiting.sort(key=lambda each: each.inbox.timer.began_ms)
+    requests = recorder.requests.items() + [recorder.timed(each) for each in waiting[:ROWS_MAX]]
+    now_ms, now = node.runtime.now_ms(), node.command_stats.clock()
+    running = [[now_ms, int(1000 * (now - task.since))] for task in node.script_control.running()]
+    return {
+        b"requests": [
+            [
+                call.time,
+                call.amount,
+                call.argv_for(session.permissions),
+                call.name,
+                call.peer,
+                *rest,
+            ]
+            for call, *rest in filter(None, requests)
+        ],
+        b"sync-spans": node.runtime.sync_spans.items(),
+        b"script-spans": recorder.script_spans.items() + running,
+        b"command-spans": recorder.command_spans.items(),
+    }
+
+
+def _blocked(session: ClientSession) -> Reply:
+    """Return the database, the name and the number of blocked clients of the most awaited keys."""
+    calls = Counter(
+        (each.db, tuple(each.blocked.argv))
+        for each in session.node.clients.values()
+        if isinstance(each.blocked, BlockedClientCall) and each.blocked.argv
+    )
+    clients: Counter[tuple[int, bytes]] = Counter()
+    for (db, argv), count in calls.most_common(20 * ROWS_MAX):
+        keys = command_and_keys(list(argv))[1]
+        for key in set(keys[:1] if argv[0].upper() in (b"BLMOVE", b"BRPOPLPUSH") else keys):
+            if may_read(session.permissions, key):
+                clients[db, key] += count
+    return [[*name, count] for name, count in clients.most_common(ROWS_MAX)]

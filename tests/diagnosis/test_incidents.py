@@ -1,0 +1,217 @@
+"""Six incidents on three real nodes: the top row of `respkv top` names each cause."""
+
+import contextlib
+import json
+import subprocess
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+import redis
+
+import respkv
+from tests.harness.wait import wait_until
+
+pytestmark = pytest.mark.system
+
+SLOW_DISK = """
+#include <sys/syscall.h>
+#include <unistd.h>
+int fdatasync(int file) {
+    if (!access(SWITCH, F_OK)) usleep(400000);
+    return syscall(SYS_fdatasync, file);
+}
+"""
+SLOW_SCRIPT = "local n = 0 for i = 1, 4e7 do n = n + i end return 1"
+WITHOUT_EXTRA = """
+import sys
+sys.modules.update(fastapi=None, starlette=None, pydantic=None, uvicorn=None)
+from respkv.cli import main
+sys.exit(main())
+"""
+
+
+@pytest.fixture(scope="module")
+def slow_disks(tmp_path_factory):
+    """The file that makes all disks slow while it exists."""
+    return tmp_path_factory.mktemp("disks") / "slow"
+
+
+@pytest.fixture(scope="module")
+def cluster(slow_disks):
+    library = f"{slow_disks}.so"
+    command = ["cc", "-shared", "-fPIC", f'-DSWITCH="{slow_disks}"', "-xc", "-", "-o", library]
+    subprocess.run(command, input=SLOW_DISK, text=True, check=True)
+    options = {"cluster_election_timeout_ms": 5000, "latency_monitor_threshold": 300}
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("LD_PRELOAD", library)
+        with respkv.Cluster(replicated=True, appendfsync="always", **options) as cluster:
+            patch.undo()
+            yield cluster
+
+
+@pytest.fixture
+def follower(cluster):
+    for node in cluster.nodes:
+        node.client().slowlog_reset()
+    return next(node for node in cluster.nodes if node is not cluster.leader_of("any"))
+
+
+def run_top(node, *options: str) -> str:
+    command = [sys.executable, "-c", WITHOUT_EXTRA, "top", "--port", str(node.port), *options]
+    return subprocess.check_output([*command, "--scan-seconds", "60"], text=True)
+
+
+def top(node, *options: str) -> dict[str, list[dict]]:
+    tables = json.loads(run_top(node, "--json", *options))["tables"]
+    return {name: table["rows"] for name, table in tables.items()}
+
+
+@contextlib.contextmanager
+def repeating(*calls):
+    """Make each call over and over, on a thread of its own."""
+    done = threading.Event()
+
+    def repeat(call):
+        while not done.wait(0.05):
+            call()
+
+    with ThreadPoolExecutor(len(calls)) as threads:
+        futures = [threads.submit(repeat, call) for call in calls]
+        try:
+            yield
+        finally:
+            done.set()
+    for future in futures:
+        future.result()
+
+
+def test_the_status_names_the_leader(cluster, follower):
+    command = [sys.executable, "-m", "respkv", "cluster", "status", "--port", str(follower.port)]
+    leader = cluster.leader_of("any")
+    assert f"\nleader 127.0.0.1:{leader.port}\n" in subprocess.check_output(command, text=True)
+
+
+def test_a_slow_disk(follower, slow_disks):
+    client = follower.client(client_name="shop", decode_responses=True)
+    slow_disks.touch()
+    for number in range(3):
+        client.set("order", number)
+    slow_disks.unlink()
+    row = top(follower)["slow"][0]
+    assert (row["cause"], row["command"][:9], row["client"][:4]) == ("disk", "SET order", "shop")
+    assert sum(row["waits_ms"].values()) == row["total_ms"] >= 400
+    events = {event[0] for event in client.execute_command("LATENCY", "LATEST")}
+    assert {"aof-fsync-always", "commit"} <= events
+
+
+def test_a_hot_key_and_a_busy_client(cluster, follower):
+    busy, quiet = follower.client(client_name="busy"), cluster.nodes[0].client(client_name="quiet")
+
+    def read():
+        pipeline = busy.pipeline(transaction=False)
+        for number in range(200):
+            pipeline.get("flag" if number % 4 else f"page:{number}")
+        pipeline.execute()
+
+    with repeating(read, lambda: quiet.get("other")):
+        tables = top(cluster.nodes[0])
+    assert tables["keys"][0]["key"] == "flag"
+    assert tables["clients"][0]["name"] == "busy"
+    assert tables["commands"][0]["command"] == "GET"
+
+
+def test_a_slow_script(follower):
+    culprit, victim = follower.client(client_name="report"), follower.client(client_name="shop")
+    script = culprit.register_script(SLOW_SCRIPT)
+    with repeating(script, lambda: victim.set("order", 1)):
+        assert top(follower)["scripts"][0]["script"] == script.sha
+    causes = {row["client"].split()[0]: row["cause"] for row in top(follower)["slow"][::-1]}
+    assert (causes["report"], causes["shop"]) == ("execution", "script")
+    entries = culprit.execute_command("SLOWLOG", "GET", -1)
+    logged = sum(entry[2] for entry in entries if entry[5] == b"report" and entry[3][0] == b"EVAL")
+    assert 0 < logged <= culprit.info("commandstats")["cmdstat_evalsha"]["usec"]
+
+
+def test_a_growing_queue_in_database_3(follower):
+    client = follower.client(db=3)
+    follower.client().zadd("ranking", {str(number): number for number in range(5000)})
+    client.xadd("events", {"a": 1})
+    client.xgroup_create("events", "billing", 0)
+    worker = client.connection_pool.make_connection()
+    worker.send_command("BLPOP", "idle", 0)
+    with repeating(lambda: client.rpush("mail", "job")):
+        rows = top(follower)["queues"]
+    worker.disconnect()
+    assert (rows[0]["db"], rows[0]["key"], rows[0]["per_second"] > 0) == (3, "mail", True)
+    queues = {row["key"]: row for row in rows}
+    assert (queues["events"]["group"], queues["events"]["lag"]) == ("billing", 1)
+    assert (queues["idle"]["blocked"], queues["ranking"]["length"]) == (1, 5000)
+
+
+def test_a_prefix_without_ttls(follower):
+    pipeline = follower.client(db=1).pipeline(transaction=False).flushall()
+    for number in range(300):
+        pipeline.set(f"app:session:{number}", "x" * 500).set(f"app:page:{number}", "x", ex=9999)
+    pipeline.execute()
+    rows = [(row["prefix"], row["keys"], row["without_ttl"]) for row in top(follower)["prefixes"]]
+    assert rows == [("app:session:", 300, 1), ("app:page:", 300, 0)]
+
+
+def test_a_user_sees_only_its_keys_as_text_and_a_lost_node_is_named(cluster, follower):
+    """The last test with this cluster."""
+    leader = cluster.leader_of("any")
+    client = leader.client(client_name="secret")
+    client.flushall()
+    rules = "on >word ~own:* +@read +info +cluster|nodes +slowlog|get"
+    client.execute_command("ACL", "SETUSER", "ada", *rules.split())
+    client.config_set("slowlog-log-slower-than", -1)
+    client.slowlog_reset()
+    client.set(b"own:\x1b[2J\xc2\x9b\xff[/b]", 1)
+    cluster.kill(follower)
+    with repeating(lambda: client.rpush("secret:list", 1)):
+        text = run_top(leader, "--user", "ada", "--password", "word")
+    assert r"own:\x1b[2J\u{9b}\xff[/b]" in text
+    assert text.replace("\n", "").isprintable()
+    assert "secret" not in text
+    assert f":{follower.port}  did not answer" in text
+    assert "needs +client|list" in text
+
+
+@pytest.mark.parametrize("service", [respkv.Server, respkv.Cluster])
+def test_slices_and_scripts_count_in_the_other_modes(service):
+    with service() as server:
+        node = getattr(server, "nodes", [server])[0]
+        server.client().rpush("jobs", 1, 2)
+        client = node.client(client_name="report", decode_responses=True)
+        client.eval(SLOW_SCRIPT, 0)
+        client.config_set("slowlog-log-slower-than", 0)
+        client.keys("*")
+        tables = top(node)
+        entries = client.execute_command("SLOWLOG", "GET", -1)
+    names = [each[3][0] for each in entries if each[5] == "report"]
+    assert (names.count("KEYS"), names.count("EVAL")) == (1, 1)
+    assert not [each for each in entries if each[5].startswith("respkv-")]
+    assert next(row for row in tables["slow"] if "EVAL" in row["command"])["cause"] == "execution"
+    assert (tables["queues"][0]["length"], tables["largest"][0]["key"]) == (2, "jobs")
+    assert all(row["disk_free_bytes"] and row["descriptors"] for row in tables["nodes"])
+
+
+def test_all_slices_of_keys_count():
+    with respkv.Server(enable_debug_command="yes", slowlog_log_slower_than=2000) as server:
+        client = server.client()
+        client.execute_command("DEBUG", "POPULATE", 60_000)
+        client.keys("*:cart:*")
+        (entry,) = [each for each in client.slowlog_get() if each["command"].startswith(b"KEYS")]
+        assert client.info("commandstats")["cmdstat_keys"]["usec"] >= entry["duration"]
+
+
+def test_the_output_buffer_limit_is_named_in_the_log(server):
+    with redis.Redis(port=server.port, retry=None) as client:
+        client.config_set("client-output-buffer-limit", "normal 1mb 0 0")
+        client.setrange("large", 40_000_000, "x")
+        connection = client.connection_pool.make_connection()
+        connection.send_command("GET", "large")
+        wait_until(lambda: "the hard client-output-buffer-limit" in server.log_text())
+        connection.disconnect()

@@ -1,0 +1,111 @@
+"""SLOWLOG, LATENCY, CLIENT LIST, HOTKEYS and the log, on the simulator."""
+
+import contextlib
+import re
+
+import pytest
+
+from tests.harness.client import InlineClient
+from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster, SimulatedServer
+
+
+def as_map(reply: list) -> dict:
+    return dict(zip(reply[::2], reply[1::2], strict=True))
+
+
+def listed(client: InlineClient, name: str) -> dict[str, str]:
+    line = next(each for each in client("CLIENT LIST").decode().split("\n") if f"={name} " in each)
+    return dict(field.split("=") for field in line.split())
+
+
+def test_forwarded_and_blocked_calls_are_logged_once_with_their_client() -> None:
+    with SimulatedReplicatedCluster("--slowlog-log-slower-than", "0") as cluster:
+        client = InlineClient(cluster.followers()[0])
+        client("CLIENT SETNAME app")
+        client.pipeline("EVAL return 0", "EVAL return 0", "GET a", "GET b")
+        client.pipeline("MULTI", "INCR a", "EVAL return 0", "EXEC")
+        client("BLPOP jobs 0.1")
+        client.pipeline("EVAL return 0", "BRPOP jobs 0.1")
+        names = [entry[3][0] for entry in client("SLOWLOG GET -1")[::-1] if entry[5] == b"app"]
+        assert names == b"EVAL EVAL GET GET INCR EVAL BLPOP EVAL BRPOP".split()
+
+
+def test_a_write_that_waits_for_the_disk_is_seen_during_and_after_the_wait() -> None:
+    with SimulatedServer("--latency-monitor-threshold", "200") as server:
+        node = server.leader()
+        app, admin = InlineClient(node), InlineClient(node)
+        app("CLIENT SETNAME app")
+        app("BLPOP jobs 0.5")
+        node.hang_disk(0.4)
+        server.spawn(lambda: app.pipeline("GET a", "SET a 1"))
+        server.advance(0.2)
+        assert listed(admin, "app")["wait"] == "commit"
+        assert len(as_map(admin("RESPKV.TOP"))[b"requests"]) == 1
+        server.advance(0.4)
+        fields = listed(admin, "app")
+        assert (fields["wait"], fields["tot-cmds"], fields["tot-net-out"]) == ("none", "4", "20")
+        ((_, total_ms, argv, name, *_),) = as_map(admin("RESPKV.TOP"))[b"requests"]
+        assert (total_ms // 100, argv, name) == (4, [b"SET", b"a", b"1"], b"app")
+        assert [event[0] for event in admin("LATENCY LATEST")] == [b"aof-fsync-always"]
+
+
+def test_a_wait_in_the_inbox_has_its_reason_and_shows_no_password() -> None:
+    with SimulatedServer() as server:
+        client = InlineClient(server.leader())
+        client("CLIENT PAUSE 300")
+        client("AUTH name secret")
+        ((_, total_ms, argv, *_, waits),) = as_map(client("RESPKV.TOP"))[b"requests"]
+        assert b"secret" not in argv
+        assert dict(waits) == {b"client-pause": pytest.approx(total_ms, abs=2)}
+
+
+def test_hotkeys_ranks_the_keys_that_a_user_may_read_until_its_time_is_over() -> None:
+    with SimulatedServer() as server:
+        client = InlineClient(server.leader())
+        assert client.pipeline("HOTKEYS GET", "HOTKEYS STOP") == [None, None]
+        client("HOTKEYS START METRICS 1 NET COUNT 2 DURATION 1")
+        client.pipeline("SET a 1", "GET a", "GET c", "MULTI", "GET b", "GET b", "EXEC")
+        assert "in progress" in client("HOTKEYS RESET")
+        server.advance(1.2)
+        client("GET a")
+        fields = as_map(client("HOTKEYS GET")[0])
+        assert (fields[b"tracking-active"], fields[b"selected-slots"]) == (0, [[0, 16383]])
+        assert fields[b"by-net-bytes"] == [b"a", 59, b"b", 50]
+        client("ACL SETUSER ada on nopass ~c +@all -@admin +slowlog|get")
+        assert b"hotkeys" not in b"".join(client("ACL LIST"))  # 0.6.0 could not read that rule
+        client("AUTH ada any")
+        assert as_map(client("HOTKEYS GET")[0])[b"by-net-bytes"] == [b"c", 25]
+        assert client("HOTKEYS RESET").startswith("NOPERM")
+
+
+def test_hotkeys_selects_slots() -> None:
+    with SimulatedCluster() as cluster:
+        clients = [InlineClient(node) for node in cluster.nodes]
+        replies = [client("HOTKEYS START METRICS 1 NET SLOTS 1 15495") for client in clients]
+        assert replies.count("ERR slot 15495 not handled by this node") == 2
+        client = clients[replies.index(b"OK")]
+        client("GET a")
+        fields = as_map(client("HOTKEYS GET")[0])
+        assert (fields[b"selected-slots"], fields[b"by-net-bytes"]) == ([[15495]], [b"a", 25])
+
+
+@pytest.mark.parametrize(
+    ("option", "value", "sent"),
+    [
+        ("client-query-buffer-limit", "1mb", b"*1\r\n$2000000\r\n" + bytes(1_500_000)),
+        ("proto-max-bulk-len", "1mb", b"*1\r\n$2000000\r\n"),
+        ("timeout", "1", b"PING\r\n"),
+        ("maxclients", "1", b""),
+    ],
+    ids=lambda each: each if isinstance(each, str) else "",
+)
+def test_a_limit_that_closes_a_client_is_named_in_the_log(option, value, sent) -> None:
+    with SimulatedServer() as server:
+        node = server.leader()
+        admin = node.raw_client()
+        admin.call("CONFIG", "SET", option, value)
+        connection = node.connect()
+        with contextlib.suppress(OSError):
+            connection.sendall(sent)
+        server.advance(3)
+        assert re.search(f"closed the client .* exceeded .*{option}", node.log_text())
