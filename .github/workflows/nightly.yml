@@ -53,3 +53,21 @@ jobs:
           python-version: "3.13"
       - run: python -m venv .venv && .venv/bin/pip install -q -c .ci/constraints.txt -e '.[test-default]'
       - run: .venv/bin/python -m pytest -q -n auto
+
+  # This job has not run yet. Windows is not for production, so a release does not wait for it.
+  windows:
+    if: github.workflow == 'Nightly'
+    runs-on: windows-2025
+    timeout-minutes: 30
+    env:
+      RESPKV_COMPILE: "0"
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.12"
+      - run: python -m venv .venv
+      - run: .venv/Scripts/pip install -q -c .ci/constraints.txt -e . pytest pytest-asyncio pytest-timeout
+      - run: .venv/Scripts/python -m pytest -q --noconftest -o markers=system tests/embedded/test_portable.py

@@ -8,6 +8,7 @@ import socket
 import subprocess
 import tempfile
 from collections.abc import Sequence
+from itertools import takewhile
 from pathlib import Path
 from typing import IO, Final
 
@@ -16,6 +17,7 @@ from respkv.own_modules import interpreter
 HOST: Final = "127.0.0.1"
 # Below the ephemeral range, so that no outgoing connection takes a port while its node is down.
 PORTS: Final = range(12_000, 32_000)
+STARTED: Final = "started"
 
 _LAUNCHER: Final = "import os, subprocess, sys; child = subprocess.Popen(sys.argv[1:]); os._exit(0)"
 
@@ -37,10 +39,15 @@ def start_child(command: list[str], errors: IO[bytes] | int) -> "subprocess.Pope
 
 
 def start_detached(command: list[str]) -> str:
-    """Start a program that is not our child and may outlive us; return its output, once closed."""
+    """Start a program that is not our child and may outlive us; return its output up to `STARTED`.
+
+    Its output may never close: on Windows, the launcher of a virtual environment keeps a copy.
+    """
     launcher = start_child([interpreter(), "-ISc", _LAUNCHER, *command], subprocess.STDOUT)
     _children.discard(launcher)
-    return launcher.communicate()[0].decode(errors="replace")
+    with launcher:
+        lines = takewhile(lambda line: line.strip() != STARTED.encode(), launcher.stdout or ())
+        return b"".join(lines).decode(errors="replace")
 
 
 def kill_child(child: "subprocess.Popen[bytes]") -> None:
@@ -48,6 +55,8 @@ def kill_child(child: "subprocess.Popen[bytes]") -> None:
     _children.discard(child)
     with contextlib.suppress(OSError), child:
         child.kill()
+        if os.name == "nt":  # that may have been a launcher, whose Python still has open files
+            child.communicate()
     child.wait()
 
 

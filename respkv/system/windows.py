@@ -16,11 +16,15 @@ from respkv.system.portable import System
 _SHARE_ALL: Final = 7  # others may read, write, rename and remove
 _DISPOSITIONS: Final = {os.O_CREAT | os.O_TRUNC: 2, 0: 3, os.O_CREAT: 4}  # of CreateFile
 _LOCKED_BYTE: Final = 1 << 20  # past the content, as other processes cannot read a locked byte
+_LOCK_VIOLATION: Final = 33
 
 # `_winapi.CreateFile` accepts only ASCII names before Python 3.12.
 _create_file = ctypes.WinDLL("kernel32", use_last_error=True).CreateFileW
 _create_file.argtypes = LPCWSTR, DWORD, DWORD, LPVOID, DWORD, DWORD, HANDLE
 _create_file.restype = ctypes.c_ssize_t
+# Under Wine, `msvcrt.locking` does not say why it has failed.
+_lock_file = ctypes.WinDLL("kernel32", use_last_error=True).LockFile
+_lock_file.argtypes = HANDLE, DWORD, DWORD, DWORD, DWORD
 
 
 class Windows(System):
@@ -37,12 +41,11 @@ class Windows(System):
         return msvcrt.open_osfhandle(handle, os.O_NOINHERIT)
 
     def try_lock(self, fd: int) -> bool:
-        os.lseek(fd, _LOCKED_BYTE, os.SEEK_SET)
-        try:
-            msvcrt.locking(fd, msvcrt.LK_NBLCK, 1)
-        except PermissionError:
-            return False
-        return True
+        if _lock_file(msvcrt.get_osfhandle(fd), _LOCKED_BYTE, 0, 1, 0):
+            return True
+        if (number := ctypes.get_last_error()) != _LOCK_VIOLATION:
+            raise ctypes.WinError(number)
+        return False
 
     def memory_bytes(self) -> int:
         status = (ctypes.c_uint64 * 8)(64)  # MEMORYSTATUSEX: its size, then ullTotalPhys

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from respkv.embedded.child import Address, Child
 from respkv.embedded.group import Error, Group
+from respkv.embedded.resources import STARTED
 from respkv.embedded.shared.files import (
     ADDRESS,
     MUTEX,
@@ -116,11 +117,13 @@ class Supervisor:
 
 
 def main() -> None:
-    """Run the supervisor unless there is one. It closes its output once it has its lock."""
+    """Run the supervisor unless there is one. It prints `STARTED` once it has its lock."""
     files = SharedFiles(Path(sys.argv[2]))
     lock = files.open(SUPERVISOR)
     if system.try_lock(lock):
         supervisor = Supervisor(Path(sys.argv[1]), files, lock)
+        with suppress(OSError):  # its first user may have been killed
+            print(f"\n{STARTED}", flush=True)
         with open(os.devnull, "wb") as nothing:
             os.dup2(nothing.fileno(), 1)
             os.dup2(nothing.fileno(), 2)
