@@ -157,7 +157,7 @@ class ControlHandler:
             "serving": [replica.partition for replica in node.replicas() if replica.serving],
             "reached": reached,
             "reclaims": node.cluster is None or node.cluster.view.reclaims_leadership,
-            "is_ready": not node.readiness.reason(False),
+            "is_ready": not (node.readiness.reason(False) or node.readiness.is_http_starting()),
             "is_indexing": INDEXING in node.readiness.conditions(False),
             "working_nodes": working,
             "password": node.users.credentials(follows_acl=False).login,

@@ -65,6 +65,20 @@ groups:
         annotations:
           summary: "An fsync takes {{ $value }} s on {{ $labels.instance }}"
           description: "Writes wait for fsync. The disk is slow or overloaded."
+      - alert: RespkvDiskFillsUp
+        expr: respkv_disk_free_bytes < 256 * 2^20 or (respkv_disk_free_bytes and predict_linear(respkv_disk_free_bytes[1h], 4 * 3600) < 0)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of free disk space"
+          description: "The disk is nearly full, or will be within 4 hours. respkv top shows what takes the space."
+      - alert: RespkvCpuSaturated
+        expr: rate(redis_cpu_user_seconds_total{job=~".*respkv.*"}[5m]) + rate(redis_cpu_sys_seconds_total{job=~".*respkv.*"}[5m]) > 0.9
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of a core"
+          description: "Commands run on one core, so they queue. respkv top shows who is busy."
       - alert: RespkvMemoryNearLimit
         expr: redis_memory_used_bytes{job=~".*respkv.*"} / (redis_memory_max_bytes{job=~".*respkv.*"} > 0) > 0.9
         for: 5m
