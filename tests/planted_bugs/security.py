@@ -34,7 +34,7 @@ BUGS = [
         "conditional command is in flight during an ACL change",
         "node/acl/conditional.py",
         [("self._drain(DRAIN_MS).then(lambda _: then())", "then()")],
-        test=_CONDITIONAL + "test_changes_to_other_users_refuse_no_command[follower]",
+        test=_CONDITIONAL + "test_a_change_does_not_overtake_a_write_that_a_link_has_lost",
     ),
     PlantedBug(
         "deleted user accepted without an ACL check",

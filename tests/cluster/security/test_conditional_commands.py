@@ -116,6 +116,18 @@ def test_changes_to_other_users_refuse_no_command(place: str) -> None:
         assert [admin.reply() for _ in changes] == [b"OK", 1]
 
 
+def test_a_change_does_not_overtake_a_write_that_a_link_has_lost() -> None:
+    with three_nodes("follower") as nodes:
+        node, other, key = prepare(nodes, "follower")
+        bob = as_bob(node)
+        nodes.cut(node, inbound=False)
+        bob.send_all(f"INCR {key}")
+        nodes.advance(0.01)
+        nodes.heal(settle=False)
+        assert InlineClient(other)("ACL SETUSER eve on") == b"OK"
+        assert bob.reply() == 1
+
+
 def test_a_suspended_node_runs_a_whole_pipeline_after_a_change_to_another_user() -> None:
     with three_nodes("follower") as nodes:
         node, other, _ = prepare(nodes, "follower")
