@@ -351,7 +351,8 @@ class Wal:
                 for part in self._rest:
                     self.sync_file.write_at(end, part)
                     end += len(part)
-                self._rest.clear()
+                if self._rest:
+                    self._rest = []
         except OSError as error:
             self._write_failed(error)
         self._offset = end
