@@ -78,6 +78,9 @@ class OneVoter(Clock):
         """Return the monotonic clock, which advances with `tick`."""
         return self.now
 
+    def note_latency(self, event: str, seconds: float) -> None:
+        """Do nothing: there is no latency monitor."""
+
     def notice_stall(self) -> None:
         """Do nothing: there is no process that could stall."""
 
