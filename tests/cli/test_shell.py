@@ -181,3 +181,23 @@ def test_the_shell_in_a_terminal(port, tmp_path):
     os.close(ours)
     os.close(theirs)
     assert "INCRBYFLOAT typed 2" in (tmp_path / ".respkv_history").read_text()
+
+
+@pytest.mark.system
+@pytest.mark.parametrize(
+    ("text", "status"),
+    [
+        (b"\xef\xbb\xbfSELECT 3\r\nFLUSHDB\r\n", 0),
+        ("DEL live\n".encode("utf-16"), 1),
+        (b"DEL live\0copy\n", 1),
+        (b"SELECT 99\nFLUSHDB\n", 1),
+        (b"MULTI\nDEL live\n", 1),
+    ],
+)
+def test_unusual_input_deletes_no_other_key(port, text, status):
+    with redis.Redis("127.0.0.1", port) as client:
+        client.set("live", 1)
+        done = subprocess.run(
+            [*CLI, "-p", str(port)], input=text, env=environment(), capture_output=True, check=False
+        )
+        assert (done.returncode, client.exists("live")) == (status, 1)

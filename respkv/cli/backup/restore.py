@@ -40,6 +40,8 @@ def restore(arguments: list[str]) -> int:
     options = common.parse(parser, arguments)
     if options.keep_existing and options.match is None:
         parser.error("--keep-existing requires --match; use --match '*' for all keys")
+    if options.prefix == "":
+        parser.error("--prefix is empty; omit it to restore the keys under their own names")
     if options.prefix and options.match is None:
         parser.error("--prefix requires --match; use --match '*' for all keys")
     if options.generation is not None and options.from_dir:
@@ -62,9 +64,7 @@ def _parser() -> argparse.ArgumentParser:
         parser, "restore only these keys, into a live deployment, replacing keys of the same name"
     )
     add("--keep-existing", action="store_true", help="with --match: do not replace any key")
-    add(
-        "--prefix", default="", metavar="TEXT", help="with --match: put this before each key's name"
-    )
+    add("--prefix", metavar="TEXT", help="with --match: put this before each key's name")
     add("--db", type=int, metavar="NUMBER", help="only this database; in cluster mode it becomes 0")
     add("--shift-deadlines", action="store_true", help="give each key the TTL that it had then")
     add("--no-users", action="store_true", help="do not restore ACL users")
@@ -121,7 +121,7 @@ def _restore(options: argparse.Namespace) -> int:
         settings = RestoreOptions(
             options.match, options.keep_existing, options.db, options.shift_deadlines,
             not options.no_users, options.dry_run, not options.no_indexes,
-            os.fsencode(options.prefix),
+            os.fsencode(options.prefix or ""),
         )  # fmt: skip
         run = Restore(history, cut, router, fence, settings)
         try:

@@ -1,6 +1,7 @@
 """`respkv cli`: runs commands from its arguments, its input or a prompt."""
 
 import argparse
+import codecs
 import os
 import re
 import sys
@@ -82,7 +83,12 @@ def cli(arguments: list[str]) -> int:
             for argv in filter(None, map(_split, sys.stdin.buffer)):
                 if argv[0].upper() in (b"QUIT", b"EXIT"):
                     break
-                status |= _run(session, argv, is_raw)
+                has_failed = _run(session, argv, is_raw)
+                if has_failed and argv[0].upper() in (b"SELECT", b"MULTI"):
+                    raise Refused("the rest of the input depends on that command, and has not run")
+                status |= has_failed
+            if session.queued is not None:
+                raise Refused("the input ends without EXEC, so its transaction has not run")
             return status
     except (Refused, Unreachable) as error:
         print(f"respkv cli: {with_next_step(str(error))}", file=sys.stderr)
@@ -90,7 +96,9 @@ def cli(arguments: list[str]) -> int:
 
 
 def _split(line: bytes) -> Argv:
-    argv = split_words(line)
+    if b"\0" in line:
+        raise Refused('the input has a NUL byte; save it as UTF-8, and write that byte as "\\x00"')
+    argv = split_words(line.removeprefix(codecs.BOM_UTF8))
     if argv is None:
         raise Refused("Invalid argument(s): unbalanced quotes")
     return argv

@@ -19,7 +19,7 @@ from respkv.config.tokenizer import split_words, to_bytes, to_text
 # Wider than the valid syntax, because a mistyped command has the same password.
 _SECRET: Final = re.compile(
     r"(^|\s)(auth2?|setuser)\s|^hello \S+ |^acl .* [<>#!]|://\S*@"
-    r"|(config|sentinel) .*(pass|auth|secret)",
+    r"|(config|sentinel) .*(pas|requ|auth|secret)",
     re.IGNORECASE,
 )
 _NOTHING: Final = Reply(b"_")
