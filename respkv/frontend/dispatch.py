@@ -115,12 +115,15 @@ class Dispatcher:
 
     def _check_declared(self, segment: Segment, position: int) -> None:
         """Report a wait that divides a short pipeline, or could, where the manual says that none does."""
-        inbox, argv = self._session.inbox, segment.runs[position][0][0]
+        inbox, calls = self._session.inbox, segment.runs[position][0]
         wait = inbox.wait
         if wait is None or wait.reason.divides:
             return
-        command = command_of(unwrapped(argv))
-        if command is None or command.flags & MAY_DIVIDE:
+        commands = [command_of(unwrapped(argv)) for argv in calls]  # RESPKV.ONCE may mix them
+        command = commands[0]
+        if command is None or any(
+            [each is not None and each.flags & MAY_DIVIDE != 0 for each in commands]
+        ):
             return
         earlier = [command_of(argvs[0]) for argvs, _ in segment.runs[:position] if segment.is_short]
         has_begun = any([each is not None and not each.flags & CONNECTION for each in earlier])

@@ -26,7 +26,7 @@ from respkv.commands.table import (
 from respkv.frontend import once
 from respkv.frontend.admission import await_admission
 from respkv.frontend.buffers.pacing import LARGE_REPLY_BYTES, Pacer
-from respkv.frontend.checks import NEVER_FAST, needs_acl, will_run
+from respkv.frontend.checks import NEVER_FAST, needs_acl, principal_suits, will_run
 from respkv.frontend.client_session import ClientSession
 from respkv.frontend.prefetch import probe_requests
 from respkv.frontend.room import await_room, may_lack_room
@@ -82,7 +82,7 @@ class Gates:
             if segment.pipeline is not None and (
                 session.permissions is not None or flags & CONNECTION
             ):
-                wait = self._await_acl(segment)
+                wait = self._await_acl(segment) or self._await_conditional(segment)
             if wait is None and flags & (SCRIPT | CONNECTION) and node.cluster is not None:
                 wait = self._await_peers(segment)
             if wait is None and flags & WRITE and may_lack_room(session, segment):
@@ -176,6 +176,16 @@ class Gates:
         else:
             is_needed = _needs_confirmed_acl(session, prepared, segment.runs)
         return node.users.await_confirmation(session) if is_needed else None
+
+    def _await_conditional(self, segment: Segment) -> Wait | None:
+        """Await the client's conditional commands now, if one in the middle would have to."""
+        session, node = self._session, self._node
+        if not session.principal.is_conditional or session.login.acl_state == UNKNOWN:
+            return None
+        for request in segment.requests() if segment.is_short else ():
+            if not principal_suits(session, node, request.command, [request.argv]):
+                return session.await_replies(reasons.REPLIES)
+        return None
 
     def _await_peers(self, segment: Segment) -> Wait | None:
         """Fetch unknown scripts. In a short pipeline, also get the peers' replies to broadcasts."""

@@ -128,6 +128,19 @@ def test_a_change_does_not_overtake_a_write_that_a_link_has_lost() -> None:
         assert bob.reply() == 1
 
 
+def test_a_pipeline_awaits_conditional_commands_as_a_whole() -> None:
+    with three_nodes("follower") as nodes:
+        node, other, key = prepare(nodes, "follower")
+        bob = as_bob(node)
+        for each in nodes.nodes:
+            each.hang_disk(0.3)
+        bob.send_all(f"INCR {key}")
+        InlineClient(other).send_all("ACL SETUSER eve on")
+        nodes.advance(0.05)
+        bob.send_all("GET", f"INCR {key}")
+        assert [bob.reply() for _ in range(3)][::2] == [1, 2]
+
+
 def test_a_suspended_node_runs_a_whole_pipeline_after_a_change_to_another_user() -> None:
     with three_nodes("follower") as nodes:
         node, other, _ = prepare(nodes, "follower")
