@@ -209,6 +209,8 @@ class Broadcaster:
         others, wait = len(self._view.reachable_peers()), client.inbox.begin_wait(reasons.PEERS)
 
         def answer(replies: list[Reply]) -> None:
+            # Reads behind CLIENT PAUSE must see the writes that it has awaited, so they need a new round.
+            client.input_serial = self._node.runtime.inputs = self._node.runtime.inputs + 1
             client.finish(wait, _merged(client, command, replies))
 
         def answer_all(replies: dict[int, Reply]) -> None:

@@ -6,7 +6,7 @@ from tests.harness.client import Client
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 from tests.node.waiting.scenarios import hang_disks
-from tests.node.waiting.stage import INCREMENT, staged
+from tests.node.waiting.stage import INCREMENT, READ, staged
 
 PLACEMENTS = ("standalone", "leader", "follower", "cluster")
 PAUSE = "CLIENT PAUSE 60000 WRITE"
@@ -106,3 +106,18 @@ def test_a_jump_of_the_clock_does_not_change_the_length_of_a_pause(jump_ms):
         assert stage.count() == 0
         stage.cluster.advance(0.4)
         assert stage.count() == 1
+
+
+def test_a_read_behind_a_pause_sees_the_writes_that_the_pause_has_awaited():
+    """A read round that ends meanwhile began after the read had arrived, but is too old for it."""
+    with staged("follower") as stage:
+        cluster, leader = stage.cluster, stage.cluster.leader()
+        [other] = [each for each in cluster.followers() if each is not stage.node]
+        writer, reader = other.raw_client(), stage.node.raw_client()
+        cluster.delay(other, leader, 0.04)
+        stage.node.hang_disk(0.15)
+        writer.send_all(INCREMENT)
+        stage.operator.send_all("CLIENT PAUSE 2000 WRITE", READ)
+        cluster.advance(0.003)
+        reader.send_all(READ)
+        assert stage.operator.replies(2) == [b"OK", b"1"]
