@@ -1,8 +1,11 @@
 """Entry point of the `respkv` command: the server and its administration tools."""
 
+import errno
 import gc
+import os
 import signal
 import sys
+from contextlib import suppress
 from importlib import import_module
 
 _TITLE = "respkv: a Redis Cluster you can pip install, that never loses a write it acknowledged\n"
@@ -167,18 +170,27 @@ def _interrupt_on_termination() -> None:
 
 def main() -> int:
     """Run a command. Ctrl-C, or a closed pipe as after `| head`, terminates it silently."""
+    for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
+        if getattr(sys, name) is None:  # closed, as by <&-
+            setattr(sys, name, open(os.devnull, mode, errors="replace"))  # noqa: SIM115
     try:
         try:
             return _dispatch(sys.argv[1:])
         finally:
-            if sys.stdout is not None:
-                sys.stdout.flush()  # an error during interpreter shutdown could not be caught
+            sys.stdout.flush()  # an error during interpreter shutdown could not be caught
     except _Terminated as terminated:
         return _die_from_signal(terminated.args[0])
     except KeyboardInterrupt:
         return _die_from_signal(signal.SIGINT)
     except BrokenPipeError:
         return _die_from_signal(getattr(signal, "SIGPIPE", signal.SIGTERM))
+    except OSError as error:
+        if error.errno not in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO, errno.EBADF):
+            raise
+        with suppress(OSError):
+            print(f"respkv: input or output failed: {error}. Nothing is undone.", file=sys.stderr)
+        sys.stdout = None  # or the interpreter would flush it again
+        return 2 if sys.argv[1:2] == ["compare"] else 1  # there, 1 means a difference
 
 
 def _die_from_signal(number: int) -> int:

@@ -49,4 +49,4 @@ def confirm(warnings: list[str], is_confirmed: bool) -> None:
 
 
 def _has_terminal() -> bool:
-    return all(stream is not None and stream.isatty() for stream in (sys.stdin, sys.stderr))
+    return sys.stdin.isatty() and sys.stderr.isatty()

@@ -133,6 +133,48 @@ def test_a_session_follows_redirects_and_outlives_its_node(tmp_path, kind):
             wait_until(lambda: [run(unmoved, f"GET {key}") for key in "abcdef"] == ["1"] * 6)
 
 
+@pytest.mark.system
+@pytest.mark.parametrize("protocol", [2, 3])
+@pytest.mark.parametrize(
+    ("lines", "expected"),
+    [
+        ("CLIENT REPLY SKIP; ECHO 1; ECHO 2", "2"),
+        ("client reply off; CLIENT REPLY SKIP; ECHO 1; ECHO 2; CLIENT REPLY ON", "OK"),
+        ("CLIENT REPLY OFF; SET muted 1; RESET; GETDEL muted", "RESET 1"),
+        ("MULTI; CLIENT REPLY OFF; DISCARD", "OK QUEUED OK"),
+        ("MULTI; UNSUBSCRIBE a b; EXEC", "OK QUEUED unsubscribe a 0 unsubscribe b 0"),
+        ("MULTI; SUBSCRIBE a; EXEC", "OK QUEUED subscribe a 1"),
+        (
+            "MULTI; PSUBSCRIBE a b; SELECT 5; SET k 5; EXEC; GET k",
+            "OK QUEUED QUEUED QUEUED psubscribe a 1 psubscribe b 2 OK OK 5",
+        ),
+    ],
+)
+def test_each_command_gets_its_own_reply(port, protocol, lines, expected):
+    shown = []
+    with connect(port) as session:
+        run(session, f"HELLO {protocol}")
+        for line in f"{lines}; ECHO last".split(";"):
+            session.run(line.encode().split(), shown.append)
+    assert b" ".join(map(format_raw, shown)).decode().split() == [*expected.split(), "last"]
+
+
+@pytest.mark.system
+@pytest.mark.parametrize(
+    ("words", "status"),
+    [("<&-", 0), ("PING >&-", 0), ("PING >/dev/full", 1), ("0>/dev/null", 1), ("SYNC", 1)],
+)
+def test_an_unusable_stream_gives_at_most_one_message(port, words, status):
+    command = ["sh", "-c", f'"$@" -p {port} {words}', "sh", *CLI]
+    done = subprocess.run(command, env=environment(), capture_output=True, check=False)
+    assert (done.returncode, done.stderr.count(b"\n")) == (status, status)
+
+
+def test_a_history_may_have_any_line_ends(tmp_path):
+    (path := tmp_path / "history").write_bytes(b"\xef\xbb\xbf+GET a\r\n# time\r+GET b")
+    assert list(PrivateHistory(str(path), Commands()).load_history_strings()) == ["GET b", "GET a"]
+
+
 def test_passwords_stay_out_of_the_history(tmp_path):
     commands = Commands()
     commands.docs = dict.fromkeys("AUTH HELLO ACL CONFIG MIGRATE GET".split(), Reply(b"*"))
@@ -190,6 +232,8 @@ def test_the_shell_in_a_terminal(port, tmp_path):
         (b"\xef\xbb\xbfSELECT 3\r\nFLUSHDB\r\n", 0),
         ("DEL live\n".encode("utf-16"), 1),
         (b"DEL live\0copy\n", 1),
+        (b"DEL other\rGET live\r", 1),
+        (b'DEL "other\rlive"\r\r\n', 0),
         (b"SELECT 99\nFLUSHDB\n", 1),
         (b"MULTI\nDEL live\n", 1),
     ],

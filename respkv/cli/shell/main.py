@@ -98,9 +98,13 @@ def cli(arguments: list[str]) -> int:
 def _split(line: bytes) -> Argv:
     if b"\0" in line:
         raise Refused('the input has a NUL byte; save it as UTF-8, and write that byte as "\\x00"')
-    argv = split_words(line.removeprefix(codecs.BOM_UTF8))
+    line = line.removeprefix(codecs.BOM_UTF8).strip(b" \t\r\n")
+    argv = split_words(line)
     if argv is None:
         raise Refused("Invalid argument(s): unbalanced quotes")
+    # Outside quotes, it would make the next command into arguments, as of a DEL.
+    if b"\r" in line and len(split_words(line.replace(b"\r", b" x ")) or ()) != len(argv):
+        raise Refused("the input has a carriage return within a line; save it with line feeds")
     return argv
 
 
@@ -113,7 +117,7 @@ def _run(session: Session, argv: Argv, is_raw: bool) -> int:
         sys.stdout.buffer.write(text + b"\n")
         sys.stdout.buffer.flush()
 
-    if argv[0].upper() in STREAMING and not is_raw:
+    if argv[0].upper() in STREAMING and session.queued is None and not is_raw:
         print("Reading messages... (press Ctrl-C to quit)", flush=True)
     reply = session.run(argv, show)
     return int(any(each.error for each in (reply, *reply.items)))

@@ -109,8 +109,8 @@ class PrivateHistory(FileHistory):
         self._commands = commands
 
     def load_history_strings(self) -> Iterator[str]:
-        with suppress(OSError):
-            yield from super().load_history_strings()
+        with suppress(OSError), open(self.filename, encoding="utf-8-sig", errors="replace") as file:
+            yield from reversed([line[1:].strip(" \t\n") for line in file if line[0] == "+"])
 
     def append_string(self, string: str) -> None:
         for line in string.split("\n"):

@@ -1,6 +1,7 @@
 """The shell's connection: redirects, reconnection, and the state that a new connection needs.
 
-A command is sent again only after a redirect, which proves that it has not run.
+A command is sent again only after a redirect, which proves that it has not run. The shell
+itself hides the replies that CLIENT REPLY turns off, because it needs their redirects and errors.
 """
 
 import socket
@@ -9,6 +10,7 @@ import sys
 import time
 from collections.abc import Callable
 from io import BufferedReader
+from itertools import filterfalse
 from typing import Final
 
 from respkv.cli.shell.replies import Reply, read_reply
@@ -22,8 +24,24 @@ STREAMING: Final = (b"SUBSCRIBE", b"PSUBSCRIBE", b"SSUBSCRIBE", b"MONITOR")
 _UNSUBSCRIBING: Final = (b"UNSUBSCRIBE", b"PUNSUBSCRIBE", b"SUNSUBSCRIBE")
 _FOR_ONE_NODE: Final = (b"SHUTDOWN", b"CONFIG", b"DEBUG", b"CLUSTER", b"FAILOVER", b"REPLICAOF")
 _SETTINGS: Final = (b"AUTH", b"HELLO", b"SELECT", b"READONLY", b"READWRITE")
+_REPLICATING: Final = (b"SYNC", b"PSYNC", b"REPLCONF")  # these may get no reply, or one without end
+_REPLIES_ON: Final = [b"CLIENT", b"REPLY", b"ON"]
+_END: Final = "respkv-cli-end"  # an unknown command, whose error quotes it in every state
 
 Argv = list[bytes]
+
+
+def _reply_mode(argv: Argv) -> bytes:
+    """Return the argument of a valid CLIENT REPLY; empty for any other command."""
+    words = [word.upper() for word in argv] if len(argv) == 3 else []
+    return (
+        words[2] if words[:2] == _REPLIES_ON[:2] and words[2] in (b"ON", b"OFF", b"SKIP") else b""
+    )
+
+
+def _is_confirmation(reply: Reply) -> bool:
+    items = reply.items
+    return len(items) == 3 and items[0].text.endswith(b"subscribe") and items[2].kind == b":"
 
 
 class Session:
@@ -34,6 +52,7 @@ class Session:
         self.db = db
         self.queued: list[Argv] | None = None  # since MULTI; a refused command is an empty list
         self._is_watching = False
+        self._reply_mode = b"ON"
         self._target = target
         self._seed = self.address
         self._finds_peers = finds_peers
@@ -50,13 +69,25 @@ class Session:
 
     def run(self, argv: Argv, show: Callable[[Reply], object]) -> Reply:
         """Run a command, show all that the server sends, and return the last reply."""
-        name = argv[0].upper()
+        name, mode = argv[0].upper(), _reply_mode(argv)
+        if name in _REPLICATING:
+            raise Refused(
+                "not sent: that command is for replicas; respkv export writes an RDB file"
+            )
+        is_hidden = (mode if mode and self.queued is None else self._reply_mode) != b"ON"
+        if self._reply_mode == b"SKIP":
+            self._reply_mode = b"ON"
         while True:
             self._ensure_open(name)
             is_streaming = False
             try:
-                reply = self._route(argv, show)
-                show(reply)
+                reply = self._route(_REPLIES_ON if mode else argv, show)
+                if name == b"EXEC" and reply.items:
+                    reply = self._complete_exec(reply)
+                if not is_hidden or name in (b"RESET", *STREAMING, *_UNSUBSCRIBING):
+                    show(reply)
+                elif reply.error:
+                    print(f"(error) {reply.error}", file=sys.stderr)
                 is_streaming = name in STREAMING and self.queued is None and not reply.error
                 for _ in argv[2:] if name in _UNSUBSCRIBING and reply.items else ():
                     show(self._exchange())
@@ -113,6 +144,19 @@ class Session:
                 raise Unreachable(error)
         return reply
 
+    def _complete_exec(self, reply: Reply) -> Reply:
+        """EXEC announces one reply for each command, but a subscription has one for each channel."""
+        names = {each[0].upper() for each in self.queued or () if each}
+        if names.isdisjoint(STREAMING + _UNSUBSCRIBING):
+            return reply
+        items = [*reply.items, self._exchange(_END.encode())]
+        while _END not in items[-1].error:
+            items.append(self._exchange())
+        if names.intersection(STREAMING):  # its messages would be taken for replies
+            self.close()
+            print("to read messages, enter that command outside a transaction", file=sys.stderr)
+        return reply._replace(items=tuple(items[:-1]))
+
     def _may_follow(self, argv: Argv, reply: Reply) -> bool:
         if not reply.error.startswith(("MOVED ", "ASK ")) or self.queued or self._is_watching:
             return False
@@ -126,10 +170,12 @@ class Session:
         if name == b"RESET" and not reply.error:
             self._end_transaction()
             self._target, self._settings, self.db = self._without_login(), [], 0
+            self._reply_mode = b"ON"
         elif queued is not None:
             if name == b"EXEC" or (name == b"DISCARD" and not reply.error):
                 self._end_transaction()
-                for each in zip(filter(None, queued), reply.items, strict=False):
+                sent = [at for at in queued if at and not at[0].upper().endswith(b"SUBSCRIBE")]
+                for each in zip(sent, filterfalse(_is_confirmation, reply.items), strict=False):
                     self._record(*each)
             else:
                 queued.append([] if reply.error else argv)
@@ -137,6 +183,9 @@ class Session:
             return
         elif name == b"MULTI":
             self.queued = []
+        elif mode := _reply_mode(argv):
+            if mode == b"ON" or self._reply_mode != b"OFF":
+                self._reply_mode = mode
         elif name in (b"WATCH", b"UNWATCH"):
             self._is_watching = name == b"WATCH"
         elif name in _SETTINGS or b" ".join(argv[:2]).upper() == b"CLIENT SETNAME":
@@ -226,7 +275,7 @@ class Session:
 
     def _find_peers(self, must_be_known: bool = False) -> None:
         """Learn the nodes to turn to when this one fails."""
-        if not self._finds_peers:
+        if not self._finds_peers or self._stream.closed:
             return
         reply = self._exchange(b"RESPKV.CLUSTER", b"NODES")
         members = [] if reply.error else parse_members(reply.text.decode(), self.address[0])
