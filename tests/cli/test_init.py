@@ -54,6 +54,25 @@ def test_later_runs_keep_the_secrets_and_all_edits(tmp_path):
     assert "put it back" in respkv("init", "--dir", str(tmp_path), "--renew").stderr
 
 
+def test_files_that_windows_has_saved_again_are_not_edited(tmp_path):
+    first = init(tmp_path, *HOSTS)
+    for name, text in first.items():
+        (tmp_path / name).write_text(text, "utf-8-sig", newline="\r\n")
+    renewed = init(tmp_path, "--renew")
+    changed = {name for name in renewed if renewed[name] != first[name] and "secrets/" not in name}
+    assert changed == {"respkv-init.json", *(f"{host}/node.crt" for host in HOSTS)}
+
+
+@pytest.mark.parametrize("name", ["password", "node-db.example.key"])
+def test_an_emptied_secret_does_not_replace_its_copies(tmp_path, name):
+    first = init(tmp_path, *HOSTS)
+    (tmp_path / "secrets" / name).write_text("")
+    result = respkv("init", "--dir", str(tmp_path), *HOSTS, "fourth")
+    assert (result.returncode, name in result.stderr) == (1, True)
+    changed = [each for each in first if (tmp_path / each).read_text() != first[each]]
+    assert changed == [f"secrets/{name}"]
+
+
 @pytest.mark.parametrize("line", ["a b", "a b b", "a b ../c", "a b c:6379", "a b c --backup here"])
 def test_a_mistake_writes_nothing(tmp_path, line):
     assert respkv("init", "--dir", str(tmp_path), *line.split()).returncode == 2

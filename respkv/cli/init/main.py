@@ -1,6 +1,7 @@
 """`respkv init`: writes a folder for each host, and one for applications. It contacts no host."""
 
 import argparse
+import codecs
 import hashlib
 import json
 import os
@@ -14,6 +15,10 @@ from typing import Final
 
 from respkv.cli.init.certificates import create_authority, is_ip_address, issue
 from respkv.cli.suggestions import parse_options
+from respkv.config.file import file_text
+from respkv.config.option import ConfigError
+from respkv.config.secrets import read_secret, whitespace_warning
+from respkv.config.tokenizer import to_bytes, to_text
 
 TEMPLATES: Final = Path(__file__).with_name("templates")
 LOCAL_BACKUP: Final = "/var/lib/respkv-backup/production"
@@ -75,7 +80,7 @@ def init(arguments: list[str]) -> int:
     try:
         state = State([], options.hosts, options.cluster)
         if path.exists():
-            state = State(**json.loads(path.read_text()))
+            state = State(**json.loads(path.read_bytes()))
         before, state.backup = state.hosts, options.backup or state.backup
         hosts = options.hosts or before
         if len(set(hosts)) < max(3, len(hosts)):
@@ -85,15 +90,16 @@ def init(arguments: list[str]) -> int:
         # The order is kept, because the first host runs the backup.
         state.hosts = [host for host in dict.fromkeys(before + hosts) if host in hosts]
         _create_secrets(options.dir / "secrets", state, options.renew)
+        files = _files(options.dir / "secrets", state)
         try:
-            for name, text in _files(options.dir / "secrets", state).items():
-                _write(options.dir, name, text.encode(), state.digests)
+            for name, text in files.items():
+                _write(options.dir, name, to_bytes(text), state.digests)
         finally:
             _replace(path, json.dumps(asdict(state), indent=2).encode())
     except (json.JSONDecodeError, TypeError) as error:
         print(f"respkv init: {path} is damaged; restore it: {error}", file=sys.stderr)
         return 1
-    except (OSError, UnicodeError) as error:
+    except (OSError, UnicodeError, ConfigError) as error:
         print(f"respkv init: {error}", file=sys.stderr)
         return 1
     _print_steps(options.dir, state, before)
@@ -126,6 +132,19 @@ def _render(name: str, values: dict[str, str]) -> str:
     return re.sub("@([A-Z_]+)@", lambda match: values[match[1]], template)
 
 
+def _read_private(path: Path) -> str:
+    """Return a secret or a PEM file in the form that HAProxy and Prometheus also read."""
+    if path.name in _SECRETS:
+        secret = read_secret(str(path))
+        if warning := whitespace_warning(str(path), secret):
+            print(f"respkv init: {warning}", file=sys.stderr)
+        return f"{secret}\n"
+    text = to_text(file_text(str(path)))
+    if "-----END " not in text:
+        raise ConfigError(f"{path} is not a complete PEM file; restore it")
+    return "".join(f"{line.rstrip()}\n" for line in text.strip().splitlines())
+
+
 def _files(private: Path, state: State) -> dict[str, str]:
     """Return the contents of all folders but the `private` one, by relative path."""
     values = {
@@ -136,11 +155,12 @@ def _files(private: Path, state: State) -> dict[str, str]:
         "SERVERS": "\n".join(f"    server {host} {host}:6379" for host in state.hosts),
         "TARGETS": json.dumps([_address(host, 8080) for host in state.hosts]),
     }
+    shared = {name: _read_private(private / name) for name in ("ca.crt", *_SECRETS)}
     files = {"applications/setup.sh": _render("applications.sh", values)}
     for name in _APPLICATION_FILES[state.is_cluster :]:  # cluster clients need no proxy
         files[f"applications/{name}"] = _render(name, values)
     for name in ("ca.crt", "password"):
-        files[f"applications/{name}"] = (private / name).read_text()
+        files[f"applications/{name}"] = shared[name]
     for host in state.hosts:
         option, peers = "cluster-peers", state.initial_hosts
         if host not in peers:
@@ -150,15 +170,16 @@ def _files(private: Path, state: State) -> dict[str, str]:
         values["RUNS_BACKUP"] = "yes" if host == state.hosts[0] else "no"
         for name in ("setup.sh", "backup.env", *_HOST_FILES):
             files[f"{host}/{name}"] = _render(name, values)
-        for name in ("ca.crt", *_SECRETS):
-            files[f"{host}/{name}"] = (private / name).read_text()
+        files |= {f"{host}/{name}": text for name, text in shared.items()}
         for suffix in ("crt", "key"):
-            files[f"{host}/node.{suffix}"] = (private / f"node-{host}.{suffix}").read_text()
+            files[f"{host}/node.{suffix}"] = _read_private(private / f"node-{host}.{suffix}")
     return files
 
 
 def _digest(content: bytes) -> str:
-    return hashlib.sha256(content).hexdigest()
+    """Line ends and a byte order mark, which Git or an editor may change, are no edit."""
+    lines = content.removeprefix(codecs.BOM_UTF8).rstrip(b"\r\n").splitlines()
+    return hashlib.sha256(b"\n".join(lines) + b"\n").hexdigest()
 
 
 def _write(directory: Path, name: str, content: bytes, digests: dict[str, str]) -> None:
