@@ -1,4 +1,16 @@
-"""Formats counts and sizes for messages."""
+"""Formats counts, sizes and keys for messages."""
+
+SHOWN_BYTES = 100
+
+
+def shown(key: bytes) -> str:
+    """Return a key in quotes, shortened, and with control characters escaped."""
+    start = key[:SHOWN_BYTES]
+    try:
+        text = repr(start.decode())
+    except UnicodeDecodeError:
+        text = repr(start)[1:]
+    return text + "..." * (len(key) > SHOWN_BYTES)
 
 
 def plural(count: int, noun: str) -> str:

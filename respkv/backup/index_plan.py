@@ -1,5 +1,6 @@
 """Decides which search indexes a restore creates. It never drops one of the target."""
 
+from respkv.admin.formatting import shown
 from respkv.backup.errors import BackupError
 from respkv.commands.common.glob import Matcher
 from respkv.keyspace.keyspace import Keyspace
@@ -44,7 +45,7 @@ def plan_indexes(
             if matches is None or name not in own:
                 planned[name] = arguments
             continue
-        message = f"search index {name.decode(errors='replace')!r} cannot be restored: {problem}"
+        message = f"search index {shown(name)} cannot be restored: {problem}"
         if matches is None:
             raise BackupError(f"the {message}. To restore all but the indexes, add --no-indexes")
         warnings.append(f"The {message}. It was: {creating_command(name, arguments)}")

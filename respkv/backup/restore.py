@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from respkv.acl.newer_commands import without_newer_commands
 from respkv.acl.user import DEFAULT, joined_selectors, literal_rules, user_of
-from respkv.admin.formatting import megabytes
+from respkv.admin.formatting import megabytes, shown
 from respkv.backup.conflicts import Candidate, Conflicts
 from respkv.backup.errors import BackupError
 from respkv.backup.fence import MARKER, Fence
@@ -80,7 +80,7 @@ class Outcome:
     expired: int = 0  # alive at the cut, but not any more
     kept: int = 0  # not written, because the target has them
     replaced: int | None = 0  # of `keys`, those that the target had; None: unknown
-    existing_keys: list[dict[str, Any]] = field(default_factory=list)  # `Conflicts.largest`
+    existing_keys: list[Candidate] = field(default_factory=list)  # `Conflicts.largest`
     shift_ms: int = 0
     memory_bytes: int = 0  # an estimate, of all keys at the cut
     libraries: list[str] = field(default_factory=list)
@@ -211,7 +211,7 @@ class Restore:
                 if type_name(value) in self._missing_types and (matches is None or matches(key)):
                     raise BackupError(
                         f"the target lacks the type {type_name(value)} of the key "
-                        f"{_text(key[:100])!r}: {UPGRADE}, or choose other keys with --match"
+                        f"{shown(key)}: {UPGRADE}, or choose other keys with --match"
                     )
 
     def _plan_indexes(self, keyspace: Keyspace) -> None:
@@ -255,9 +255,7 @@ class Restore:
 
     def _report_conflicts(self) -> None:
         outcome, conflicts = self.outcome, self._conflicts
-        outcome.existing_keys = [
-            each._asdict() | {"key": _text(each.key)} for each in conflicts.largest
-        ]
+        outcome.existing_keys = conflicts.largest
         if not conflicts.is_complete:
             outcome.warnings.append("EXISTS is refused, so the target may have more of the keys.")
         if self._options.is_dry_run and self._options.keeps_existing:

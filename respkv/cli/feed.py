@@ -8,11 +8,11 @@ import time
 from contextlib import closing
 
 from respkv.admin.feed import NOW, OLDEST, Cursor, StreamStatus
-from respkv.admin.formatting import megabytes
+from respkv.admin.formatting import megabytes, shown
 from respkv.cli.backup import common
 from respkv.http.codec.values import text_or_base64
 from respkv.keyspace.types.feed import DEFAULT_KEEP
-from respkv.migration.errors import MigrationError, shown
+from respkv.migration.errors import MigrationError
 from respkv.migration.feed.client import POLL_SECONDS, FeedClient
 
 

@@ -5,6 +5,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final
 
+from respkv.admin.formatting import shown
 from respkv.backup.progress import progress_bar
 from respkv.commands.hyperloglog.encoding import registers_of
 from respkv.commands.hyperloglog.sparse import HEADER_BYTES
@@ -13,7 +14,6 @@ from respkv.keyspace.rdb.payload import FOOTER_BYTES
 from respkv.keyspace.rdb.values import MODULE, Neutral
 from respkv.keyspace.type_table.table import TYPES
 from respkv.migration.compare_parts import PartComparison
-from respkv.migration.errors import shown
 from respkv.migration.key_reader import Dumped, KeyChanged, KeyReader
 from respkv.migration.sizes import LARGE_BYTES, LENGTH_COMMANDS, in_groups
 from respkv.migration.target.json_numbers import differ_by_rounding

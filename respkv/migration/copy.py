@@ -7,8 +7,9 @@ from functools import partial
 from pathlib import Path
 from typing import IO, Any, Final, TypeAlias
 
+from respkv.admin.formatting import shown
 from respkv.backup.progress import progress_bar
-from respkv.migration.errors import BadFile, ImportEnded, MigrationError, shown
+from respkv.migration.errors import BadFile, ImportEnded, MigrationError
 from respkv.migration.files.aof import files_at, read_commands
 from respkv.migration.files.rdb import KeyRecord, Progress, RdbFile
 from respkv.migration.inventory import Inventory

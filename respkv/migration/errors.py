@@ -1,10 +1,6 @@
 """Errors of the migration tools. Each message names the cause and the next step."""
 
-from typing import Final
-
 from respkv.remote.errors import ToolError
-
-SHOWN_BYTES: Final = 100
 
 
 class MigrationError(ToolError):
@@ -26,13 +22,3 @@ class ImportEnded(MigrationError):
         cause = outcome.decode(errors="replace") or "cancelled by a flush of the target"
         super().__init__(f"the import was {cause}")
         self.outcome = outcome
-
-
-def shown(key: bytes) -> str:
-    """Return a key in quotes, shortened, and with control characters escaped."""
-    start = key[:SHOWN_BYTES]
-    try:
-        text = repr(start.decode())
-    except UnicodeDecodeError:
-        text = repr(start)[1:]
-    return text + "..." * (len(key) > SHOWN_BYTES)

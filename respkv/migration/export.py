@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO, Final
 
-from respkv.admin.formatting import plural
+from respkv.admin.formatting import plural, shown
 from respkv.backup.capture.base import create_backup
 from respkv.backup.catalog import read_catalog
 from respkv.backup.history.cut import Cut
@@ -24,7 +24,7 @@ from respkv.keyspace.rdb import versions
 from respkv.keyspace.rdb.back_lengths import AMBIGUOUS_LENGTHS
 from respkv.keyspace.snapshots.rdb_writer import NeedsDialect, RdbWriter
 from respkv.log.filesystem import RealFileSystem
-from respkv.migration.errors import MigrationError, shown
+from respkv.migration.errors import MigrationError
 from respkv.migration.unsupported import JSON_TYPE
 from respkv.remote.indexes import creating_command
 from respkv.remote.target import Target

@@ -4,13 +4,13 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
-from respkv.admin.formatting import megabytes
+from respkv.admin.formatting import megabytes, shown
 from respkv.errors import BadDataFormat
 from respkv.keyspace.rdb.values import Neutral
 from respkv.keyspace.type_table.table import value_of
 from respkv.keyspace.types.memory_estimate import DEADLINE_BYTES, KEY_BYTES, memory_of
 from respkv.keyspace.types.packed import packed_if_small
-from respkv.migration.errors import MigrationError, shown
+from respkv.migration.errors import MigrationError
 from respkv.migration.files.rdb import KeyRecord
 from respkv.migration.target.deployment import Deployment, Request
 from respkv.migration.target.indexes import CREATE, can_run

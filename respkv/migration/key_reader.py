@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any, Final, TypeAlias
 
+from respkv.admin.formatting import shown
 from respkv.cluster.info_parser import parse_info_value
 from respkv.errors import CommandError
 from respkv.keyspace.rdb.functions import load_libraries
@@ -11,7 +12,7 @@ from respkv.keyspace.rdb.payload import body_bytes, version_of
 from respkv.keyspace.rdb.values import MODULE, Neutral
 from respkv.keyspace.slots import slot_of
 from respkv.keyspace.type_table.table import load_value, payload_of
-from respkv.migration.errors import MigrationError, shown
+from respkv.migration.errors import MigrationError
 from respkv.migration.index_parts import IndexParts, read_index_parts
 from respkv.migration.server import Server, time_ms_of
 from respkv.migration.unsupported import JSON_TYPE, OTHER_JSON_ENCODING, unsupported_kind

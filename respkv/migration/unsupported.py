@@ -7,6 +7,7 @@ from string import ascii_lowercase, ascii_uppercase, digits
 from struct import unpack
 from typing import Final
 
+from respkv.admin.formatting import shown
 from respkv.errors import BadDataFormat, CommandError
 from respkv.keyspace.rdb.file_format import KEY_METADATA
 from respkv.keyspace.rdb.payload import FOOTER_BYTES, version_of
@@ -15,7 +16,6 @@ from respkv.keyspace.rdb.values import MODULE, Neutral
 from respkv.keyspace.rdb.versions import is_known, is_valkey
 from respkv.keyspace.type_table.table import is_readable, load_value, value_kind
 from respkv.keyspace.types.document import Document, canonical
-from respkv.migration.errors import shown
 
 ARRAY: Final = 28
 KINDS_MAX: Final = 100  # that are listed; a corrupt file may have any number

@@ -185,6 +185,17 @@ def test_existing_keys_are_named_and_can_be_restored_under_a_prefix(source, url,
     assert live.run("LLEN jobs", "LLEN old:jobs", "GET old:name") == [1, 5_000, b"old"]
 
 
+def test_a_collision_under_a_prefix_names_each_key_unambiguously(source, url):
+    names = {b"\xff\0": r"\xff\x00", rb"\xff": r"\\xff", "é\n".encode(): r"é\n"}
+    source.run(*[("SET", key, "1") for key in names])
+    create(url, source)
+    words = "restore", url, "--port", source.port, "--match", "*", "--prefix", "old:"
+    run(*words)
+    shown = run(*words, "--keep-existing").out
+    assert {f"  'old:{name}'" for name in names.values()} <= set(shown.splitlines())
+    assert "--prefix" not in shown
+
+
 def test_existing_keys_are_looked_up_in_their_own_database(source, url):
     source.run("SET key 1", "COPY key key DB 3")
     create(url, source)

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 from typing import Any, Final
 
+from respkv.admin.formatting import shown
 from respkv.backup.catalog import read_catalog
 from respkv.backup.errors import BackupError
 from respkv.backup.history.search import Query, find_writes
@@ -20,7 +21,6 @@ from respkv.cli.backup import common
 from respkv.cli.backup.common import option_type
 
 KEYS_SHOWN: Final = 5
-KEY_BYTES_SHOWN: Final = 100
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -126,7 +126,5 @@ def _line(write: Write) -> str:
 
 def _quoted(word: bytes) -> str:
     """Return a key or a name as one word that is safe to print at a terminal."""
-    text = word[:KEY_BYTES_SHOWN].decode(errors="backslashreplace")
-    if not text or not text.isprintable() or " " in text:
-        text = repr(text)
-    return text + ("..." if len(word) > KEY_BYTES_SHOWN else "")
+    text = shown(word)
+    return text[1:-1] if word and b" " not in word and text[1:-1].encode() == word else text

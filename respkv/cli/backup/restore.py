@@ -9,7 +9,7 @@ from contextlib import ExitStack, closing
 from dataclasses import asdict
 from typing import Final
 
-from respkv.admin.formatting import megabytes, number_ranges, plural
+from respkv.admin.formatting import megabytes, number_ranges, plural, shown
 from respkv.backup.errors import BackupError, OutOfRange
 from respkv.backup.fence import open_fence
 from respkv.backup.history.cut import Cut, exactness
@@ -145,6 +145,10 @@ def _restore(options: argparse.Namespace) -> int:
         "partitions": [each.number for each in history.partitions],
         "partition_count": history.layout.count,
         "warnings": history.warnings + run.outcome.warnings,
+        "existing_keys": [
+            each._asdict() | {"key": each.key.decode(errors="backslashreplace")}
+            for each in run.outcome.existing_keys
+        ],
         "dry_run": options.dry_run,
     }
     del result["has_begun"], result["has_all_keys"], result["is_open"]
@@ -181,7 +185,7 @@ def _plan(history: History, cut: Cut, is_repeat: bool) -> list[str]:
     return lines + [f"Warning: {warning}" for warning in history.warnings]
 
 
-def _conflicts(outcome: Outcome, is_dry_run: bool) -> list[str]:
+def _conflicts(outcome: Outcome, is_dry_run: bool, has_prefix: bool) -> list[str]:
     lines = []
     if outcome.replaced:
         verb = "This would replace" if is_dry_run else "Replaced"
@@ -190,12 +194,14 @@ def _conflicts(outcome: Outcome, is_dry_run: bool) -> list[str]:
         verb = "This would keep" if is_dry_run else "Kept"
         lines.append(f"{verb} the target's value for {plural(outcome.kept, 'key')}.")
     for each in outcome.existing_keys[:_KEYS_SHOWN]:
-        place = f" in database {each['db']}" if each["db"] else ""
-        size = f": {each['elements']:,} elements in the source" if each["elements"] > 1 else ""
-        lines.append(f"  {each['key'][:200]!r}{place}{size}")
+        place = f" in database {each.db}" if each.db else ""
+        size = f": {each.elements:,} elements in the source" if each.elements > 1 else ""
+        lines.append(f"  {shown(each.key)}{place}{size}")
     if len(outcome.existing_keys) > _KEYS_SHOWN:
         lines.append("  These are the largest; --json names more.")
-    if outcome.existing_keys:
+    if outcome.existing_keys and has_prefix:
+        lines.append("To have both values, choose a prefix that the target does not use.")
+    elif outcome.existing_keys:
         lines.append("To have both values, restore such keys under new names: --prefix restored:")
     return lines
 
@@ -222,7 +228,7 @@ def _summary(outcome: Outcome, options: argparse.Namespace) -> list[str]:
             "No key existed at that moment, or none was selected. respkv backup log shows when "
             "keys were written and deleted."
         )
-    lines += _conflicts(outcome, options.dry_run)
+    lines += _conflicts(outcome, options.dry_run, bool(options.prefix))
     if outcome.kept_users:
         lines.append(f"The target keeps its own users {', '.join(outcome.kept_users)}.")
     if options.shift_deadlines:

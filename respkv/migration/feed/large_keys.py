@@ -5,7 +5,8 @@ import time
 from collections.abc import Callable, Generator
 from typing import Final
 
-from respkv.migration.errors import MigrationError, shown
+from respkv.admin.formatting import shown
+from respkv.migration.errors import MigrationError
 from respkv.migration.feed.client import FeedClient
 from respkv.migration.feed.destination import Destination
 from respkv.remote.client import Refused, Unreachable

@@ -5,6 +5,7 @@ import re
 from collections.abc import Callable, Iterator
 from typing import IO, Any, Final, TypeAlias
 
+from respkv.admin.formatting import shown
 from respkv.errors import BadDataFormat
 from respkv.keyspace.rdb import file_format as opcodes
 from respkv.keyspace.rdb.file_format import (
@@ -19,7 +20,7 @@ from respkv.keyspace.rdb.templates import SHARED_TEMPLATE_TYPES, Templates
 from respkv.keyspace.rdb.values import LIST, MODULE, STRING, ZSET_2, Neutral
 from respkv.keyspace.rdb.versions import REDIS_8_10, VALKEY_9, is_known, is_valkey
 from respkv.keyspace.type_table.table import is_readable, read_value, value_kind
-from respkv.migration.errors import BadFile, shown
+from respkv.migration.errors import BadFile
 from respkv.migration.files.search_state import parts_of_indexes
 from respkv.migration.unsupported import (
     ARRAY,

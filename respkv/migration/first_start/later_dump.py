@@ -10,9 +10,9 @@ from itertools import groupby, islice
 from operator import itemgetter
 from pathlib import Path
 
+from respkv.admin.formatting import shown
 from respkv.cluster.info_parser import parse_info_value
 from respkv.migration.compare import TTL_TOLERANCE_MS, comparable
-from respkv.migration.errors import shown
 from respkv.migration.files.rdb import KeyRecord, Progress, RdbFile
 from respkv.migration.key_reader import SCAN_KEYS, KeyReader
 from respkv.migration.target.json_numbers import differ_by_rounding

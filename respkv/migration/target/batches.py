@@ -5,9 +5,10 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final
 
+from respkv.admin.formatting import shown
 from respkv.keyspace.positions.imports import EVICTED, FAILED, REOPENED
 from respkv.keyspace.slots import slot_of
-from respkv.migration.errors import ImportEnded, MigrationError, shown
+from respkv.migration.errors import ImportEnded, MigrationError
 from respkv.migration.server import slot_ranges
 from respkv.migration.target.deployment import (
     COMMAND,

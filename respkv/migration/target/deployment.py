@@ -6,9 +6,10 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
 
+from respkv.admin.formatting import shown
 from respkv.keyspace.positions.imports import REFUSE, REOPENED, REPORT, Imports
 from respkv.keyspace.slots import SLOTS
-from respkv.migration.errors import ImportEnded, MigrationError, shown
+from respkv.migration.errors import ImportEnded, MigrationError
 from respkv.remote.capacity import PROBED_KEY, count_keys, missing_types
 from respkv.remote.client import Refused
 from respkv.remote.layout import IS_SPLITTING, has_split, layout_of, read_status, routing_keys

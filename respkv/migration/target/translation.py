@@ -4,6 +4,7 @@ from typing import Final, TypeAlias
 
 import respkv.commands
 import respkv.json.commands  # noqa: F401 - both fill the command table
+from respkv.admin.formatting import shown
 from respkv.commands.generic.imports import is_importable
 from respkv.commands.table import keys_of, resolve
 from respkv.errors import CommandError
@@ -13,7 +14,7 @@ from respkv.keyspace.rdb.values import MODULE, Neutral
 from respkv.keyspace.rdb.versions import REDIS_8_8, VALKEY_9
 from respkv.keyspace.slots import slot_of
 from respkv.keyspace.type_table.table import dump_value, load_value
-from respkv.migration.errors import MigrationError, shown
+from respkv.migration.errors import MigrationError
 from respkv.migration.target.deployment import Deployment, Request
 from respkv.migration.target.indexes import CREATE, can_run, index_command
 from respkv.migration.target.json_numbers import as_redis_stores

@@ -3,12 +3,13 @@
 from collections.abc import Iterable
 from typing import Final
 
+from respkv.admin.formatting import shown
 from respkv.errors import CommandError
 from respkv.json.declarations import JSON_WRITES
 from respkv.keyspace.rdb.lzf import EXPANSION_MAX
 from respkv.keyspace.type_table.base import PIECE_BYTES
 from respkv.keyspace.types.document import Document
-from respkv.migration.errors import MigrationError, shown
+from respkv.migration.errors import MigrationError
 from respkv.migration.files.rdb import KeyRecord
 from respkv.migration.target.batches import ROUND_BYTES, Batches
 from respkv.migration.target.deployment import COMMAND
