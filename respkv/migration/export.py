@@ -30,6 +30,7 @@ from respkv.remote.indexes import creating_command
 from respkv.remote.target import Target
 
 _READERS: Final = {  # by the file's version
+    versions.REDIS_5_0: "Redis 5.0 or later, and Valkey",
     versions.REDIS_7_0: "Redis 7.0 or later, and Valkey",
     versions.REDIS_7_4: "Redis 7.4 or later",
     versions.REDIS_8_6: "Redis 8.6 or later",
@@ -37,6 +38,7 @@ _READERS: Final = {  # by the file's version
     versions.VALKEY_9: "Valkey 9.0 or later",
 }
 _READERS_OF_LONG_FORM: Final = {  # likewise, if a key depends on the form of back-lengths
+    versions.REDIS_5_0: "Redis 5.0 to 8.6, and Valkey up to 9.0",
     versions.REDIS_7_0: "Redis 7.0 to 8.6, and Valkey up to 9.0",
     versions.REDIS_7_4: "Redis 7.4 to 8.6",
     versions.REDIS_8_6: "Redis 8.6",
@@ -99,6 +101,8 @@ def export_history(history: History, cut: Cut, file: IO[bytes], dialect: str | N
             f"the hash {shown(error.key)} has field deadlines, for which Redis and Valkey "
             "have different formats: add --for redis or --for valkey"
         ) from None
+    if not writer.holds_libraries():
+        raise MigrationError(f"{dialect} does not support functions: export for Redis 7.0 or later")
     writer.finish()
     exported = Exported(writer.keys, len(writer.libraries.by_name), writer.version, file.tell())
     exported.warnings += history.warnings + warnings

@@ -84,6 +84,8 @@ def _write_rdb(server_pid: int, directory: str, state: SnapshotName, content: st
                 file.truncate()
                 writer = RdbWriter(file, dialect)
                 writer.add_libraries(keyspace)
+                if not writer.holds_libraries():
+                    continue
                 if content != "functions":
                     now_ms, offset_ms = keyspace.now_ms, keyspace.clock_offset_ms
                     try:
@@ -98,7 +100,7 @@ def _write_rdb(server_pid: int, directory: str, state: SnapshotName, content: st
         if dialect != wanted:
             _warn(
                 f"the RDB file is for a recent {dialect}, because {wanted} cannot store the data's "
-                "field deadlines, or its IDMP or XNACK state"
+                "functions, field deadlines, or IDMP or XNACK state"
             )
         reader = "Valkey 9.1 or later" if is_valkey(writer.version) else "Redis 8.8 or later"
         if not writer.dialect.has_short_back_lengths:

@@ -3,7 +3,14 @@
 import re
 from typing import Final, NamedTuple
 
-from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_4, REDIS_8_6, REDIS_8_8, VALKEY_9
+from respkv.keyspace.rdb.versions import (
+    REDIS_5_0,
+    REDIS_7_0,
+    REDIS_7_4,
+    REDIS_8_6,
+    REDIS_8_8,
+    VALKEY_9,
+)
 
 REDIS: Final = "redis"
 VALKEY: Final = "valkey"
@@ -24,6 +31,7 @@ _SINCE: Final = {  # by the first release, newest first
         (8, 6): Dialect(REDIS_8_6),
         (7, 4): Dialect(REDIS_7_4),
         (7, 0): Dialect(REDIS_7_0),
+        (5, 0): Dialect(REDIS_5_0),
     },
     VALKEY: {
         (9, 1): Dialect(VALKEY_9, has_short_back_lengths=True),
@@ -44,5 +52,5 @@ def parse_dialect(name: str) -> Dialect:
             if match[2] is None or (int(match[2]), int(match[3])) >= since:
                 return dialect
     raise ValueError(
-        "name redis or valkey, alone or with a release from redis-7.0 or valkey-7.2 on"
+        "name redis or valkey, alone or with a release from redis-5.0 or valkey-7.2 on"
     )

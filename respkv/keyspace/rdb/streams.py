@@ -18,7 +18,7 @@ from respkv.keyspace.rdb.stream_entries import (
     pack_entries,
     read_entries,
 )
-from respkv.keyspace.rdb.versions import REDIS_7_2, REDIS_8_6, REDIS_8_8, is_valkey
+from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_2, REDIS_8_6, REDIS_8_8, is_valkey
 from respkv.keyspace.types.streams.groups import (
     NEVER,
     PIECE_ENTRIES,
@@ -74,7 +74,7 @@ class NeutralStream:
 def stream_type(version: int) -> int:
     """Return the newest stream type of an RDB version."""
     if version < REDIS_7_2:
-        return WITH_COUNTERS
+        return PLAIN if version < REDIS_7_0 else WITH_COUNTERS
     if version < REDIS_8_6 or is_valkey(version):
         return WITH_ACTIVE_TIMES
     return WITH_PRODUCERS if version < REDIS_8_8 else WITH_RELEASED
@@ -131,10 +131,11 @@ def _parts(
         first_id = first_id if number else base
         yield pack_string(base.to_bytes(16, "big"))
         yield pack_string(with_short_back_lengths(listpack) if is_short else listpack)
-    parts = [pack_length(len(stream))]
-    for entry_id in (stream.last_id, first_id, stream.max_deleted_id):
-        parts.append(_pack_length_id(entry_id))
-    parts += (pack_length(stream.entries_added), pack_length(len(stream.groups)))
+    parts = [pack_length(len(stream)), _pack_length_id(stream.last_id)]
+    if kind >= WITH_COUNTERS:
+        parts += (_pack_length_id(first_id), _pack_length_id(stream.max_deleted_id))
+        parts.append(pack_length(stream.entries_added))
+    parts.append(pack_length(len(stream.groups)))
     for group in stream.groups.values():
         yield from _packing_group(neutral, group, kind, parts)
     if kind >= WITH_PRODUCERS:
@@ -207,7 +208,9 @@ def _packing_group(
     neutral: NeutralStream, group: Group, kind: int, parts: list[bytes]
 ) -> Iterator[bytes]:
     parts += (pack_string(group.name), _pack_length_id(group.last_id))
-    parts += (pack_length(group.entries_read & _U64), pack_length(len(group.pending)))
+    if kind >= WITH_COUNTERS:
+        parts.append(pack_length(group.entries_read & _U64))
+    parts.append(pack_length(len(group.pending)))
     owned: dict[bytes | None, bytearray] = {}
     # In a type without released entries, they stay pending under a consumer with an empty name.
     nobody = None if kind >= WITH_RELEASED else b""

@@ -6,6 +6,7 @@ or opcode may mean different things in the two.
 
 from typing import Final
 
+REDIS_5_0: Final = 9  # to Redis 6.2; it lacks functions and the counters of streams
 REDIS_7_0: Final = 10  # what respkv writes, unless a value needs a newer version
 REDIS_7_2: Final = 11  # also Valkey 7.2 to 8.1
 REDIS_7_4: Final = 12  # to Redis 8.4

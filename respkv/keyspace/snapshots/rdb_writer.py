@@ -41,7 +41,6 @@ class RdbWriter:
     """
 
     def __init__(self, file: IO[bytes], dialect: str | None) -> None:
-        self.version = REDIS_7_0
         self.keys = 0
         self.reduced_streams = 0  # that have lost state which only Redis' newer formats hold
         self.libraries = Libraries()
@@ -49,6 +48,7 @@ class RdbWriter:
         self.types: set[str] = set()  # of the containers
         self.ambiguous_keys: list[tuple[int, bytes]] = []  # each with its database
         self.dialect = dialects.parse_dialect(dialect) if dialect else dialects.Dialect(REDIS_7_0)
+        self.version = min(REDIS_7_0, self.dialect.version_max)
         self._file = file
         file.write(bytes(HEADER_BYTES))
 
@@ -56,6 +56,10 @@ class RdbWriter:
         """Note a partition's functions. Partitions adopt a change in turn, so the newest counts."""
         if keyspace.libraries.version > self.libraries.version:
             self.libraries = keyspace.libraries
+
+    def holds_libraries(self) -> bool:
+        """Return whether the dialect can store the noted functions, which `finish` requires."""
+        return self.version >= REDIS_7_0 or not self.libraries.by_name
 
     def adding_keys(self, keyspace: Keyspace, now_ms: int, offset_ms: int) -> Iterator[int]:
         """Write the indexes, and the keys alive at a log time; yield STEP_KEYS after that many.
@@ -113,6 +117,7 @@ class RdbWriter:
         elif version != REDIS_7_0 and (version > version_max or is_valkey(version_max)):
             self.reduced_streams += 1
             version = REDIS_8_6 if version_max == REDIS_8_6 else REDIS_7_0
+        version = min(version, version_max)
         self.version = max(self.version, version)
         return version
 

@@ -139,8 +139,10 @@ class Replacement:
                 if version_in((head := _head(path))[:HEADER_BYTES]):
                     for server, major, minor in _WRITER.findall(head):
                         writers.append((server.decode(), int(major), int(minor)))
+                elif head.startswith(b"*") and path.parent == Path(self._directory):
+                    writers.append((REDIS, 6, 2))  # later releases keep their AOF in a folder
         if writers:
-            newest = max([*writers, (REDIS, 7, 0)])  # respkv writes no older format
+            newest = max([*writers, (REDIS, 5, 0)])  # respkv writes no older format
             record[RELEASE] = [0, 0, "{}-{}.{}".format(*newest)]
             if newest[0] == VALKEY:
                 record[FROM_VALKEY] = [0, 0, ""]  # for a return to respkv 0.6.0

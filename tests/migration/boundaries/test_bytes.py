@@ -81,9 +81,9 @@ def test_a_release_without_field_deadlines_gets_no_file_with_them():
             written(keyspace, dialect)
 
 
-@pytest.mark.parametrize("name", ["redis-6.2", "redis-7", "keydb"])
+@pytest.mark.parametrize("name", ["redis-4.0", "redis-7", "keydb"])
 def test_an_unknown_dialect_is_refused(name):
-    assert "redis-7.0 or valkey-7.2" in fail("export", "dump.rdb", "--for", name)
+    assert "redis-5.0 or valkey-7.2" in fail("export", "dump.rdb", "--for", name)
 
 
 @pytest.mark.parametrize("length", FORMS)

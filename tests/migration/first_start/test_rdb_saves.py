@@ -13,9 +13,10 @@ import redis
 
 from respkv.migration.files.rdb import RdbFile
 from respkv.migration.unsupported import Unsupported
+from tests.backup.tools import fail, succeed
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
-from tests.migration.sources import REDIS_7, VALKEY, Source
+from tests.migration.sources import REDIS_6, REDIS_7, VALKEY, Source
 from tests.migration.test_first_start import AOF, refusal, run_redis, value
 
 pytestmark = pytest.mark.system
@@ -73,7 +74,7 @@ def test_a_save_is_not_refused_during_a_compaction(server, dump):
 @pytest.mark.parametrize(
     ("writer", "header", "with_field_deadlines"),
     [
-        (b"\x09redis-ver\x056.2.5", b"REDIS0010", b"REDIS0014"),
+        (b"\x09redis-ver\x056.2.5", b"REDIS0009", b"REDIS0014"),
         (b"\x09redis-ver\x057.4.1", b"REDIS0010", b"REDIS0012"),
         (b"\x09redis-ver\x068.10.0", b"REDIS0014", b"REDIS0014"),
         (b"\x0avalkey-ver\x058.1.0", b"REDIS0010", b"VALKEY080"),
@@ -91,6 +92,42 @@ def test_a_save_suits_the_original_release_if_the_data_allows(
         server.ask(b"HSETEX hash EX 1000 FIELDS 1 field value")
         client.save()
         assert dump.read_bytes()[:9] == with_field_deadlines
+
+
+@pytest.mark.reference
+@pytest.mark.parametrize("appendonly", ["no", "yes"])
+def test_redis_6_loads_what_is_saved_in_its_directory(volume, tmp_path, appendonly):
+    with Source(REDIS_6, volume, "--appendonly", appendonly) as old:
+        old.data.run("SET before 1")
+        if appendonly == "no":
+            old.saved()
+    with ServerProcess(volume, "--appendonly", appendonly) as server, connect(server) as client:
+        for line in (
+            "RPUSH l a 1", "SADD s a", "ZADD z 1.5 a", "HSET h a 1", "EXPIRE h 1000", "XADD x 1 a b",
+            f"XADD x 2 a {'x' * 16_378}", "XADD x 3 c d", "XGROUP CREATE x g 0", "XDEL x 3",
+            "XREADGROUP GROUP g c STREAMS x >", "XGROUP CREATE empty g 0 MKSTREAM", "SAVE",
+        ):  # fmt: skip
+            client.execute_command(*line.split())
+        back = Source(REDIS_6, tmp_path / "back")
+        shutil.copy(volume / "dump.rdb", back.directory)
+        with back:
+            succeed("compare", back.url, f"redis://127.0.0.1:{server.port}")
+        words = (
+            "export",
+            tmp_path / "old.rdb",
+            "--force",
+            "--for",
+            "redis-6.2",
+            "--port",
+            server.port,
+        )
+        assert succeed(*words)["version"] == 9
+
+        client.function_load("#!lua name=l\nredis.register_function('f', function() end)")
+        client.delete("x")
+        client.save()
+        assert (volume / "dump.rdb").read_bytes()[:9] == b"REDIS0010"
+        assert "does not support functions" in fail(*words)
 
 
 def test_a_failed_save_raises_an_alarm_until_one_succeeds(server, dump):
