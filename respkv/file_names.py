@@ -21,6 +21,7 @@ _STATE: Final = f"(?:snapshot|(?:mirror-)?checkpoint)-{_POSITION}"
 
 SEGMENT: Final = re.compile(_SEGMENT)
 SPARE: Final = re.compile("spare-([1-9][0-9]{0,17})")  # by content
+SPARE_INODE: Final = ".respkv-inode-{}"  # empty; see `FileSystem.reserve_inodes`
 STATE: Final = re.compile(_STATE)  # a snapshot file, a manifest or its mirror
 OUTVOTED: Final = re.compile(f"outvoted-snapshot-{_POSITION}")
 ENGINE_FILE: Final = re.compile(

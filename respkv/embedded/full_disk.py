@@ -66,6 +66,7 @@ class FullDisk:
         self.link = disk.link
         self.remove = disk.remove
         self.sync_directory = disk.sync_directory
+        self.reserve_inodes = disk.reserve_inodes
         self.random_salt = disk.random_salt
 
     def open(self, path: str, create: bool = False) -> FullDiskFile:

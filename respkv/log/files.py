@@ -148,6 +148,13 @@ class FileSystem(Protocol):
         """Return the free disk space in bytes."""
         ...
 
+    def reserve_inodes(self, directory: str, count: int) -> int:
+        """Keep so many empty files, which `open` uses when it cannot create one in the directory.
+
+        Returns how many of them are missing because the disk is full.
+        """
+        ...
+
     def random_salt(self) -> int:
         """Return 64 random bits."""
         ...

@@ -7,6 +7,7 @@ import os
 import time
 from typing import Final
 
+from respkv.file_names import SPARE_INODE
 from respkv.log.file_io import NO_DIRECT_WRITES, CachedReader, DirectFile, RealFile, read_past_cache
 from respkv.log.files import DirectoryLocked, File
 from respkv.log.spares import is_disk_full
@@ -43,12 +44,46 @@ def write_owner(fd: int, owner: bytes) -> None:
             raise
 
 
+class _SpareInodes:
+    """Empty files. Threads may share them, since each owns the path that it has popped."""
+
+    def __init__(self) -> None:
+        self.count = 0
+        self.missing: list[str] = []
+        self._held: list[str] = []
+
+    def refill(self) -> int:
+        """Create the missing files; return how many the disk has no room for."""
+        with contextlib.suppress(IndexError):
+            while path := self.missing.pop():
+                try:
+                    os.close(system.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL))
+                except FileExistsError:
+                    pass
+                except OSError as error:
+                    self.missing.append(path)
+                    return len(self.missing) if is_disk_full(error) else 0
+                self._held.append(path)
+        return 0
+
+    def take(self, path: str) -> None:
+        """Rename one to `path`, if any is left. Another program might get the inode of a deleted one."""
+        with contextlib.suppress(IndexError):
+            while not os.path.lexists(path):
+                spare = self._held.pop()
+                with contextlib.suppress(OSError):
+                    if not os.lstat(spare).st_size:
+                        os.rename(spare, path)
+                self.missing.append(spare)
+
+
 class RealFileSystem:
     """The operating system's file system."""
 
     def __init__(self) -> None:
         self.read_cached = CachedReader().read
         self._locks: dict[str, int] = {}
+        self._inodes = _SpareInodes()
 
     def make_directory(self, directory: str) -> None:
         """Create the directory and its parents where missing, and make their names durable."""
@@ -113,6 +148,12 @@ class RealFileSystem:
         flags = os.O_RDWR
         if create:
             flags |= os.O_CREAT | os.O_TRUNC
+        try:
+            return RealFile(system.open(path, flags))
+        except OSError as error:
+            if not (create and is_disk_full(error)):
+                raise
+        self._inodes.take(path)
         return RealFile(system.open(path, flags))
 
     def open_log(self, path: str) -> File:
@@ -176,6 +217,7 @@ class RealFileSystem:
     def rename(self, source: str, destination: str) -> None:
         """Rename a file, replacing any file at the destination."""
         os.replace(source, destination)
+        self._inodes.refill()
 
     def link(self, source: str, destination: str) -> None:
         """Give a file a second name. Not every file system can."""
@@ -185,6 +227,7 @@ class RealFileSystem:
         """Delete a file."""
         with contextlib.suppress(FileNotFoundError):
             os.remove(path)
+        self._inodes.refill()  # before another program takes that inode
 
     def sync_directory(self, directory: str) -> None:
         """Make creations, renames and removals durable."""
@@ -193,6 +236,14 @@ class RealFileSystem:
     def free_bytes(self, directory: str) -> int:
         """Return the free disk space in bytes."""
         return system.free_bytes(directory)
+
+    def reserve_inodes(self, directory: str, count: int) -> int:
+        """Keep so many empty files in the data directory; return how many do not fit."""
+        inodes = self._inodes
+        while inodes.count < count:
+            inodes.count += 1
+            inodes.missing.append(os.path.join(directory, SPARE_INODE.format(inodes.count)))
+        return inodes.refill() if inodes.missing else 0
 
     def random_salt(self) -> int:
         """Return 64 random bits."""

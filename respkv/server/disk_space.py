@@ -1,7 +1,8 @@
 """Refuses writes while the disk or the log is full, early enough that deleting data is a way out.
 
 Deleted data leaves the disk only through a compaction and a checkpoint, which both write first. So
-the disk counts as full once the *reserve* for them is all that is free.
+the disk counts as full once the *reserve* for them is all that is free. They also create files, so
+the reserve includes inodes.
 """
 
 import logging
@@ -22,6 +23,8 @@ AMPLE_BYTES: Final = 4 << 30  # with more room than this, admission does not cou
 # refused before the disk counts as full.
 BORROWED_SHARE: Final = 2
 FREEING_SHARE: Final = 8  # DEL and FLUSHALL need this fraction of a WAL segment
+CHECKPOINT_INODES: Final = 5  # a record file, and an index file and a manifest with their mirrors
+FREEING_INODES: Final = 8  # with fewer spare inodes than this, the disk counts as full
 
 DISK_FULL_ERROR: Final = (
     b"MISCONF No disk space is left for the log, so writes are refused. "
@@ -41,6 +44,7 @@ class DiskSpace:
         self._allows_spare = True  # whether the WAL may preallocate another segment
         self._node = node
         self._segment_bytes = segment_bytes
+        self._inodes = 0  # spare ones, which any new file may take
         self._carried_bytes = 0  # claimed before the last measurement, and counted again
         self._refused_at_bytes = 0  # WAL size when writes were first refused for log-bytes-max
         self._split_bytes = 0  # of log that a split has kept, and that the limit does not count
@@ -63,11 +67,17 @@ class DiskSpace:
             reserve = self._reserve()
         self._set_room(max(free - reserve, 0))
         is_stalled = any([replica.store.records.is_stalled for replica in replicas])
-        storage.is_full = free < reserve or is_stalled
+        # A first checkpoint replaces no files. The metadata group has one too.
+        self._inodes = max(self._inodes, CHECKPOINT_INODES * (len(replicas) + 2))
+        missing = volume.fs.reserve_inodes(volume.directory, self._inodes + FREEING_INODES)
+        volume.lacks_inodes = missing > 0
+        storage.is_full = free < reserve or is_stalled or missing > self._inodes
         storage.is_low = storage.is_full or wal.full or free < LOW_RESERVES * reserve
         # Without a spare segment not even DEL could be logged, so that has the first claim.
         needs_spare = wal.preallocated_bytes() < self._segment_bytes // FREEING_SHARE
-        self._allows_spare = needs_spare or free >= reserve + self._segment_bytes
+        self._allows_spare = needs_spare or (
+            free >= reserve + self._segment_bytes and missing <= self._inodes
+        )
         volume.promised_bytes = (
             self._segment_bytes if needs_spare and free >= self._segment_bytes else 0
         )
@@ -152,5 +162,7 @@ class DiskSpace:
         if refusal != node.write_refusal:
             node.write_refusal, node.readiness.disk = refusal, condition
             logger.warning("writes: %s", refusal.decode() or "accepted again")
+            if refusal and node.runtime.storage.volume.lacks_inodes:
+                logger.warning("the disk has no free inodes (see df -i): delete other files")
         for replica in node.replicas():
             replica.refusals.refuse_writes(refusal, allows_freeing)

@@ -237,6 +237,10 @@ class FaultyDisk:
         """Return the free disk space."""
         return self.capacity - self.used
 
+    def reserve_inodes(self, directory: str, count: int) -> int:
+        """Return 0: this disk never runs out of inodes."""
+        return 0
+
     def random_salt(self) -> int:
         """Return 64 bits from the seeded rng."""
         return self.rng.below(1 << 64)

@@ -40,7 +40,8 @@ class Checkpoint:
         self._counts = {table: table.count for table in self._tables.values()}
         arrays = [words for table in self._tables.values() for words in table.arrays()]
         index_bytes = sum(store.indexes.values()) + sum([each.delta_bytes() for each in arrays])
-        self._is_image = not 0 < len(store.indexes) < INDEX_FILES_MAX or (
+        files_max = 1 if store.volume.lacks_inodes else INDEX_FILES_MAX
+        self._is_image = not 0 < len(store.indexes) < files_max or (
             index_bytes > INDEX_PER_IMAGE_BYTE * sum([each.memory_bytes() for each in arrays])
         )
         for words in arrays:

@@ -36,6 +36,7 @@ class Volume:
         # A sync has failed, or a write for good. Appending never raises, so the owner checks.
         self.failure: OSError | None = None
         self.promised_bytes = 0  # of the free space, which records must leave to others
+        self.lacks_inodes = False  # new files take those of the reserve
         self.written_bytes = 0
         self.compactions = 0
         self.compacted_bytes = 0

@@ -1,10 +1,12 @@
 """A member starts without free space or inodes, and a start that must fail says what to do."""
 
+import os
 import subprocess
 import sys
 from contextlib import suppress
 
 import pytest
+import redis
 
 from respkv.clock import SeededRng
 from respkv.member.multiraft.cluster_file import Membership
@@ -13,7 +15,7 @@ from respkv.simulation.machine import DIRECTORY
 from tests.harness.ports import listening_port
 from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedReplicatedCluster
-from tests.harness.wait import WAIT_TIMEOUT_SECONDS
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.processes.injection.small_volume import small_volume, use_up
 
 
@@ -74,3 +76,37 @@ def test_a_server_starts_although_it_cannot_create_its_log_file(tmp_path):
         use_up(volume, "inodes")
         with ServerProcess(tmp_path / "data", "--logfile", str(volume / "log")) as server:
             assert server.ask(b"PING") == b"+PONG\r\n"
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("restarts", [False, True])
+def test_deletions_free_space_again_and_again_without_inodes(tmp_path, restarts):
+    with small_volume(tmp_path / "volume") as volume, ServerProcess(volume / "data") as server:
+
+        def call(*words):
+            with redis.Redis(port=server.port) as client:
+                return client.execute_command(*words)
+
+        def has_shrunk_to(megabytes):
+            use_up(volume, "inodes")
+            with suppress(FileNotFoundError):
+                sizes = [path.stat().st_size for path in server.directory.glob("records-*")]
+                return sum(sizes) <= megabytes << 20
+
+        for number in range(120):
+            call("SET", str(number), os.urandom(100_000))
+        call("SAVE")
+        use_up(volume, "inodes")
+        if restarts:
+            server.kill()
+            server.start()
+        for number in range(1, 30, 2):
+            assert [call("DEL", str(number)), call("SAVE")] == [1, True]
+        call("DEL", *[str(number) for number in range(120) if number % 6])
+        wait_until(lambda: has_shrunk_to(5))
+        server.kill()
+        server.start()
+        assert [len(call("GET", key)) for key in call("KEYS", "*")] == [100_000] * 20
+        call("FLUSHALL")
+        wait_until(lambda: has_shrunk_to(0))
+        wait_until(lambda: server.ask(b"SET a 1") == b"+OK\r\n")
