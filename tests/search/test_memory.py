@@ -50,6 +50,9 @@ def test_a_build_that_does_not_fit_stops_until_it_does(limited, cure, count):
         assert client("FT.INFO idx")[-1][-1] == b"OOM failure"
         assert client.pipeline("SET new 1", "FT.SEARCH tags * LIMIT 0 0") == [b"OK", [220]]
         client(cure)
+        while "Raise that limit" in (alarm := node.info("respkv")[ALARM]):
+            limited.advance(0.01)
+        assert "'idx' is being built again" in alarm
         wait_until(lambda: ALARM not in node.info("respkv"))
         assert client(COUNT) == [count]
 

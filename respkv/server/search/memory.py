@@ -12,6 +12,11 @@ SCRATCH_SHARE: Final = 20  # of the limit; a build stops a little more than this
 DELETED_SHARE: Final = 16  # of the documents that did fit: so many fewer keys justify a new build
 PAUSE_MS: Final = 60_000  # until a build without any such evidence; each one doubles it
 PAUSE_MS_MAX: Final = 3_600_000
+STOPPED: Final = (
+    "does not fit into the memory limit, so its searches fail. Raise that limit, delete documents, "
+    "or drop an index"
+)
+REBUILDING: Final = "is being built again after a lack of memory. FT.INFO shows the progress"
 
 
 class _Retry(NamedTuple):
@@ -70,7 +75,7 @@ class IndexBudget:
             pause_ms,
         )
         indexer.stop(local)
-        self._update_alarm()
+        self._update_alarm(indexer)
 
     def _room_bytes(self) -> int:
         used = self._node.replica.keyspace.local.index_memory.used_bytes
@@ -89,16 +94,15 @@ class IndexBudget:
                 or node.runtime.monotonic_ms() > retry.due_ms
             ):
                 indexer.rebuild(name)
-        self._update_alarm()
+        self._update_alarm(indexer)
 
-    def _update_alarm(self) -> None:
+    def _update_alarm(self, indexer: Indexer | None) -> None:
         alarms = self._node.alarms
-        if not self._retries:
+        if indexer is None or not self._retries:
             alarms.clear(ALARM)
             return
-        others = f" (and {len(self._retries) - 1} more)" * (len(self._retries) > 1)
-        alarms.set(
-            ALARM,
-            f"the search index {quoted(min(self._retries))}{others} does not fit into the memory "
-            "limit, so its searches fail. Raise that limit, delete documents, or drop an index",
-        )
+        stopped = [name for name, local in indexer.by_name.items() if local.is_stopped]
+        names = stopped or list(self._retries)
+        others = f" (and {len(names) - 1} more)" * (len(names) > 1)
+        state = STOPPED if stopped else REBUILDING
+        alarms.set(ALARM, f"the search index {quoted(min(names))}{others} {state}")
