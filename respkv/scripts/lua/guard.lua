@@ -113,6 +113,14 @@ function guard.check(problem)
   end
 end
 
+-- Returns the text of an error that ends a script. That of a failed allocation gets the limit.
+function guard.with_limit(text)
+  if sub(text, -#NO_MEMORY) == NO_MEMORY then
+    return text .. ": a script may use at most " .. host.memory_max / 2 ^ 20 .. " MiB"
+  end
+  return text
+end
+
 function guard.is_stopped()
   return stopped
 end

@@ -95,7 +95,7 @@ local function load_library(text)
   problem = load_code(code, function(body)
     return xpcall(body, explain)
   end)
-  return problem and "ERR Error registering functions: " .. problem
+  return problem and "ERR Error registering functions: " .. guard.with_limit(problem)
 end
 
 local many -- keys and arguments, if they arrive in batches
@@ -129,11 +129,11 @@ local function finish(ok, result)
     return replies.result(result)
   elseif type(result) ~= "table" then
     guard.check(result)
-    return "failed", "ERR " .. tostring(result), "", ""
+    return "failed", "ERR " .. guard.with_limit(tostring(result)), "", ""
   end
   local text = rawget(result, "err")
   guard.check(text)
-  return "failed", type(text) == "string" and text or "ERR unknown error",
+  return "failed", type(text) == "string" and guard.with_limit(text) or "ERR unknown error",
     rawget(result, "source") or "", rawget(result, "line") or ""
 end
 
@@ -146,7 +146,7 @@ local function end_finish(ok, ...)
   end
   pcall(guard.check, (...)) -- Python raises what this finds
   guard.begin()
-  return "words", true, "err", "ERR " .. tostring((...))
+  return "words", true, "err", "ERR " .. guard.with_limit(tostring((...)))
 end
 
 local function run(script, count, ...)

@@ -197,7 +197,7 @@ def test_dense_matches_in_a_long_text_take_few_instructions(
 def test_gsub_fails_as_soon_as_its_result_cannot_fit(handlers: Ours) -> None:
     script = b"return ('a'):rep(1e5):gsub('a', {a = ('x'):rep(2e6)})"
     reply = handlers.call_for([b"EVAL", script, b"0"], time_checks=30_000)
-    assert reply.startswith(b"-ERR not enough memory")
+    assert reply.startswith(b"-ERR not enough memory: a script may use at most 512 MiB")
 
 
 HOSTILE: Final = (
