@@ -10,7 +10,7 @@ ALL_CHANNELS: Final = b"allchannels"
 _FOREIGN: Final = frozenset(
     b"""@array @bloom @cms @cuckoo @tdigest @timeseries @topk
     host: post stralgo client|import-source cluster|cancelslotmigrations cluster|flushslot
-    cluster|getslotmigrations cluster|migrateslots cluster|migration cluster|syncslots hotkeys
+    cluster|getslotmigrations cluster|migrateslots cluster|migration cluster|syncslots
     trimslots xidmprecord arcount ardel ardelrange arget argetrange argrep arinfo arinsert
     arlastitems arlen armget armset arnext arop arring arscan arseek arset vadd vcard vdim vemb
     vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim""".split()

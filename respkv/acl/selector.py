@@ -6,7 +6,7 @@ from functools import cache
 from typing import Final
 
 from respkv.acl.denial import CHANNEL, COMMAND, KEY, Denial
-from respkv.acl.newer_commands import granted_only_by_name
+from respkv.acl.newer_commands import decode_hotkeys, granted_only_by_name
 from respkv.acl.used_keys import used_keys
 from respkv.commands.common.glob import matcher
 from respkv.commands.common.released import RELEASED_NAMES
@@ -39,15 +39,6 @@ _OPEN_ENDED: Final = re.compile(rb"(?:[^\\[]|\\.)*\*", re.DOTALL)
 _ONE_CHANNEL: Final = frozenset((b"PUBLISH", b"SPUBLISH"))
 _MANY_CHANNELS: Final = frozenset((b"SUBSCRIBE", b"SSUBSCRIBE"))
 CHANNEL_COMMANDS: Final = _ONE_CHANNEL | _MANY_CHANNELS | {b"PSUBSCRIBE"}
-# These follow the permission of another command. Release 0.6.0 would take all permissions from a
-# user whose stored rules name one of them, so no rule does.
-_CHECKED_AS: Final = {
-    b"HOTKEYS": b"SLOWLOG",
-    b"HOTKEYS|GET": b"SLOWLOG|GET",
-    b"HOTKEYS|HELP": b"SLOWLOG|HELP",
-    **dict.fromkeys((b"HOTKEYS|START", b"HOTKEYS|STOP", b"HOTKEYS|RESET"), b"SLOWLOG|RESET"),
-    b"RESPKV.TOP": b"INFO",
-}
 
 
 class BadRule(Exception):
@@ -61,11 +52,13 @@ class BadRule(Exception):
 @cache
 def all_names() -> frozenset[bytes]:
     """Return the names of all commands and subcommands that rules can name."""
-    return frozenset([name for command in _named_commands() for name in _with_subcommands(command)])
+    return frozenset([name for command in commands() for name in _with_subcommands(command)])
 
 
-def _named_commands() -> list[Command]:
-    return [command for command in commands() if command.name not in _CHECKED_AS]
+@cache
+def _needed_for_import() -> frozenset[bytes]:
+    """Return all commands of release 0.6.0, whose replicas must come to the same decision."""
+    return all_names().difference(_with_subcommands(_command(b"hotkeys")))
 
 
 def _with_subcommands(command: Command) -> list[bytes]:
@@ -82,7 +75,7 @@ class Category:
         self.name = name.encode()
         self.members: set[bytes] = set()
         self.affected: set[bytes] = set()
-        for command in _named_commands():
+        for command in commands():
             if name in command.categories:
                 self.members.add(command.name)
                 self.affected.update(_with_subcommands(command))
@@ -129,7 +122,7 @@ class Selector:
         Raises:
             BadRule: the rule is invalid.
         """
-        word = rule.lower()
+        word = decode_hotkeys(rule.lower())
         if word in (b"allkeys", b"~*"):
             self.keys, self.all_keys = {}, True
         elif word == b"resetkeys":
@@ -224,15 +217,15 @@ class Selector:
     def denial(self, command: Command, argv: Argv) -> Denial | None:
         """Return why this selector denies the call, or None if it allows it."""
         name = command.name
-        if name in _CHECKED_AS:
-            name = _CHECKED_AS[name]
+        if name == b"RESPKV.TOP":
+            name = b"INFO"
         elif command.flags & INTERNAL:  # sent by the admin tools; no rule can name these
             if name in (b"RESPKV.NOTE", b"RESPKV.PIPELINE"):  # they access no data themselves
                 return None
             if name.startswith(
                 (b"RESPKV.IMPORT", b"RESPKV.RESTORE")
             ) and not (  # they write any key
-                self.all_keys and self.allows_all_commands()
+                self.all_keys and self.commands >= _needed_for_import()
             ):
                 return Denial(COMMAND, 0, command.display_name.encode())
             reading = b"XREAD" if name.startswith(b"RESPKV.FEED") else b"CLUSTER|NODES"
@@ -323,7 +316,7 @@ class Selector:
             granted = granted - chosen.affected if sign == b"-" else granted | chosen.affected
             words.append(sign + b"@" + chosen.name)
         granted -= granted_only_by_name(self.commands) & self.commands
-        for command in _named_commands():
+        for command in commands():
             for each in (command, *command.subcommands.values()):
                 is_allowed = each.name in self.commands
                 if is_allowed != (each.name in granted):
@@ -351,7 +344,7 @@ def needed_access(access: str) -> int:
 
 def _command(name: bytes) -> Command:
     command = find(name)
-    if command is None or command.name in _CHECKED_AS:
+    if command is None:
         raise BadRule(UNKNOWN)
     return command
 

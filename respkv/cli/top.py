@@ -93,8 +93,7 @@ async def _watch(options: argparse.Namespace, tls: ssl.SSLContext | None) -> Rep
             await _show_live(view)
         deadline, rounds_left = time.monotonic() + options.scan_seconds, 2  # for rates and trends
         while rounds_left:
-            await view.report()
-            await asyncio.sleep(PERIOD_SECONDS)
+            await asyncio.gather(view.report(), asyncio.sleep(PERIOD_SECONDS))
             rounds_left -= view.has_scanned or time.monotonic() >= deadline
         return await view.report()
     finally:

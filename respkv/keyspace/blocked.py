@@ -45,6 +45,7 @@ class BlockedCall:
         self.deadline_ms = 0  # log time at which the call times out; 0: never
         self.token = b""  # handle by which the client's node cancels the call
         self.is_doubtful = False  # a replay has met a lost value, and cannot tell if it still waits
+        self.serving_seconds = 0.0  # on this node, for its statistics
         self.node: int = 0  # the client's node if not the leader; known to the leader only
 
 

@@ -134,12 +134,14 @@ class CommandStats:
         client: object = None,
         ends: list[float] | None = None,
         replies: list[Any] | None = None,
+        served: float = 0.0,
     ) -> float:
         """Record `calls` calls that started at clock time `began`; return the current time.
 
-        `ends` is the list from `ends_of`, filled with each call's end time.
+        `ends` is the list from `ends_of`, filled with each call's end time. The clock counts as
+        stopped for the seconds in which blocked calls were `served`.
         """
-        now = self.clock()
+        now = self.clock() - served
         if self.on_replies is not None and replies:
             self.on_replies([unwrapped(argv) for argv in argvs], replies, client)
         if self.on_calls is not None:
@@ -182,7 +184,9 @@ class CommandStats:
         if seconds >= self._slow_seconds:
             self._report_slow(argv, seconds, None)
 
-    def record_slices(self, name: str, argv: list[bytes], seconds: float, client: object) -> None:
+    def record_slices(
+        self, name: str, argv: list[bytes], seconds: float, client: object, is_span: bool = False
+    ) -> None:
         """Add the later slices of a call. In the histogram they replace the shortest call."""
         spent = self.spent[name] = self.spent.get(name) or CommandTimes()
         spent.seconds += seconds
@@ -191,7 +195,14 @@ class CommandStats:
             spent.count_duration(bucket_upper_bound(min(durations)), -1)
             spent.count_duration(nanoseconds, 1)
         if seconds >= self._slow_seconds:
-            self._on_slow_call(argv, seconds, client, False)
+            self._on_slow_call(argv, seconds, client, is_span)
+
+    def record_served(self, argv: list[bytes], seconds: float, client: object) -> None:
+        """Add the time of serving a blocked call, which was counted when it blocked."""
+        if 0 < self._slow_seconds <= seconds:  # a threshold of 0 has logged it already
+            self.record_slices(self.name_of(None, argv), argv, seconds, client, True)
+        else:
+            self._times_of(None, argv).seconds += seconds
 
     def _report_slow(self, argv: list[bytes], seconds: float, client: object) -> None:
         self._on_slow_call(unwrapped(argv), seconds, client, True)

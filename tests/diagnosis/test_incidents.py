@@ -159,14 +159,24 @@ def test_a_prefix_without_ttls(follower):
     assert rows == [("app:session:", 300, 1), ("app:page:", 300, 0)]
 
 
+def test_a_paused_node_is_named(cluster, follower):
+    leader = cluster.leader_of("any")
+    cluster.pause(follower)
+    try:
+        missing = json.loads(run_top(leader, "--json"))["missing_nodes"]
+    finally:
+        cluster.resume(follower)
+    assert missing == {f"127.0.0.1:{follower.port}": "did not answer"}
+
+
 def test_a_user_sees_only_its_keys_as_text_and_a_lost_node_is_named(cluster, follower):
     """The last test with this cluster."""
     leader = cluster.leader_of("any")
     client = leader.client(client_name="secret")
     client.flushall()
-    rules = "on >word ~own:* +@read +info +cluster|nodes +slowlog|get"
+    rules = "on >word ~own:* +@read +info +cluster|nodes +slowlog|get +hotkeys"
     client.execute_command("ACL", "SETUSER", "ada", *rules.split())
-    client.config_set("slowlog-log-slower-than", -1)
+    client.config_set("slowlog-log-slower-than", 0)
     client.slowlog_reset()
     client.set(b"own:\x1b[2J\xc2\x9b\xff[/b]", 1)
     cluster.kill(follower)
@@ -205,6 +215,46 @@ def test_all_slices_of_keys_count():
         client.keys("*:cart:*")
         (entry,) = [each for each in client.slowlog_get() if each["command"].startswith(b"KEYS")]
         assert client.info("commandstats")["cmdstat_keys"]["usec"] >= entry["duration"]
+
+
+@pytest.mark.parametrize(
+    "push", ["RENAME full jobs", "EVAL redis.call('RENAME',KEYS[1],KEYS[2]) 2 full jobs"]
+)
+def test_serving_a_blocked_call_counts_towards_that_call(push):
+    with respkv.Server(slowlog_log_slower_than=1000) as server, ThreadPoolExecutor() as threads:
+        client, worker = server.client(), server.client(client_name="worker")
+        client.zadd("full", {str(number): number for number in range(10_000)})
+        client.eval("return", 0)
+        popped = threads.submit(worker.bzmpop, 0, 1, ["jobs"], min=True, count=4_000)
+        wait_until(lambda: client.info("clients")["blocked_clients"])
+        before = client.info("commandstats")
+        client.execute_command(*push.split())
+        popped.result()
+        stats, name = client.info("commandstats"), f"cmdstat_{push.split()[0].lower()}"
+        pushing = stats[name]["usec"] - before.get(name, {"usec": 0})["usec"]
+        assert stats["cmdstat_bzmpop"]["calls"] == 1
+        assert stats["cmdstat_bzmpop"]["usec"] > 2 * pushing
+        assert b"worker" in [each[5] for each in client.execute_command("SLOWLOG", "GET")]
+
+
+def test_expiry_and_eviction_are_latency_events():
+    with respkv.Server(latency_monitor_threshold=1, maxmemory_policy="allkeys-lru") as server:
+        client = server.client(decode_responses=True)
+        fill = "for i = 1, 3000 do redis.call('SET', i, i, unpack(ARGV)) end"
+
+        def events():
+            return {event[0] for event in client.execute_command("LATENCY", "LATEST")}
+
+        def events_after_removal(*expiry):
+            client.config_set("maxmemory", 0)
+            client.eval(fill, 0, *expiry)
+            client.config_set("maxmemory", int(not expiry))
+            wait_until(lambda: not client.dbsize())
+            return events()
+
+        wait_until(lambda: "expire-cycle" in events_after_removal("PX", 1))
+        assert not {"eviction-cycle", "eviction-del"} & events()
+        wait_until(lambda: {"eviction-cycle", "eviction-del"} <= events_after_removal())
 
 
 def test_the_output_buffer_limit_is_named_in_the_log(server):

@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from respkv.http.top.causes import slow_requests
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster, SimulatedServer
 
@@ -28,6 +29,8 @@ def test_forwarded_and_blocked_calls_are_logged_once_with_their_client() -> None
         client.pipeline("EVAL return 0", "BRPOP jobs 0.1")
         names = [entry[3][0] for entry in client("SLOWLOG GET -1")[::-1] if entry[5] == b"app"]
         assert names == b"EVAL EVAL GET GET INCR EVAL BLPOP EVAL BRPOP".split()
+        at_leader = {entry[3][0] for entry in cluster.leader().call("SLOWLOG", "GET", "-1")}
+        assert at_leader.isdisjoint(names)
 
 
 def test_a_write_that_waits_for_the_disk_is_seen_during_and_after_the_wait() -> None:
@@ -63,7 +66,9 @@ def test_hotkeys_ranks_the_keys_that_a_user_may_read_until_its_time_is_over() ->
     with SimulatedServer() as server:
         client = InlineClient(server.leader())
         assert client.pipeline("HOTKEYS GET", "HOTKEYS STOP") == [None, None]
+        assert client("INFO hotkeys") == b"# Hotkeys\r\n"
         client("HOTKEYS START METRICS 1 NET COUNT 2 DURATION 1")
+        assert b"hotkeys-tracking-active:1\r\nhotkeys-cmd-cpu-time:0" in client("INFO")
         client.pipeline("SET a 1", "GET a", "GET c", "MULTI", "GET b", "GET b", "EXEC")
         assert "in progress" in client("HOTKEYS RESET")
         server.advance(1.2)
@@ -71,8 +76,8 @@ def test_hotkeys_ranks_the_keys_that_a_user_may_read_until_its_time_is_over() ->
         fields = as_map(client("HOTKEYS GET")[0])
         assert (fields[b"tracking-active"], fields[b"selected-slots"]) == (0, [[0, 16383]])
         assert fields[b"by-net-bytes"] == [b"a", 59, b"b", 50]
-        client("ACL SETUSER ada on nopass ~c +@all -@admin +slowlog|get")
-        assert b"hotkeys" not in b"".join(client("ACL LIST"))  # 0.6.0 could not read that rule
+        client("ACL SETUSER ada on nopass ~c +@all -@admin +hotkeys|get")
+        assert client("ACL LIST")[0].endswith(b" +hotkeys|get")
         client("AUTH ada any")
         assert as_map(client("HOTKEYS GET")[0])[b"by-net-bytes"] == [b"c", 25]
         assert client("HOTKEYS RESET").startswith("NOPERM")
@@ -109,3 +114,108 @@ def test_a_limit_that_closes_a_client_is_named_in_the_log(option, value, sent) -
             connection.sendall(sent)
         server.advance(3)
         assert re.search(f"closed the client .* exceeded .*{option}", node.log_text())
+
+
+@pytest.mark.parametrize(
+    ("rules", "allowed"),
+    [
+        ("+@admin", "GET STOP"),
+        ("+hotkeys -hotkeys|get", "STOP"),
+        ("+@all -hotkeys", ""),
+        ("+slowlog (+HOTKEYS|GET)", "GET"),
+    ],
+)
+def test_rules_about_hotkeys_are_stored_without_naming_that_command(rules, allowed) -> None:
+    with SimulatedServer() as server:
+        client = InlineClient(server.leader())
+        client.pipeline(f"ACL SETUSER ada {rules}", "ACL SETUSER ada on +@connection")
+        replies = {name: client(f"ACL DRYRUN ada HOTKEYS {name}") for name in ("GET", "STOP")}
+        assert [name for name in replies if replies[name] == b"OK"] == allowed.split()
+        assert b"quit|" not in client("ACL LIST")[0]
+        stored = server.leader().machine.node.users.rules[b"ada"]
+        assert not re.search(rb" [+-]hotkeys", stored)  # release 0.6.0 could not read that
+
+
+@pytest.mark.parametrize(
+    ("rules", "shown"),
+    [
+        ("~*", ""),
+        ("~* +client|list", "name"),
+        ("~* +hotkeys", "key queue"),
+        ("~* +monitor", "key queue value script"),
+        ("~other +monitor +hotkeys", ""),
+    ],
+)
+def test_the_report_has_only_what_the_user_could_read_otherwise(rules, shown) -> None:
+    with SimulatedServer() as server:
+        app, viewer = InlineClient(server.leader()), InlineClient(server.leader())
+        viewer(f"ACL SETUSER ada on nopass +info +slowlog {rules}")
+        viewer.pipeline("AUTH ada any", "RESPKV.TOP")
+        app.pipeline("CLIENT SETNAME secret_name", "EVAL --secret_script 0")
+        server.leader().hang_disk(0.1)
+        app("SET secret_key secret_value")
+        server.spawn(lambda: app("BLPOP secret_queue 0"))
+        server.advance(0.1)
+        assert set(re.findall(r"secret_(\w+)", str(viewer("RESPKV.TOP")))) == set(shown.split())
+
+
+def slowest_request(cluster: SimulatedCluster) -> dict:
+    reports = [
+        ({"host": "", "port": node.port, "up": True, "leads": node is cluster.leader(),
+          "clock_offset_ms": 0, "clock_error_ms": 0}, as_map(node.call("RESPKV.TOP")))
+        for node in cluster.nodes
+    ]  # fmt: skip
+    nodes = [node for node, _ in reports]
+    return slow_requests({"nodes": nodes, "partitions": [{"followers": nodes[1:]}]}, reports)[0]
+
+
+@pytest.mark.parametrize("is_forwarded", [False, True])
+def test_a_write_over_slow_links_has_waited_for_the_quorum(is_forwarded) -> None:
+    with SimulatedReplicatedCluster() as cluster:
+        leader, followers = cluster.leader(), cluster.followers()
+        for follower in followers:
+            cluster.delay(follower, leader, 0.1)
+        (followers[0] if is_forwarded else leader).call("SET", "a", "1")
+        row = slowest_request(cluster)
+        assert (row["command"], row["cause"]) == (b"SET a 1", "quorum")
+        assert row["waits_ms"]["quorum"] > 80
+
+
+def test_a_write_behind_a_full_round_has_waited_for_admission() -> None:
+    with SimulatedServer() as server:
+        node = server.leader()
+        busy, app, admin = InlineClient(node), InlineClient(node), InlineClient(node)
+        app("CLIENT SETNAME app")
+        node.hang_disk(0.4)
+        server.spawn(lambda: busy.pipeline(*["INCR busy"] * 40))
+        server.advance(0.01)
+        node.machine.node.admission.note_behind()
+        server.spawn(lambda: app("SET a 1"))
+        server.advance(0.05)
+        assert listed(admin, "app")["wait"] == "admission"
+        server.advance(0.5)
+        requests = as_map(admin("RESPKV.TOP"))[b"requests"]
+        ((_, total_ms, *_, waits),) = [each for each in requests if each[3] == b"app"]
+        assert 300 < dict(waits)[b"admission"] <= total_ms
+
+
+def spikes(client: InlineClient) -> dict[bytes, int]:
+    return {event[0]: event[3] for event in client("LATENCY LATEST")}
+
+
+@pytest.mark.parametrize("phase", [0, 0.05])
+def test_a_stall_and_a_slow_checkpoint_are_latency_events(phase) -> None:
+    with SimulatedServer("--latency-monitor-threshold", "1000") as server:
+        node = server.leader()
+        client = InlineClient(node)
+        client.pipeline("SET a 1", "SAVE", "SET a 2")
+        server.advance(1 + phase)
+        assert spikes(client) == {}
+        node.pause()
+        server.advance(1.5)
+        node.resume()
+        server.advance(0.2)
+        assert spikes(client) == {b"stall": pytest.approx(1475, abs=30)}
+        node.hang_disk(2)
+        client("SAVE")
+        assert spikes(client)[b"checkpoint"] >= 2000

@@ -23,6 +23,12 @@ SCAN_SECONDS: Final = 3.0  # for which the scan goes on after a report
 PAUSE_FACTOR: Final = 4  # it pauses this many times as long as a page took
 RESCAN_SECONDS: Final = 5.0
 QUEUE_SECONDS: Final = 1.0  # between two measurements of the queues
+_RULES: Final = {
+    "slow": "+slowlog|get",
+    "clients": "+client|list",
+    "keys": "+hotkeys",
+    "scripts": "+monitor",
+}
 _NAMES: Final = {  # the fields that identify a row of the sampler
     "clients": ("name", "address"),
     "commands": ("command",),
@@ -42,6 +48,7 @@ class View:
         self._clients: dict[int, Nodes] = {}
         self._permissions: set[bytes] = set()  # under which the keys were scanned
         self._active_keys: set[Name] = set()  # hot or awaited, and so perhaps queues
+        self._silent: set[str] = set()  # nodes that are not asked until they answer the collector
         self._task: asyncio.Task[None] | None = None
         self._forget_keys()
 
@@ -84,8 +91,7 @@ class View:
         tables |= {kind: _busiest(kind, reports) for kind in _NAMES}
         for name, each in tables.items():
             if reports and (b"requests" if name == "slow" else name.encode()) not in reports[0][1]:
-                rule = "+client|list" if name == "clients" else "+slowlog|get"
-                each["note"] = f"No permission: this needs {rule}"
+                each["note"] = f"No permission: this needs {_RULES[name]}"
         tables |= self._key_tables(overview, reports)
         rows = [self._resources(overview, *each) for each in answers]
         tables["nodes"] = table("nodes", rows, False, "")
@@ -102,12 +108,16 @@ class View:
 
     async def _ask(self, node: NodeRow) -> tuple[NodeRow, dict[bytes, Any] | str]:
         """Return a node with its report, or with the reason why there is none."""
+        if node["id"] in self._silent and not node["up"]:
+            return node, "did not answer"
+        self._silent.discard(node["id"])
         try:
             async with asyncio.timeout(REPLY_TIMEOUT_SECONDS):
                 reply = await self.client_of(0).pool.call(
                     (node["host"], node["port"]), "RESPKV.TOP"
                 )
         except OSError:
+            self._silent.add(node["id"])
             return node, "did not answer"
         except (ResponseError, Problem) as error:
             is_old = str(error).startswith("ERR unknown command")
@@ -143,7 +153,7 @@ class View:
     def _key_tables(self, overview: Overview, reports: Reports) -> dict[str, Table]:
         blocked: Counter[Name] = Counter()
         for _, report in reports:
-            blocked.update({(db, key): count for db, key, count in report[b"blocked"]})
+            blocked.update({(db, key): count for db, key, count in report.get(b"blocked", ())})
         hot = {(db, key) for _, report in reports for *_, db, key in report.get(b"keys", ())}
         self._active_keys = hot | set(blocked)
         scan = self._finished or self._scan or Scan([])
@@ -154,12 +164,13 @@ class View:
         if scan.hidden:
             note += f", of which {scan.hidden:,} could not be read"
         note += "".join([f"; database {db}: {error}" for db, error in scan.errors.items()])
+        queues = self._queues.rows(blocked)
+        if not any([b"blocked" in report for _, report in reports]):
+            queues = [row | {"blocked": None} for row in queues]
         return {
             "prefixes": table("prefixes", scan.prefixes(), is_sample, note),
             "largest": table("largest", scan.largest, is_sample, note),
-            "queues": table(
-                "queues", self._queues.rows(blocked), is_sample, self._queue_error or note
-            ),
+            "queues": table("queues", queues, is_sample, self._queue_error or note),
         }
 
     async def _examine_keys(self) -> None:

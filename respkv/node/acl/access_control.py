@@ -14,6 +14,7 @@ from typing import Final
 from respkv.acl.commands import EDITED, NAMES_NEWER_COMMAND, NEED_UPGRADE, STARTED, load_command
 from respkv.acl.denial import CHANNEL, COMMAND, KEY
 from respkv.acl.file import AclFile
+from respkv.acl.newer_commands import decode_hotkeys
 from respkv.acl.sort_patterns import sort_denial
 from respkv.acl.user import DEFAULT, User, hash_of, literal_rules, user_of
 from respkv.acl.without_quorum import allowed_without_quorum
@@ -149,7 +150,7 @@ class AccessControl:
         """Return these users as ACL LIST shows them."""
         rules = [self.rules_of(name) or b"" for name in names]
         if self._semantics_in_use() >= NEWER_COMMANDS_SEMANTICS:
-            rules = list(map(literal_rules, rules))
+            rules = [decode_hotkeys(literal_rules(each)) for each in rules]
         return [b"user %b %b" % line for line in zip(names, rules, strict=True)]
 
     def find(self, name: bytes) -> User | None:

@@ -65,6 +65,7 @@ class HotKeys:
         self.selected: Counter[bytes] = Counter()
         self.sampled: Counter[bytes] = Counter()
         self.is_active = True
+        self.own_seconds = 0.0  # that the counting has taken
         self.started_ms = clock.now_ms()
         self._clock = clock
         self._random = Random(0).random

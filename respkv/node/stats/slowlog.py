@@ -197,7 +197,9 @@ class SlowCommandRecorder:
         if command.flags & INTERNAL or (client is not None and session is None):
             return
         runtime.note_latency("fast-command" if command.flags & FAST else "command", seconds)
-        if session is None or session.blocked is not None:
+        if session is None:  # its client's node logs it
+            return
+        if session.blocked is not None:
             self._add(SLOW, int(seconds * 1e6), argv, session)
             return
         timer, entry = session.inbox.timer, session.details.slow_entry
@@ -295,9 +297,11 @@ class SlowCommandRecorder:
         if load is not None and weight:
             load.add(session, argvs, calls * weight, seconds * weight)
         if hot_keys is not None:
+            began = self._stats.clock()
             for at, argv in enumerate(argvs):
                 size = wire_bytes(argv) + (wire_bytes(replies[at]) if at < len(replies) else 0)
                 hot_keys.add(argv, seconds / len(argvs), size)
+            hot_keys.own_seconds += self._stats.clock() - began
 
     # --- large requests and replies ----------------------------------------------------------
 
@@ -325,17 +329,15 @@ class SlowCommandRecorder:
         if client.details.streamed_commands:
             self._add(LARGE_REPLY, size, client.details.streamed_commands.pop(0), client)
 
-    def _add(
-        self, kind: bytes, amount: int, argv: Argv, client: Session | None
-    ) -> LoggedCommand | None:
-        """Log a command that reaches the log's threshold. `client` is None on another node."""
+    def _add(self, kind: bytes, amount: int, argv: Argv, client: Session) -> LoggedCommand | None:
+        """Log a command that reaches the log's threshold."""
         threshold, max_length = _OPTIONS[kind]
         if not (argv and 0 <= self._config[threshold] <= amount):
             return None
         command = lookup(argv[0])
-        if command is None or command.flags & INTERNAL or (client and _is_poll(client, argv)):
+        if command is None or command.flags & INTERNAL or _is_poll(client, argv):
             return None
-        peer, name = (b"?:0", b"") if client is None else (client.peer.encode(), client.name)
+        peer, name = client.peer.encode(), client.name
         now = self._runtime.now_ms() // 1000
         return self.logs[kind].add(now, amount, argv, peer, name, self._config[max_length])
 

@@ -181,6 +181,7 @@ class Speculation:
         keyspace.context.effects = None if is_replayed else effects
         ends = keyspace.node.command_stats.ends_of(handler, argvs)
         began = keyspace.node.command_stats.clock()
+        served = 0.0
         outcome.began, outcome.ends = began, ends
         if self.batch.origin is not None and isinstance(handler, Transaction):
             outcome.ends = handler.ends = []
@@ -220,15 +221,15 @@ class Speculation:
             if is_plain or is_replayed or (kind == COMPOSED and effects.end(db)):
                 keyspace.context.applying = True
                 if keyspace.blocked.ready:
-                    serve_ready(keyspace)
+                    served += serve_ready(keyspace)
                 keyspace.context.position += 1
             if ends is not None:
-                ends.append(keyspace.node.command_stats.clock())
+                ends.append(keyspace.node.command_stats.clock() - served)
         if self.batch.origin is not None:
-            outcome.ended = keyspace.node.command_stats.clock()
+            outcome.ended = keyspace.node.command_stats.clock() - served
         else:
             keyspace.node.command_stats.record(
-                handler, argvs, len(argvs), began, client, ends, outcome.replies
+                handler, argvs, len(argvs), began, client, ends, outcome.replies, served
             )
         if keyspace.local.changed:
             outcome.changed, keyspace.local.changed = keyspace.local.changed, []

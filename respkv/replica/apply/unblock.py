@@ -16,8 +16,12 @@ from respkv.wire.reply import NULL_ARRAY, Reply
 FETCHED_AT_ONCE: Final = 32
 
 
-def serve_ready(keyspace: Keyspace) -> None:
-    """Serve the blocked calls on all ready keys in log order; that may make more keys ready."""
+def serve_ready(keyspace: Keyspace) -> float:
+    """Serve the blocked calls on all ready keys in log order; that may make more keys ready.
+
+    Returns the seconds that count towards those calls, and not towards the command before them.
+    """
+    seconds = 0.0
     ready = keyspace.blocked.ready
     selected_db = keyspace.db_index
     while ready:
@@ -25,10 +29,11 @@ def serve_ready(keyspace: Keyspace) -> None:
         del ready[db_key]
         keyspace.select(db_key[0])
         try:
-            _serve_key(keyspace, db_key)
+            seconds += _serve_key(keyspace, db_key)
         except RecordLost as loss:
             _meet_loss(keyspace, db_key, loss)
     keyspace.select(selected_db)
+    return seconds
 
 
 def _meet_loss(keyspace: Keyspace, db_key: tuple[int, bytes], loss: RecordLost) -> None:
@@ -41,18 +46,19 @@ def _meet_loss(keyspace: Keyspace, db_key: tuple[int, bytes], loss: RecordLost) 
             keyspace.blocked.answer(call, lost_error(loss))
 
 
-def _serve_key(keyspace: Keyspace, db_key: tuple[int, bytes]) -> None:
+def _serve_key(keyspace: Keyspace, db_key: tuple[int, bytes]) -> float:
     blocked_calls = keyspace.blocked
     _fail_bound_calls(keyspace, db_key)
-    skip = 0
+    skip, clock = 0, keyspace.node.command_stats.clock
+    began = ended = clock()
     while True:
         oldest = blocked_calls.next_of(db_key, skip, FETCHED_AT_ONCE)
         if not oldest:
-            return
+            return ended - began
         for call in oldest:
             value = lookup_readable(keyspace, db_key[1])
             if value is None:
-                return
+                return ended - began
             # The call has timed out, but its node has not logged the timeout yet.
             if 0 < call.deadline_ms < keyspace.now_ms:
                 blocked_calls.answer(call, NULL_ARRAY)
@@ -75,6 +81,8 @@ def _serve_key(keyspace: Keyspace, db_key: tuple[int, bytes]) -> None:
                 skip += 1
             else:
                 blocked_calls.answer(call, reply)
+                call.serving_seconds = clock() - ended
+                ended += call.serving_seconds
 
 
 def _fail_bound_calls(keyspace: Keyspace, db_key: tuple[int, bytes]) -> None:

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from respkv.commands.table import Argv
 from respkv.errors import CommandError, Unblocked
-from respkv.keyspace.blocked import BlockedCallId
+from respkv.keyspace.blocked import BlockedCall, BlockedCallId
 from respkv.replica.client import Client
 from respkv.wire.reply import NULL_ARRAY, Reply
 
@@ -38,6 +38,7 @@ class BlockedClientCall:
         self.is_over = self.was_served = self.has_timed_out = False
         self.deadline_ms = began_ms + timeout_ms if timeout_ms else 0  # by the monotonic clock
         self.call_id = call_id  # None while it is not blocked in the keyspace
+        self.logged: BlockedCall | None = None  # its latest counterpart in the keyspace
         self.reason = b""  # why it is to end; a new leader may drop it before that is applied
         self._request_end = request_end
 

@@ -329,15 +329,17 @@ class BlockedClients:
         call_id = (replica.applied_index + 1, position)
         if client is None:
             return
+        blocked_call = replica.keyspace.blocked.by_id.get(call_id)
         call = self._reblocking.pop(client, None)
         if call is not None:
+            call.logged = blocked_call
             self._calls[call_id] = call
             call.reblocked(call_id)
             client.block(call)
             return
-        blocked_call = replica.keyspace.blocked.by_id.get(call_id)
         argv = [] if blocked_call is None else blocked_call.argv
         call = self._new_call(replica, client, call_id, blocked.timeout_ms, argv)
+        call.logged = blocked_call
         self._calls[call_id] = call
         client.is_blocked = True
         client.block(call)
@@ -382,6 +384,10 @@ class BlockedClients:
             leader = replica.raft.leader_id
             reply = CommandError(replica.peers.redirection(call.client, leader, call.argv))
         call.client.written_index = replica.keyspace.context.index  # this entry has served it
+        if call.logged is not None and (seconds := call.logged.serving_seconds):
+            replica.keyspace.node.command_stats.record_served(
+                call.logged.argv, seconds, call.client
+            )
         note_call(reply, call.argv)
         self._finish_call(call, reply)
         replica.reply_all(call.client, [reply])

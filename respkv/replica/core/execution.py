@@ -92,6 +92,7 @@ class Executor:
             replies: list[Reply] = []
             ends = keyspace.node.command_stats.ends_of(handler, argvs)
             began = keyspace.node.command_stats.clock()
+            served = 0.0
             call = checked(handler, principal, keyspace)
             for argv in argvs:
                 keyspace.trim_cache()
@@ -104,14 +105,14 @@ class Executor:
                     keyspace.node.command_stats.fail(handler, argv)
                 if logged:
                     if ready:
-                        serve_ready(keyspace)
+                        served += serve_ready(keyspace)
                     keyspace.context.position += 1
                 if ends is not None:
-                    ends.append(keyspace.node.command_stats.clock())
+                    ends.append(keyspace.node.command_stats.clock() - served)
             if not logged and type(replies[0]) is SteppedReply and _writes_later(items, argvs):
                 replies = [frozen(reply) for reply in replies]
             keyspace.node.command_stats.record(
-                handler, argvs, len(replies), began, client, ends, replies
+                handler, argvs, len(replies), began, client, ends, replies, served
             )
             if type(replies[-1]) is BlockedReply:
                 self._blocked.block(replica, client, keyspace.context.position - 1, replies.pop())

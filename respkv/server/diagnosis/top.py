@@ -1,9 +1,10 @@
 """RESPKV.TOP: this node's part of `respkv top`. `http/top` combines those of all nodes."""
 
 from collections import Counter
+from hashlib import sha256
 from typing import Final
 
-from respkv.acl.visibility import may_call, may_read, shown_to
+from respkv.acl.visibility import REDACTED, may_call, may_read, shown_to
 from respkv.commands.table import CONNECTION, INTERNAL, LOADING, STALE, command
 from respkv.frontend.client_session import ClientSession
 from respkv.node.stats.load import command_and_keys
@@ -23,28 +24,32 @@ def top(session: ClientSession, argv: Argv) -> Reply:
     selectors = [] if user is None else [user.root, *user.selectors]
     report: dict[bytes, Reply] = {
         b"now-ms": node.runtime.now_ms(),
-        b"permissions": b" ".join(
-            [b"%b %d" % (each.key_rules(), len(each.commands)) for each in selectors]
-        ),
+        b"permissions": sha256(b" ".join([each.describe() for each in selectors])).digest(),
         b"resources": [system.open_files(), system.files_max(), node.memory_limit.limit_bytes],
         b"sampled-ms": load.covered_ms(node.runtime.monotonic_ms()),
         b"commands": load.busiest("commands", ROWS_MAX),
-        b"blocked": _blocked(session),
     }
     if may_call(user, b"CLIENT", b"LIST"):
         report[b"clients"] = load.busiest("clients", ROWS_MAX)
-    if may_call(user, b"SLOWLOG", b"GET"):
+    may_monitor = may_call(user, b"MONITOR")
+    if may_monitor or all([may_call(user, b"HOTKEYS", each) for each in (b"START", b"GET")]):
         report[b"keys"] = [row for row in load.busiest("keys", ROWS_MAX) if may_read(user, row[3])]
+        report[b"blocked"] = _blocked(session)
+    if may_monitor:
         report[b"scripts"] = [
-            [*row, shown_to(user, [b"EVAL", source, b"0"])[1]]
-            for *row, source in load.busiest("scripts", ROWS_MAX)
+            [calls, usec, *[shown_to(user, [b"EVAL", each, b"0"])[1] for each in name]]
+            for calls, usec, *name in load.busiest("scripts", ROWS_MAX)
         ]
-        report |= _slow(session)
+    if may_call(user, b"SLOWLOG", b"GET"):
+        report |= _slow(session, may_monitor, b"clients" in report)
     return report
 
 
-def _slow(session: ClientSession) -> dict[bytes, Reply]:
-    """Return the slow requests and the spans that may explain them, also those in progress."""
+def _slow(session: ClientSession, has_arguments: bool, has_clients: bool) -> dict[bytes, Reply]:
+    """Return the slow requests and the spans that may explain them, also those in progress.
+
+    SLOWLOG lacks a request that has only waited, so its permission does not cover the details.
+    """
     node, recorder = session.node, session.node.slow_calls
     waiting = [
         each
@@ -60,9 +65,8 @@ def _slow(session: ClientSession) -> dict[bytes, Reply]:
             [
                 call.time,
                 call.amount,
-                call.argv_for(session.permissions),
-                call.name,
-                call.peer,
+                call.argv_for(session.permissions)[: None if has_arguments else 1],
+                *((call.name, call.peer) if has_clients else (b"", REDACTED)),
                 *rest,
             ]
             for call, *rest in filter(None, requests)

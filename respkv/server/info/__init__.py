@@ -397,6 +397,13 @@ def _partitions(node: Node) -> Fields:
     }
 
 
+def _hotkeys(node: Node) -> Fields:
+    if (hot := node.slow_calls.hot_keys) is None:
+        return {}
+    own_ms = int(hot.own_seconds * 1000)
+    return {"hotkeys-tracking-active": int(hot.is_active), "hotkeys-cmd-cpu-time": own_ms}
+
+
 def _activity(node: Node) -> Fields:
     return activity_fields(node.command_stats, node.clients.values())
 
@@ -409,6 +416,7 @@ _SECTIONS: Final = {
     "stats": stats_fields,
     "replication": _replication,
     "cpu": _cpu,
+    "hotkeys": _hotkeys,
     "modules": modules_fields,
     "commandstats": _commandstats,
     "errorstats": _errorstats,
