@@ -225,7 +225,7 @@ def load(session: ClientSession, argv: Argv) -> Reply:
     try:
         file = read_acl_file(config)
     except ConfigError as error:
-        why = str(error).removeprefix(config.acl_path)
+        why = str(error).removeprefix(config.acl_path).partition("; name a file")[0]  # as in Redis
         message = f"ERR Error loading ACLs, opening file '{config['aclfile']}'{why}"
         raise CommandError(to_bytes(message)) from None
     if file.errors:
