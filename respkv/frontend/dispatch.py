@@ -158,6 +158,12 @@ class Dispatcher:
                 return
             if self._once.submit(self._node, session, argvs, raw):
                 return
+        elif command is not None and command.subcommands and len(argvs) > 1:
+            inner = command_of(argvs[0])  # `Segment` gives a run only one subcommand
+            is_read = inner is not None and inner.flags & (READONLY | NOT_ORDINARY) == READONLY
+            if is_read and inner is not command and session.transaction is None:
+                self._dispatch(inner, argvs, raw)
+                return
         for position, argv in enumerate(argvs):
             self._dispatch_checked(argv)
             if session.inbox.is_interrupted:
