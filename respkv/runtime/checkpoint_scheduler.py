@@ -102,6 +102,8 @@ class CheckpointScheduler:
         # In cluster mode, the others do not have to be saved yet.
         pinning = wal.pinning() if is_long and self._config["cluster-enabled"] else None
         costly = self._costly_to_replay(managers)
+        if not (is_long or costly or any([each.checkpointer.reasons for each in managers])):
+            return
         has_time = wal.bytes_held() < log_limit(self._config, wal) // 3
         due = [
             manager

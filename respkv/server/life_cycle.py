@@ -396,7 +396,7 @@ class LifeCycle:
             runtime.storage.is_crowded = any([each.is_crowded for each in node.replicas()])
         take_sample(node)
         node.slow_calls.update_samplers()
-        if not self._is_freeing:
+        if not self._is_freeing and self._free_some():
             runtime.run_waits(self._freeing())
         self._tick_storage(ticks)
         if ticks % TICKS_PER_SECOND == 0:
@@ -461,9 +461,9 @@ class LifeCycle:
     def _freeing(self) -> Waits:
         """Run beside the ticks: freeing a full cache can take longer than an election timeout."""
         self._is_freeing = True
-        while self._free_some():
+        while self._is_freeing:
             yield 0
-        self._is_freeing = False
+            self._is_freeing = self._free_some()
 
     # --- stopping ----------------------------------------------------------------------------
 

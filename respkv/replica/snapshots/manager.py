@@ -225,7 +225,8 @@ class SnapshotManager:
             elif raft.last_index < index:  # see `Raft.ask_for_snapshot`
                 raft.pad(index)
                 replica.log_writer.touch(replica)
-        self._waiting_peers.update(dict.fromkeys(replica.pop_snapshot_peers()))
+        for peer in replica.pop_snapshot_peers():
+            self._waiting_peers[peer] = None
         if self._waiting_peers:
             self._serve_waiting_peers()
         if (
