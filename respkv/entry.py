@@ -2,6 +2,8 @@
 
 from typing import Final
 
+from mypy_extensions import mypyc_attr
+
 from respkv.semantics import SEMANTICS
 
 COMMANDS: Final = 0  # payload is RESP commands, starting in database 0
@@ -16,6 +18,7 @@ VOID: Final = 3  # payload: the index of an earlier entry that every replica mus
 FORWARDED: Final = 4  # commands forwarded by a follower; the payload starts with their origin
 
 
+@mypyc_attr(acyclic=True)
 class Entry:
     """One entry of a partition's log; `time_ms` is its log time, which never decreases.
 

@@ -13,7 +13,7 @@ COMMANDS_MAX: Final = 32
 BYTES_MAX: Final = 128 << 10
 
 
-@mypyc_attr(free_list_len=1)
+@mypyc_attr(acyclic=True, free_list_len=1)
 class AnsweredRead:
     """A run of reads, and the place of its replies in the client's reply buffer."""
 
@@ -26,7 +26,7 @@ class AnsweredRead:
         self.start = self.end = start
 
 
-@mypyc_attr(free_list_len=1)
+@mypyc_attr(acyclic=True, free_list_len=1)
 class Pipeline:
     """What is known in advance about a pipeline's commands, and how far they have come.
 

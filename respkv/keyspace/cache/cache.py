@@ -14,6 +14,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
+from mypy_extensions import mypyc_attr
+
 from respkv.keyspace.cache.miss_sample import MissSample
 from respkv.keyspace.cache.sharded_dict import ShardedDict
 from respkv.keyspace.cache.value_records import (
@@ -51,6 +53,7 @@ COMPACTED_KEYS_MAX: Final = 32_768  # copying larger dicts would pause the serve
 HEAD_PAGES_MIN: Final = 512  # `heads_exceed` assumes a limit of at least this many pages
 
 
+@mypyc_attr(acyclic=True)
 class CachedKey:
     """A key with its value. Sizes include the key, and no overhead."""
 
