@@ -37,7 +37,8 @@ def slot_of_command(command: Command, argv: Argv) -> int:
     # Fast path: nearly every command has one key at a fixed position. This costs 50 ns on top of
     # the hash.
     first, last, _ = command.keys
-    if first == last and not command.flags & MOVABLE_KEYS:
+    has_one = first == (len(argv) + last if last < 0 else last)
+    if has_one and not command.flags & MOVABLE_KEYS:
         return slot_of(argv[first]) if first else -1
     slot = -1
     for key in keys_of(command, argv):

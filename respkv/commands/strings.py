@@ -357,7 +357,10 @@ class StringOptions:
         if not self.time_option:
             return None
         option = self.time_option  # compiled, a comparison is cheaper than the lookup
-        unit_ms, relative = (1000, True) if option == b"EX" else TIME_OPTIONS[option]
+        if option in (b"EX", b"PX"):
+            unit_ms, relative = 1000 if option == b"EX" else 1, True
+        else:
+            unit_ms, relative = TIME_OPTIONS[option]
         return parse_deadline(keyspace, self._raw_time, unit_ms, relative, command_name)
 
     def allows(self, keyspace: Keyspace, key: bytes) -> bool:

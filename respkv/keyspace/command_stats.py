@@ -45,6 +45,13 @@ class CommandTimes:
         self.by_bucket[bucket] += calls
 
 
+class WaitTimes:
+    """Reads and writes wait for the disk or other nodes, and writers before that for admission."""
+
+    def __init__(self) -> None:
+        self.read, self.write, self.admission = CommandTimes(), CommandTimes(), CommandTimes()
+
+
 def bucket_of(nanoseconds: i64) -> i64:
     """Return the histogram bucket of a duration; a bucket is at most 3 % wide."""
     shift: i64 = int(nanoseconds >> 6).bit_length()
@@ -88,8 +95,7 @@ class CommandStats:
         self.rejected: dict[str, int] = {}  # calls that were refused before they ran
         self.failed: dict[str, int] = {}
         self.spent: dict[str, CommandTimes] = {}
-        # Reads and writes wait for the disk or other nodes, and writers before that for admission.
-        self.waits = {kind: CommandTimes() for kind in ("read", "write", "admission")}
+        self.waits = WaitTimes()
 
     def report_slow_calls(self, seconds: float, report: SlowCallHook) -> None:
         """Pass each call that is this slow to `report`."""
@@ -216,9 +222,8 @@ class CommandStats:
             spent.count_duration(int(seconds * 1e9) if seconds < 1.0 else SECOND, calls)
         return seconds >= self._slow_seconds
 
-    def record_wait(self, kind: str, calls: int, since: float) -> float:
+    def record_wait(self, waits: CommandTimes, calls: int, since: float) -> float:
         """Record calls that waited together since the first one arrived; return for how long."""
-        waits = self.waits[kind]
         waits.calls += calls
         seconds = self.clock() - since
         waits.seconds += calls * seconds
@@ -242,7 +247,7 @@ class CommandStats:
         self._by_spelling.clear()
         self._calls, self.total_calls = vec[i64](), 0
         self.rejected, self.failed, self.spent = {}, {}, {}
-        self.waits = {kind: CommandTimes() for kind in self.waits}
+        self.waits = WaitTimes()
 
     def _times_of(self, handler: Any, argv: list[bytes]) -> CommandTimes:
         spent = self._by_handler.get(handler)

@@ -777,7 +777,8 @@ class Replica(ProposalPath):
             self.log_writer.touch(self)
         if batch is not None and not (batch.results is not None and batch.results.has_rest):
             self.proposals.mark_done(batch)
-            seconds = self.keyspace.node.command_stats.record_wait("write", commands, batch.since)
+            stats = self.keyspace.node.command_stats
+            seconds = stats.record_wait(stats.waits.write, commands, batch.since)
             if commands:
                 self.runtime.note_latency("commit", seconds)
             if batch.serial == self._expirer.sweep_serial:

@@ -30,8 +30,8 @@ def activity_fields(stats: CommandStats, clients: Iterable[Session]) -> dict[str
     ]
     return {
         "http_clients": sum([client.name in OWN_CLIENT_NAMES for client in clients]),
-        "write_wait_histogram_usec": _histogram([stats.waits["write"]]),
-        "read_wait_histogram_usec": _histogram([stats.waits["read"]]),
+        "write_wait_histogram_usec": _histogram([stats.waits.write]),
+        "read_wait_histogram_usec": _histogram([stats.waits.read]),
         "read_execution_histogram_usec": _histogram(reads),
     }
 

@@ -42,7 +42,7 @@ from respkv.replica.client import Item
 from respkv.replica.principal import NODE, read_principal
 from respkv.scripts.as_user import AsUser
 from respkv.semantics import SCRIPT_READS_SEMANTICS
-from respkv.wire.reply import EncodedReply, Reply, encode
+from respkv.wire.reply import EncodedReply, Reply, encode, is_error
 from respkv.wire.request import RequestParser
 from respkv.wire.run import encode_command
 
@@ -156,22 +156,21 @@ def read_items(payload: bytes, batch: Batch, sources: list[bytes] | None) -> Non
     items, batch.versions, batch.continues = batch.items, [], []
     transaction: Transaction | None = None
     principal = NODE
-    is_tracking = continues = False
-    db = kind = resp = 0
-    header = b""  # as last decoded
-    for argvs, raw in parser.feed_logged(payload):
+    is_tracking = False
+    user = version = b""  # as last decoded
+    for argvs, _ in parser.feed_logged(payload):
         for argv in argvs:
             if sources is not None and (at := _source_at(argv)):
                 argv[at] = sources[parse_int64(argv[at])]
             name = argv[0]
             if name in (_ITEM, _TRANSACTION):
-                if raw != header or len(argvs) > 1:
-                    db, kind, resp = map(int, argv[1:4])
-                    header, principal = raw, read_principal(argv[4:])
-                    is_tracking, continues = _TRACKING in argv[6:], _SAME_CLIENT in argv[6:]
+                db, kind = parse_int64(argv[1]), parse_int64(argv[2])
+                if argv[4] != user or argv[5] != version:
+                    user, version, principal = argv[4], argv[5], read_principal(argv[4:])
+                is_tracking = len(argv) > 6 and argv[6] == _TRACKING
                 batch.reports_changes |= is_tracking
-                batch.versions.append(resp)
-                batch.continues.append(continues)
+                batch.versions.append(parse_int64(argv[3]))
+                batch.continues.append(len(argv) > 6 and _SAME_CLIENT in argv[6:])
                 transaction = Transaction() if name == _TRANSACTION else None
                 handler: Handler | None = transaction
                 called = [[b"EXEC"]] if transaction else []
@@ -192,6 +191,10 @@ def _unknown(_: object, argv: Argv) -> Reply:
     raise InvariantViolation(f"a forwarded item without commands: {argv!r}")
 
 
+def _no_receivers(*_: object) -> int:
+    return 0  # the follower counts them
+
+
 def _handler(argv: Argv, user: bytes, is_tracking: bool) -> Handler:
     command = lookup(argv[0])
     if command is None:
@@ -201,11 +204,12 @@ def _handler(argv: Argv, user: bytes, is_tracking: bool) -> Handler:
     if command.name == b"TIME":
         return time_in_pipeline
     if command.flags & PUBSUB:
-        return Publication(command.name == b"SPUBLISH", lambda *_: 0)  # the follower counts
+        return Publication(command.name == b"SPUBLISH", _no_receivers)
     if command.subcommands and len(argv) > 1:
         flags = command.subcommands.get(argv[1].upper(), command).flags
     else:
-        flags = (lookup(unwrapped(argv)[0]) or command).flags
+        call = unwrapped(argv)
+        flags = (command if call is argv else lookup(call[0]) or command).flags
     handler: Handler = command.handler
     if is_tracking and flags & (READONLY | SCRIPT):
         handler = TrackedRead(handler, flags & SCRIPT != 0, _Read)
@@ -282,12 +286,12 @@ def encode_results(
         for reply in replies:
             if bytes_left <= 0:
                 reply = CommandError(TOO_LONG)
-            is_error = isinstance(reply, CommandError)
-            encoded = reply.text if is_error else encode(reply, resp)
+            has_failed = is_error(reply)
+            encoded = reply.text if has_failed else encode(reply, resp)
             bytes_left -= len(encoded)
-            if bytes_left < 0 and not is_error:
-                is_error, encoded = True, TOO_LONG
-            out.append(int(is_error))
+            if bytes_left < 0 and not has_failed:
+                has_failed, encoded = True, TOO_LONG
+            out.append(int(has_failed))
             write_u32_le(out, len(encoded))
             if len(encoded) <= COPIED_BYTES_MAX:
                 out.write(encoded)
@@ -303,7 +307,7 @@ def encode_results(
 def _write_times(out: BytesWriter, outcome: Outcome, stats: CommandStats) -> None:
     """Write the mean time of an item's calls, how many were timed one by one, and their times."""
     item, began, ends = outcome.item, outcome.began, outcome.ends
-    seconds = (outcome.ended - began) / len(item.argvs)
+    seconds = (outcome.ended - began) / float(len(item.argvs))
     write_u32_le(out, int(min(seconds * 1e6, 4e9)))
     if ends is None:
         write_u32_le(out, 0)
@@ -390,8 +394,8 @@ class Results:
         return int(read_u32_le(self._payload, self._at - 4))
 
     def _reply(self) -> Reply:
-        is_error, size = self._payload[self._at], int(read_u32_le(self._payload, self._at + 1))
+        has_failed, size = self._payload[self._at], int(read_u32_le(self._payload, self._at + 1))
         start = self._at + _REPLY_BYTES
         self._at = start + size
         encoded = self._payload[start : self._at]
-        return CommandError(encoded) if is_error else EncodedReply(encoded)
+        return CommandError(encoded) if has_failed else EncodedReply(encoded)

@@ -428,7 +428,8 @@ class ReadPath(ReplicaBase):
             round_ = self.read_queue.pop_servable(self.applied_index, self.proposals.done_serial)
             if round_ is None:
                 return
-            self.keyspace.node.command_stats.record_wait("read", round_.count_reads(), round_.since)
+            stats = self.keyspace.node.command_stats
+            stats.record_wait(stats.waits.read, round_.count_reads(), round_.since)
             for item in round_.items:
                 if item.awaits_round and item.client is not None:
                     self._serve(item.client, item)

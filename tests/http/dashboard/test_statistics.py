@@ -21,10 +21,10 @@ def overview(time: float, state: str = "ok"):
 def test_percentiles_cover_only_the_writes_since_the_previous_poll():
     stats = CommandStats(clock=lambda: 0.0)
     stats.counts_durations = True
-    stats.record_wait("write", 10_000, -0.0001)
+    stats.record_wait(stats.waits.write, 10_000, -0.0001)
     before = Activity.from_info(activity_fields(stats, []), {})
-    stats.record_wait("write", 98, -0.002)
-    stats.record_wait("write", 2, -3.0)
+    stats.record_wait(stats.waits.write, 98, -0.002)
+    stats.record_wait(stats.waits.write, 2, -3.0)
     recent = Activity.from_info(activity_fields(stats, []), {}).since(before)
     assert 2 <= recent.write_percentile_ms(50) <= 2 * 1.125
     assert 3000 <= recent.write_percentile_ms(99) <= 3000 * 1.125

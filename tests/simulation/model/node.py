@@ -201,7 +201,7 @@ class SimulatedNode(Machine):
                 self.world.count("elections", replica.raft.elections_started)
                 self.world.count("reads in a lease", replica.lease_reads)
                 self.world.count("truncations", replica.raft.truncations)
-            admitted = self.node.command_stats.waits["admission"].calls
+            admitted = self.node.command_stats.waits.admission.calls
             self.world.count("waits for admission", admitted)
             self.world.count("damage repaired", self.storage.damage_repairs)
             for manager in self.snapshot_managers.values():
