@@ -291,3 +291,19 @@ def test_reads_see_one_state_although_a_write_between_them_is_refused(write: str
             replies = client.replies(len(shape))
         assert "MISCONF" in str(replies[-2])
         assert_not_interleaved(shape, replies)
+
+
+@pytest.mark.parametrize("name", ["standalone", "follower", "cluster"])
+def test_a_run_of_subcommands_is_answered_like_single_calls(name: str) -> None:
+    calls = [
+        *("OBJECT ENCODING {t}a", "OBJECT REFCOUNT {t}a", "OBJECT REFCOUNT {t}b"),
+        *("MEMORY USAGE {t}a", "MEMORY USAGE {t}b", "MEMORY USAGE", "MEMORY USAGE"),
+        *("XINFO GROUPS {t}a", "XINFO GROUPS {t}b", "OBJECT NO {t}a", "OBJECT NO {t}a"),
+        *("EVAL return(1) 0", "MEMORY USAGE {t}a", "MEMORY USAGE {t}secret"),
+    ]
+    with placed(name) as place:
+        client = place.node.raw_client()
+        client.pipeline("SET {t}a text", "ACL SETUSER u on nopass +@all ~{t}?", "AUTH u x")
+        alone = [repr(client.pipeline(call)[0]) for call in calls]
+        assert "NOPERM" in alone[-1]
+        assert list(map(repr, client.pipeline(*calls))) == alone
