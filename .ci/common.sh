@@ -6,7 +6,7 @@ cd "$(dirname "$0")/.."
 # Tests start hundreds of processes: without cached bytecode, each would compile every module.
 unset PYTHONDONTWRITEBYTECODE
 export PIP_COMPILE=0 # most installed modules are never imported
-export CI=true       # an unlisted skip fails, and a timeout is retried once: see docs/testing.md
+export CI=true       # an unlisted skip fails, and a timeout is retried once: see tests/README.md
 export python=.venv/bin/python
 
 # Debian's interpreter is built with profile-guided optimization, unlike most that are built locally.

@@ -301,7 +301,8 @@ def test_the_top_level_holds_only_what_it_should() -> None:
 def test_commands_in_the_manual_and_in_ci_name_runnable_tests() -> None:
     """`python -m` of a module without a main block would pass without checking anything."""
     scripts = [path for path in ROOT.glob(".ci/*") if path.is_file()]
-    for path in [*(ROOT / "docs").rglob("*.md"), ROOT / "tests/README.md", *scripts]:
+    guides = [ROOT / "tests/README.md", ROOT / ".github/CONTRIBUTING.md"]
+    for path in [*(ROOT / "docs").rglob("*.md"), *guides, *scripts]:
         text = path.read_text()
         assert set(re.findall(r"-m tests ([a-z][\w-]*)", text)) <= RUNS.keys(), path
         for module in re.findall(r"-m (tests(?:\.\w+)+)", text):
