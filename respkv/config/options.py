@@ -69,7 +69,7 @@ _OPTIONS: Final = (
         "resetchannels",
         parsers.one_of("allchannels", "resetchannels"),
         True,
-        "channels of a new ACL user whose rules name none; files of Redis 6 need allchannels",
+        "default channel permission of new ACL users; ACL files of Redis 6 need allchannels",
         is_shared=True,
     ),
     Option(
@@ -92,7 +92,7 @@ _OPTIONS: Final = (
         "always",
         parsers.one_of("everysec", "always", "no"),
         True,
-        "when to fsync the write-ahead log; only always syncs before a write is acknowledged",
+        "when to fsync the write-ahead log; with everysec or no, a power loss can lose writes",
     ),
     Option("databases", "16", parsers.number(1, 1 << 16), False, "number of databases"),
     Option(
@@ -172,8 +172,8 @@ _OPTIONS: Final = (
         "0",
         parsers.size_or_percent,
         True,
-        "disconnect the largest clients when all of a node's clients use more memory; 0 means no "
-        "limit. If it is not set, their buffers get a quarter of the node's memory limit",
+        "memory for a node's clients, beyond which the largest are disconnected. If unset, their "
+        "buffers may use a quarter of the node's memory limit. Set 0 for no limit",
         is_shared=True,
     ),
     Option(
@@ -264,32 +264,32 @@ _OPTIONS: Final = (
         "128mb",
         parsers.size(),
         True,
-        "memory for recently used values; the others are read from the data directory. The default "
-        "grows to an eighth of the machine's memory, at most 1gb. Under a memory limit it follows "
-        "that limit, and the cache shrinks when memory is short",
+        "memory for recently used values; the others are read from disk. If unset, it is an "
+        "eighth of the machine's memory, from 128mb to 1gb, or is sized to fit a memory limit. "
+        "The cache shrinks near that limit",
     ),
     Option(
         "servers-per-host",
         "1",
         parsers.number(1, 65535),
         False,
-        "number of servers on this machine that share the default of cache-memory; the nodes of "
-        "one server's processes share its part",
+        "number of servers on this machine, which divide the default cache-memory among them; a "
+        "server with several processes counts as one",
     ),
     Option(
         "memory-limit",
         "0",
         parsers.size_or_zero(81 << 20, 1 << 50),
         True,
-        "memory that the server must fit into, at least 81mb, for all its processes together; a "
-        "lower limit of its control group wins, and 0 leaves only that",
+        "memory limit for all of the server's processes together, at least 81mb; 0 sets none. The "
+        "limit of its container or control group always applies too",
     ),
     Option(
         "disable-thp",
         "no",
         parsers.yes_no,
         False,
-        "on Linux, keep the server from using transparent huge pages, which make it faster",
+        "disable transparent huge pages on Linux; the server is faster with them",
     ),
     Option(
         "snapshot-log-bytes",
@@ -382,8 +382,8 @@ _OPTIONS: Final = (
         "auto",
         parsers.one_of("auto", "yes", "no"),
         True,
-        "make SAVE, BGSAVE and SHUTDOWN SAVE write an RDB file under dbfilename; auto does so in a "
-        "directory that came from Redis, or has had such a save",
+        "make SAVE, BGSAVE and SHUTDOWN SAVE write the RDB file dbfilename; auto means yes if the "
+        "directory came from Redis, or if a save has written an RDB file there before",
     ),
     Option(
         "maxmemory",
@@ -560,7 +560,7 @@ _OPTIONS: Final = (
         "no",
         parsers.yes_no,
         False,
-        "also accept nodes that have no secret, while a running cluster gets its first one",
+        "also accept nodes without a secret, so that you can add one to a running cluster",
     ),
     Option(
         "cluster-replication-factor",
@@ -605,8 +605,8 @@ _OPTIONS: Final = (
         "1000",
         parsers.number(0, 3_600_000),
         True,
-        "milliseconds a write may wait at a node that is frozen or without a leader, before it is "
-        "dropped if its client has closed; 0: a close never drops a write",
+        "drop a write whose client has disconnected, once it has waited this many milliseconds at "
+        "a frozen or leaderless node; 0 disables it",
     ),
     Option(
         "read-consistency",
@@ -637,8 +637,9 @@ _OPTIONS: Final = (
         "auto",
         parsers.one_of("auto", "no", "slots", "nodes"),
         True,
-        "which cluster clients replicated mode serves: those that use CLUSTER SLOTS or SHARDS, also "
-        "those that use CLUSTER NODES, or none; `auto` keeps the answers that the deployment has given so far",
+        "in replicated mode, slots serves cluster clients that use CLUSTER SLOTS or SHARDS, and "
+        "nodes also those that use CLUSTER NODES. auto means slots, or no if the deployment grew "
+        "from a standalone server",
         is_shared=True,
     ),
     Option(

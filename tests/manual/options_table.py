@@ -29,10 +29,12 @@ KINDS: Final = {  # the unit of a number, or the format of a string; sizes are b
     "cluster-hold-ms": "ms",
     "cluster-join": "host:port of one or more nodes",
     "cluster-peers": "host:port of each node",
+    "cluster-repair-after": "seconds",
     "cluster-secret": "string",
     "cluster-secret-previous": "string",
     "cluster-zone": "string",
     "dbfilename": "file name",
+    "late-write-ms": "ms",
     "latency-monitor-threshold": "ms",
     "latency-tracking-info-percentiles": "percentiles, 0 to 100",
     "lfu-decay-time": "minutes",
@@ -58,6 +60,8 @@ KINDS: Final = {  # the unit of a number, or the format of a string; sizes are b
     "unixsocket": "path",
     "unixsocketperm": "octal",
 }
+# Setting these to their declared default differs from leaving them unset.
+COMPUTED_DEFAULTS: Final = ("cache-memory", "maxmemory-clients")
 PATH_SUFFIXES: Final = ("file", "dir")
 # CONFIG knows these parameters, but the server refuses the values that would have an effect in Redis.
 REFUSED_VALUES: Final = {
@@ -100,7 +104,8 @@ def values_of(option: Option) -> str:
 def _settings(option: Option) -> str:
     """Return two cells: the default, and where CONFIG SET changes the option."""
     scope = "all nodes" if option.is_shared else "this node"
-    return f"{option.default or 'none'} | {scope if option.mutable else 'no'}"
+    default = "unset" if option.name in COMPUTED_DEFAULTS else option.default or "none"
+    return f"{default} | {scope if option.mutable else 'no'}"
 
 
 def _names(names: list[str]) -> str:
