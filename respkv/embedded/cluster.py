@@ -27,7 +27,10 @@ PER_NODE_PORTS: Final = ("tls_port", "sentinel_port")
 
 
 class Node:
-    """A node of a `Cluster`. The object stays valid when the node is killed and restarted."""
+    """A node of a `Cluster`. The object stays valid when the node is killed and restarted.
+
+    Its attributes are `host`, `port` and `number`, which starts at 1.
+    """
 
     def __init__(
         self,
@@ -35,7 +38,7 @@ class Node:
         child: Child,
         client: Callable[[Address, bool, dict[str, Any]], "typed.Redis"],
     ) -> None:
-        self.number = number  # starts at 1
+        self.number = number
         self.host = child.host
         self.port = child.port
         self._child = child
@@ -72,9 +75,13 @@ class Cluster(Service):
             cluster.client().set("key", "value")
             cluster.kill_leader_of("key")
 
-    With `replicated` the nodes run in replicated mode, otherwise in cluster mode. `options` are as
-    for `Server`; `port` is the first node's. Methods take a `Node` or its number, starting at 1.
-    `one_server` is an alias of `replicated`.
+    The attribute `nodes` holds the `Node` objects. Methods take one of them, or its number.
+
+    Args:
+        replicated: whether to use replicated mode instead of cluster mode. Alias: `one_server`.
+        dir: keeps the nodes' data and ports for the next start. By default the data is temporary.
+        options: as for `Server`. `port`, `tls_port` and `sentinel_port` rise by one for each node.
+            `http_port`, `unixsocket` and `pidfile` apply only to the first node.
     """
 
     def __init__(
@@ -194,7 +201,7 @@ class Cluster(Service):
         return cast("typed.Redis | typed.RedisCluster", client)
 
     def async_client(self, **settings: Any) -> "redis.asyncio.Redis | redis.asyncio.RedisCluster":
-        """Return an asyncio client like that of `client`. The caller must close it."""
+        """Like `client`, for asyncio. The caller must close it."""
         client = self._client(self._client_target, True, settings)
         return cast("redis.asyncio.Redis | redis.asyncio.RedisCluster", client)
 
@@ -231,7 +238,7 @@ class Cluster(Service):
         self._group.end([self._child(node)], gracefully=False)
 
     def kill_leader_of(self, key: str | bytes) -> Node:
-        """Kill the leader of a key, wait for all possible failovers, and return that node."""
+        """Kill and return the leader of a key. If a majority is left, wait for the failover."""
         node = self.leader_of(key)
         self.kill(node)
         self._group.wait_for_successors()
@@ -271,7 +278,7 @@ class Cluster(Service):
         self._apply_faults()
 
     def cut(self, a: Node | int, b: Node | int | None = None) -> None:
-        """Cut the link between two nodes, or isolate `a`. Each node's own `url` still reaches it."""
+        """Cut the link between two nodes, or isolate `a`. Clients can still reach each `Node.url`."""
         for one, other in self._links(a, b):
             one.cut.add(other.port)
         self._apply_faults()
@@ -283,12 +290,12 @@ class Cluster(Service):
         self._apply_faults()
 
     def move_clock(self, node: Node | int, seconds: float) -> None:
-        """Move a node's wall clock forward or back. Its monotonic clock is not affected."""
+        """Move a node's wall clock forward or back. Keys keep their remaining TTL."""
         self._child(node).clock_seconds += seconds
         self._apply_faults()
 
     def fill_disk(self, node: Node | int) -> None:
-        """Simulate a full disk. The node transfers leadership if it can, or refuses writes."""
+        """Simulate a full disk. The node transfers leadership, or refuses writes with MISCONF."""
         self._child(node).disk_is_full = True
         self._apply_faults()
 

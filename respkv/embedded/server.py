@@ -21,9 +21,10 @@ class Server(Service):
         with respkv.Server(dir="data", maxmemory="1gb") as server:
             server.client().set("key", "value")
 
-    `options` are those of `respkv server`, with `_` for `-`. Without `dir` the data is temporary,
-    and without `port` a free port is chosen. With `shared`, all processes that name the same `dir`
-    use one server, which stops after the last of them.
+    Args:
+        dir: the data directory. By default the data is temporary.
+        shared: whether all processes that name the same `dir` use one server.
+        options: those of `respkv server`, with `_` for `-`. By default a free port is chosen.
     """
 
     def __init__(

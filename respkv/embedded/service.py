@@ -33,10 +33,10 @@ class Nodes(Protocol):
 
 
 class Service(ABC):
-    """A set of node processes that exit with this process, however it exits.
+    """The nodes are child processes that exit with this process, even if it is killed.
 
-    `with` and `async with` start and stop the service. If it was already running, leaving the block
-    heals all faults instead, and the service keeps running.
+    `with` and `async with` start and stop them. If they were already running, leaving the block
+    calls `heal` instead.
     """
 
     def __init__(self, directory: str | os.PathLike[str] | None, options: dict[str, Any]) -> None:
@@ -101,7 +101,7 @@ class Service(ABC):
     def url(self) -> str:
         """`redis://host:port`, including any password.
 
-        In replicated mode it leads to a node that can serve. In cluster mode it is the first node's.
+        It leads to the load balancer in replicated mode, and to the first node in cluster mode.
         """
         return self._address.url
 
@@ -133,6 +133,8 @@ class Service(ABC):
 
     def start(self) -> Self:
         """Start the nodes that are not running, and wait until they are ready.
+
+        They have the same addresses as before a `stop`.
 
         Raises:
             Error: an option is invalid, or the port or the directory is in use.
@@ -175,7 +177,7 @@ class Service(ABC):
     def advance_time(self, seconds: float | timedelta) -> None:
         """Let time pass at once on all nodes, for TIME, TTLs, idle times and blocked calls.
 
-        When this returns, expired keys are removed, and their events and the timeouts are sent.
+        On return, expired keys are removed, their events are sent, and overdue calls have ended.
 
         Raises:
             ValueError: the duration is negative, or the total would exceed 100 years.

@@ -21,7 +21,10 @@ Client = redis.asyncio.Redis | redis.asyncio.RedisCluster
 
 
 class Simulation:
-    """The argument of a scenario: a new, empty simulated cluster under one seed's faults."""
+    """The argument of a scenario: a new, empty simulated cluster under one seed's faults.
+
+    Its attributes are `seed`, and a `url` whose connections each go to a running node.
+    """
 
     def __init__(
         self, stage: ScenarioCluster, is_replicated: bool | None = None, *, one_server: bool = True
@@ -29,7 +32,7 @@ class Simulation:
         if is_replicated is None:
             is_replicated = one_server
         self.seed = stage.world.seed
-        self.url = f"redis://127.0.0.1:{ANY_NODE}"  # each connection goes to a random live node
+        self.url = f"redis://127.0.0.1:{ANY_NODE}"
         self._stage = stage
         self._kind: Any = redis.asyncio.Redis if is_replicated else redis.asyncio.RedisCluster
         self._clients: list[Client] = []

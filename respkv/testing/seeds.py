@@ -41,14 +41,17 @@ def simulate(
 ) -> None:
     """Run an `async` scenario once per seed, against a simulated cluster on virtual time.
 
-    The faults named in `faults` are injected during the first `seconds`. `nodes`, `replicated`
-    and `options` are as for `respkv.Cluster`. Seeds run in `jobs` forked processes, by default one
-    per core, and a failing seed is rerun in this process. The environment variable RESPKV_SEED
-    overrides `seeds`. By default the mode is replicated, and all faults are used. `one_server` and
-    `troubles` are aliases of `replicated` and `faults`.
+    Args:
+        seeds: overridden by `pytest --respkv-seed` and the environment variable RESPKV_SEED.
+        seconds: how long faults are injected. The scenario must end within 300 s after that.
+        replicated: `False` selects cluster mode, with four partitions. Alias: `one_server`.
+        faults: some of `crashes` (kills and power losses), `cuts`, `disconnects`, `leader_changes`,
+            `node_pauses` and `task_pauses`; by default all. Alias: `troubles`.
+        jobs: the number of forked processes; by default one per core.
+        options: as for `respkv.Cluster`.
 
     Raises:
-        SimulationFailed: for the first seed that fails.
+        SimulationFailed: a seed fails. The first such seed is rerun in this process.
     """
     __tracebackhide__ = True
     only = os.environ.get("RESPKV_SEED")

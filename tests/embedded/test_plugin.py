@@ -30,14 +30,52 @@ def run(pytester, left_behind, monkeypatch):
     wait_until(lambda: not left_behind(), lambda: str(left_behind()))
 
 
-def test_manual_examples_pass_and_later_tests_get_a_clean_state(run):
+def test_manual_examples_pass_and_later_tests_get_a_clean_state(run, pytester):
+    pytester.makepyfile(
+        shop="""
+        from fastapi import Depends, FastAPI
+
+        app = FastAPI()
+
+        def get_redis():
+            raise NotImplementedError
+
+        @app.post("/visits")
+        async def visit(client=Depends(get_redis)):
+            return await client.incr("visits")
+        """
+    )
     afterwards = """
+import time_machine
+
+def test_with_time_machine(respkv_server, respkv_client):
+    with time_machine.travel(time.time()) as clock:
+        clock.shift(86400)
+        respkv_server.advance_time(86400)
+        respkv_client.set("session", "open", exat=int(time.time()) + 3600)
+        assert 3500 < respkv_client.ttl("session") <= 3600
+
+def test_a_factory_takes_options(respkv_server_factory):
+    client = respkv_server_factory(maxmemory="1mb").client()
+    client.set("large", bytes(2_000_000))
+    with pytest.raises(redis.OutOfMemoryError):
+        client.set("more", 1)
+
+@pytest.mark.asyncio
+async def test_a_coroutine(respkv_async_client):
+    assert await respkv_async_client.incr("visits") == 1
+
+def test_a_failover_in_cluster_mode(respkv_cluster, respkv_client):
+    respkv_client.set("order:1", "paid")
+    respkv_cluster.kill_leader_of("order:1")
+    assert respkv_client.get("order:1") == b"paid"
+
 @pytest.mark.parametrize("again", range(2))
 def test_as_new(respkv_cluster, respkv_client, again):
     assert [node.state for node in respkv_cluster.nodes] == ["running"] * 3
     assert [respkv_client.incr(f"order:{number}") for number in range(30)] == [1] * 30
 """
-    run(examples("pytest.md") + afterwards, "-p", "asyncio").assert_outcomes(passed=9)
+    run(examples("pytest.md") + afterwards, "-p", "asyncio").assert_outcomes(passed=13)
 
 
 @pytest.mark.parametrize("arguments", [[], ["--respkv-env=THE_URL"]])
