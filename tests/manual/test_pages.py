@@ -1,42 +1,91 @@
-"""Checks the README and the manual: links resolve, and generated tables and plots are current."""
+"""Checks the Markdown files: links resolve, budgets hold, and generated parts are current."""
 
 import re
+import subprocess
 from pathlib import Path
 
 import pytest
 
 from respkv.config.options import OPTIONS
-from tests.manual import divisions_table, figures_table, options_table
+from tests.harness.releases import RELEASES
+from tests.manual import divisions_table, figures_table, options_table, python_api, site
 from tests.manual.generated import ROOT, between
+from tests.manual.links import broken_links, links, resolves, target_of
+from tests.manual.pages import DOCS
 
 README = ROOT / "README.md"
-MANUAL = sorted((ROOT / "docs").glob("*.md"))
-DEPLOY = sorted((ROOT / "docs/deploy").glob("*.md"))
-OTHERS = [ROOT / "CHANGELOG.md", ROOT / "tests/README.md", figures_table.RESULTS / "README.md"]
-PAGES = [README, *OTHERS, *MANUAL, *DEPLOY]
+INDEX = DOCS / "README.md"
+MANUAL = set(DOCS.rglob("*.md"))
+WORD_BUDGETS = {"README.md": 800, "docs/guarantees.md": 1_200, "docs/**/*.md": 55_000}
+BUDGET_TOLERANCE = 1.05
 
 
-def anchors(page: Path) -> set[str]:
-    """Return the link anchors of a page: its headings, and those kept for sections that moved."""
-    headings = re.findall(r"^#+ (.+)$", page.read_text(), re.MULTILINE)
-    kept = set(re.findall(r'<a id="([^"]+)">', page.read_text()))
-    return kept | {
-        re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings
-    }
+def git_lines(*arguments: str) -> list[str]:
+    """Return git's output. Skips the test in an archive, or a shallow clone that lacks a commit."""
+    if not (ROOT / ".git").exists():
+        pytest.skip("this is not a git clone")
+    done = subprocess.run(["git", *arguments], cwd=ROOT, capture_output=True, text=True)
+    if done.stderr:
+        pytest.skip(done.stderr)
+    return done.stdout.splitlines()
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.relative_to(ROOT).as_posix())
-def test_links_lead_to_files_and_headings(page: Path) -> None:
-    for link in re.findall(r"\]\(([^)\s]+)\)", page.read_text()):
-        path, _, anchor = link.partition("#")
-        target = page.parent / path if path else page
-        assert target.exists(), link
-        assert not anchor or anchor in anchors(target), link
+def test_links_lead_to_files_and_headings() -> None:
+    pages = git_lines("ls-files", "*.md")
+    broken = [f"{page}: {link}" for page in pages for link in broken_links(ROOT / page)]
+    assert pages
+    assert not broken, "\n".join(broken)
 
 
-def test_the_readme_links_to_every_page() -> None:
-    table = README.read_text().partition("## Documentation")[2]
-    assert [page.name for page in MANUAL if f"(docs/{page.name})" not in table] == []
+def test_code_has_neither_links_nor_headings(tmp_path: Path) -> None:
+    page = tmp_path / "page.md"
+    page.write_text(
+        "# A `title`\n\n```\n# comment\ncalls[0](x)\n```\n\n`calls[0](y)` [a](#a-title) "
+        "[b](#comment) [`c`](gone.md) [d](https://example.org)"
+    )
+    assert broken_links(page) == ["#comment", "gone.md"]
+
+
+@pytest.mark.parametrize("release", [*RELEASES, "today"])
+def test_the_pages_that_messages_cite_exist(release: str) -> None:
+    commit = [RELEASES[release]] if release in RELEASES else []
+    pattern = r"docs/[A-Za-z0-9/-]+\.md(#[a-z0-9_-]+)?"
+    cited = set(git_lines("grep", "-hoE", pattern, *commit, "--", "respkv", "docs", ":!*.md"))
+    if commit:
+        cited.discard("docs/backup-format.md")  # in a docstring, never in a message
+    assert [link for link in cited if not resolves(README, link)] == []
+
+
+def test_the_index_links_to_every_page() -> None:
+    assert MANUAL - {INDEX} - {target_of(INDEX, link) for link in links(INDEX)} == set()
+
+
+def test_the_navigation_of_the_site_has_every_page() -> None:
+    names = re.findall(r'"(\S+\.md)"', site.CONFIGURATION.read_text())
+    assert {DOCS / name for name in names} == MANUAL
+
+
+def test_links_that_leave_the_site_lead_to_the_commit_or_to_a_copy(tmp_path, monkeypatch) -> None:
+    page, report = DOCS / "performance.md", "bench/results/zones/report.md"
+    monkeypatch.setenv("GITHUB_SERVER_URL", "https://example.org")
+    monkeypatch.setenv("GITHUB_REPOSITORY", "a/b")
+    monkeypatch.setenv("GITHUB_SHA", "123")
+    assert f"](https://example.org/a/b/blob/123/{report})" in site.site_text(page, tmp_path)
+    monkeypatch.delenv("GITHUB_REPOSITORY")
+    assert f"](repository/{report}.txt)" in site.site_text(page, tmp_path)
+    assert (tmp_path / f"repository/{report}.txt").exists()
+
+
+@pytest.mark.parametrize("pattern", WORD_BUDGETS)
+def test_pages_stay_within_their_word_budgets(pattern: str) -> None:
+    """Words are counted as by `wc -w`. To save some, say each thing once: never compress."""
+    words = sum(len(page.read_text().split()) for page in ROOT.glob(pattern))
+    assert 0 < words <= WORD_BUDGETS[pattern] * BUDGET_TOLERANCE
+
+
+def test_the_python_reference_is_current() -> None:
+    written = between(python_api.PAGE, python_api.BEGIN, python_api.END)
+    assert written == python_api.reference(), "python -m tests.manual.python_api --write"
 
 
 def test_the_option_tables_are_current() -> None:
