@@ -87,7 +87,7 @@ def test_a_standalone_server_checks_permissions(data):
 def test_the_example_of_the_manual(data, capsys):
     feed(data, "on", "--prefix", "user:")
     exec(examples("change-feed.md").replace("6379", str(data.port)), {})
-    assert capsys.readouterr().out == "hset user:1 {'name': 'Ada'}\n"
+    assert capsys.readouterr().out == "hset user:2 {'name': 'Grace'}\n"
 
 
 def test_info_metrics_and_the_overview_show_the_feed(data):

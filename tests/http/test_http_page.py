@@ -1,4 +1,4 @@
-"""Runs every curl example of docs/http.md verbatim."""
+"""Runs every curl example of docs/http.md verbatim, and compares the JSON that it shows."""
 
 import re
 import subprocess
@@ -13,14 +13,16 @@ pytestmark = pytest.mark.system
 PAGE = Path(__file__).parents[2] / "docs" / "http.md"
 
 
-def test_the_curl_lines_of_the_page_work(http_cluster: HttpServer) -> None:
-    lines = re.findall(r"^curl .*", PAGE.read_text(), re.MULTILINE)
+@pytest.mark.parametrize("served", ["http_cluster"], indirect=True)
+def test_the_curl_lines_of_the_page_work(served: HttpServer) -> None:
+    lines = re.findall(r"^\$ (curl .*)\n([\[{].*)?", PAGE.read_text(), re.MULTILINE)
     assert len(lines) > 15
-    for line in lines:
+    for line, shown in lines:
         done = subprocess.run(
             ["bash", "-c", f"{line} -s -w '\\n%{{http_code}}'"],
-            env={"H": http_cluster.address, "PATH": "/usr/bin:/bin"},
+            env={"H": served.address, "PATH": "/usr/bin:/bin"},
             capture_output=True, text=True, timeout=60,
         )  # fmt: skip
         answer, _, status = done.stdout.rpartition("\n")
         assert status in ("200", "201", "204"), (line, answer)
+        assert not shown or answer == shown, line

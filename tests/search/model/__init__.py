@@ -1,1 +1,1 @@
-"""A brute-force model of search. It follows docs/search.md, and shares no code with the product."""
+"""A brute-force model of search. It follows the manual, and shares no code with the product."""
