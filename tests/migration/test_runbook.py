@@ -14,7 +14,7 @@ from tests.migration.sources import REDIS_7, Source
 
 
 def commands_with(ports: dict[str, int]) -> list[list[str]]:
-    text = "".join(re.findall(r"```sh\n(.*?)```", (DOCS / "migration.md").read_text(), re.DOTALL))
+    text = "".join(re.findall(r"^\$ (.*\n)", (DOCS / "migration.md").read_text(), re.MULTILINE))
     for host, port in ports.items():
         text = text.replace(f"{host}:6379", f"127.0.0.1:{port}")
         text = text.replace(f"--bind {host}", f"--bind 127.0.0.1 --port {port}")
