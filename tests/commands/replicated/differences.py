@@ -1,4 +1,4 @@
-"""The differences that the comparison accepts. Each names its row in docs/differences.md."""
+"""The differences that the comparison accepts. Each names its entry in docs/differences.md."""
 
 from fnmatch import fnmatchcase
 from typing import Final

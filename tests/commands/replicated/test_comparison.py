@@ -100,7 +100,7 @@ def test_generated_calls(number: int, reference: Reference, group: Group) -> Non
 
 
 def test_the_manual_lists_every_accepted_difference() -> None:
-    table = MANUAL.read_text().partition("## Replicated mode")[2].partition("\n## ")[0]
-    listed = " ".join(re.findall(r"^\| ([^|]+) \|", table, re.MULTILINE))
+    section = MANUAL.read_text().partition("## Replicated mode")[2].partition("\n## ")[0]
+    listed = " ".join(re.findall(r"^- \*\*([^*]+)\*\*", section, re.MULTILINE))
     accepted = {*ADJUSTED, *ON_ONE_NODE.values(), *LEFT_OUT.values()}
     assert {row for row in accepted if not re.search(rf"\b{row}\b", listed)} == set()
