@@ -1,7 +1,7 @@
 """A generation: a base and the log after it, which together restore any moment of one time range.
 
 A backup is a sequence of generations, each in a folder of its own and independent of the others.
-The format is documented in `docs/backup-format.md`.
+The format is documented in `respkv/backup/FORMAT.md`.
 """
 
 import json

@@ -1,6 +1,7 @@
 """Causes each accident of `docs/backup.md`, and runs the commands of its runbook as printed.
 
-Only addresses are rewritten, and the ID of a write becomes the first that `backup log` printed.
+Clients keep writing after each accident, and the whole keyspace is compared after each runbook.
+Only addresses and the IDs of writes are rewritten. The output must be as the page shows it.
 """
 
 import os
@@ -22,18 +23,34 @@ from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.manual.pages import DOCS
 
-pytestmark = [pytest.mark.system, pytest.mark.usefixtures("redis_programs")]
+pytestmark = pytest.mark.system
 
-EXAMPLE_ID = "0-5812-1"
+VARYING = re.compile(r"\d+-\d+-[\dT:.Z]+|[\d.]+:\d+|\d+\.\d+")  # IDs, times, addresses, sizes
+LOGGED_WRITE = re.compile(r"^(\d+-\d+-\d+) .* default +(.*)", re.MULTILINE)
 
 
-def blocks_by_heading() -> dict[str, list[str]]:
-    """Return the commands of each section that has any."""
-    sections = re.split(r"\n#{2,3} (.*)\n", (DOCS / "backup.md").read_text())[1:]
+def examples_by_heading() -> dict[str, list[tuple[str, str]]]:
+    """Return the commands of each section that has any, each with its output."""
+    page = (DOCS / "backup.md").read_text().replace("\\\n", "")
+    assert set(re.findall(r"```(\w+)", page)) == {"console", "mermaid"}
+    sections = re.split(r"\n#{2,3} (.*)\n", page)[1:]
     return {
-        heading: "".join(blocks).splitlines()
+        heading: examples
         for heading, text in zip(sections[::2], sections[1::2], strict=True)
-        if (blocks := re.findall(r"```sh\n(.*?)```", text, re.DOTALL))
+        if (examples := re.findall(r"^\$ (.*)\n([^$`]*)", text, re.MULTILINE))
+    }
+
+
+def is_as_shown(output: str, shown: str) -> bool:
+    """Compare output with the page, in which `...` stands for any text."""
+    output, shown = (" ".join(VARYING.sub("N", text).split()) for text in (output, shown))
+    return bool(re.fullmatch(".*".join(map(re.escape, shown.split("..."))), output))
+
+
+def contents(client: redis.Redis) -> dict[str, str | list[str]]:
+    return {
+        key: client.lrange(key, 0, -1) if client.type(key) == "list" else client.get(key)
+        for key in client.scan_iter()
     }
 
 
@@ -41,15 +58,15 @@ class Terminal:
     """Runs the sections of the page; `unread` has those that have not run."""
 
     def __init__(self, directory: Path, ports: dict[str, int], resources: ExitStack) -> None:
-        self.unread = blocks_by_heading()
+        self.unread = examples_by_heading()
         self.background: list[subprocess.Popen[bytes]] = []
         self._directory = directory
         self._ports = ports
         self._resources = resources
-        self._write_id = ""
+        self._write_ids: dict[str, str] = {}  # from those of the page to the real ones
 
     def follow(self, heading: str) -> None:
-        for command in self.unread.pop(heading):
+        for command, shown in self.unread.pop(heading):
             words = self._words(command)
             if words[-1] == "&":
                 self._start(words[:-1])
@@ -58,17 +75,20 @@ class Terminal:
                 words, capture_output=True, text=True, timeout=WAIT_TIMEOUT_SECONDS, **self._place()
             )
             assert done.returncode == 0, f"{command}\n{done.stdout}{done.stderr}"
-            assert command.partition(" # ")[2] in ("", done.stdout.strip()), command
-            if command.startswith("respkv backup log"):
-                self._write_id = done.stdout.splitlines()[1].split()[0]
+            assert is_as_shown(done.stdout, shown), f"{command}\n{done.stdout}"
+            real_ids = {write: real_id for real_id, write in LOGGED_WRITE.findall(done.stdout)}
+            for shown_id, write in LOGGED_WRITE.findall(shown):
+                self._write_ids[shown_id] = real_ids[write]
 
     def _words(self, command: str) -> list[str]:
         for host, port in self._ports.items():
             command = command.replace(f"--host {host}", f"--port {port}")
             command = command.replace(f"-h {host}", f"-p {port}")
         assert "10.0.0." not in command
-        words = shlex.split(command.replace(EXAMPLE_ID, self._write_id), comments=True)
-        return [sys.executable, "-m", *words] if words[0] == "respkv" else words
+        words = shlex.split(
+            command.replace("respkv cli", "respkv cli --no-raw")
+        )  # as on a terminal
+        return [sys.executable, "-m", *(self._write_ids.get(word, word) for word in words)]
 
     def _place(self) -> dict:
         return {"cwd": self._directory, "env": {**os.environ, "PYTHONPATH": str(DOCS.parent)}}
@@ -87,16 +107,21 @@ def resources() -> Iterator[ExitStack]:
         yield stack
 
 
-def test_each_runbook_brings_the_data_back(tmp_path: Path, resources: ExitStack) -> None:
+def test_each_runbook_restores_lost_data_and_keeps_live_data(
+    tmp_path: Path, resources: ExitStack
+) -> None:
     cluster = resources.enter_context(LocalReplicated(tmp_path))
     new = resources.enter_context(ServerProcess(tmp_path / "new"))
     first = cluster.nodes[0]
-    production = resources.enter_context(redis.Redis(port=first.port))
+    production = resources.enter_context(redis.Redis(port=first.port, decode_responses=True))
+    target = resources.enter_context(redis.Redis(port=new.port, decode_responses=True))
     terminal = Terminal(tmp_path, {"10.0.0.1": first.port, "10.0.0.9": new.port}, resources)
 
-    def follow_into_new(heading: str) -> None:
+    def follow_into_new(heading: str) -> dict[str, str | list[str]]:
         terminal.follow(heading)
-        assert new.ask(b"FLUSHALL") == b"+OK\r\n"
+        restored = contents(target)
+        target.flushall()
+        return restored
 
     def wait_until_stored() -> None:
         stored_after = production.info("server")["server_time_usec"] / 1e6
@@ -109,21 +134,29 @@ def test_each_runbook_brings_the_data_back(tmp_path: Path, resources: ExitStack)
         wait_until(is_stored)
 
     production.set("user:1", "alice")
+    production.set("user:10", "bob")
+    production.lpush("jobs", "1", "2", "3")
+    original = contents(production)
     terminal.follow("Make a backup")
     terminal.follow("Retention")
-    follow_into_new("Restore a backup")
-    follow_into_new("Copy production to staging")
-    follow_into_new("Change the mode or the number of partitions")
+    assert follow_into_new("Restore a backup") == original
+    assert follow_into_new("Copy production to staging") == original
 
-    production.delete("user:1")
+    production.unlink("user:1")
+    production.set("user:10", "changed since")
     wait_until_stored()
     terminal.follow("Bring back some keys")
+    before_flush = original | {"user:10": "changed since"}
+    assert contents(production) == before_flush
 
     production.flushall()
-    production.set("user:2", "written since")
+    production.set("user:2", "created since")
+    production.lpush("jobs", "4")
     wait_until_stored()
     terminal.follow("Undo a FLUSHALL")
-    assert production.get("user:2") == b"written since"
+    terminal.follow("Recover a queue that was skipped")
+    latest = before_flush | {"user:2": "created since", "jobs": ["4", "3", "2", "1"]}
+    assert contents(production) == latest
 
     (follower,) = terminal.background
     follower.send_signal(signal.SIGTERM)
@@ -131,13 +164,13 @@ def test_each_runbook_brings_the_data_back(tmp_path: Path, resources: ExitStack)
     terminal.follow("Gaps")
     assert production.info()["respkv_backup_follow_age_seconds"] == -1
 
-    assert production.get("user:1") == b"alice"  # so this node has applied everything
+    assert contents(production) == latest  # so this node has applied everything
     for node in cluster.nodes:
         node.kill_group()
     for name in ("survivor", "data", "copy"):
         shutil.copytree(first.directory, tmp_path / name)
     (tmp_path / "copy" / "identity").write_text("damaged")
-    follow_into_new("Lost quorum")
-    follow_into_new("Without a backup")
-    follow_into_new("Damaged or copied directory")
+    assert follow_into_new("Lost quorum") == latest
+    assert follow_into_new("Without a backup") == before_flush
+    assert follow_into_new("Damaged or copied directory") == latest
     assert terminal.unread == {}
