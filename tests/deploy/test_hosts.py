@@ -35,7 +35,7 @@ def test_the_recipe_has_at_most_12_command_lines() -> None:
 
 def test_init_writes_the_alerts_of_the_manual() -> None:
     alerts = ROOT / "docs/monitoring/alerts.yml"
-    assert (TEMPLATES / alerts.name).read_text() == alerts.read_text(), f"cp {alerts} {TEMPLATES}"
+    assert alerts.samefile(TEMPLATES / alerts.name)
 
 
 def test_both_units_have_the_same_sandbox() -> None:

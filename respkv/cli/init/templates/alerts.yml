@@ -1,5 +1,5 @@
 # Prometheus alerts: list this file in rule_files. The scrape job's name must contain "respkv".
-# Aggregations drop only the labels of a node, so any other label keeps two deployments apart.
+# Targets count as one deployment if they differ only in instance, pod, node, host and zone.
 groups:
   - name: respkv
     rules:
@@ -43,15 +43,15 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "No quorum can count on {{ $labels.instance }}"
-          description: "Stop no other node. Run respkv cluster check, which names the node's condition."
+          summary: "{{ $labels.instance }} cannot reliably replicate writes"
+          description: "Fault tolerance is reduced, so do not stop another node. Run respkv cluster check to see the cause."
       - alert: RespkvUnderReplicated
         expr: min without (instance, pod, node, host, zone) (respkv_under_replicated_partitions) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} partitions lack a live replica"
-          description: "Stop no node. Run respkv cluster check, which shows what holds the repair back."
+          description: "Do not stop any node. Run respkv cluster check to see why the replicas have not been rebuilt."
       - alert: RespkvManyElections
         expr: sum without (instance, pod, node, host, zone) (increase(respkv_raft_elections_total[10m])) / sum without (instance, pod, node, host, zone) (respkv_partitions_led) > 5
         labels: {severity: warning}
@@ -71,14 +71,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of free disk space"
-          description: "The disk is nearly full, or will be within 4 hours. respkv top shows what takes the space."
+          description: "The disk is nearly full, or will be within 4 hours. Run respkv top to find the largest keys and prefixes."
       - alert: RespkvCpuSaturated
         expr: rate(redis_cpu_user_seconds_total{job=~".*respkv.*"}[5m]) + rate(redis_cpu_sys_seconds_total{job=~".*respkv.*"}[5m]) > 0.9
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of a core"
-          description: "Commands run on one core, so they queue. respkv top shows who is busy."
+          description: "A node runs commands on one core, so requests may have to wait. Run respkv top to find the busiest clients and keys."
       - alert: RespkvMemoryNearLimit
         expr: redis_memory_used_bytes{job=~".*respkv.*"} / (redis_memory_max_bytes{job=~".*respkv.*"} > 0) > 0.9
         for: 5m
