@@ -17,7 +17,7 @@ PAGES = ("monitoring.md", "dashboard.md")  # in this order: the last examples ki
 
 def test_the_curl_lines_of_the_pages_work() -> None:
     text = "".join((DOCS / page).read_text() for page in PAGES)
-    lines = re.findall(r"^curl .*", text, re.MULTILINE)
+    lines = re.findall(r"^(?:\$ )?(curl [^#\n]*)", text, re.MULTILINE)
     assert len(lines) > 16
     with (
         DevCluster("--ephemeral") as cluster,
