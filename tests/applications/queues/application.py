@@ -25,6 +25,18 @@ PRODUCERS = {  # each adds a job for every line of its input
     ),
     "Sidekiq": ("ruby", "-r./jobs.rb", "-e", "until (name = gets.chomp).empty? do CALL end"),
 }
+# A test cannot wait for Celery's default, an hour.
+SHORT_VISIBILITY_TIMEOUT = """
+app.conf.broker_transport_options.update(
+    visibility_timeout=60, unacked_restore_throttle=1, unacked_mutex_expire=30
+)
+"""
+
+
+def add_to_tasks(folder: Path, *lines: str) -> None:
+    """Append lines to Celery's example."""
+    with (folder / "tasks.py").open("a") as tasks:
+        print(*lines, sep="\n", file=tasks)
 
 
 class Application:

@@ -5,7 +5,12 @@ import redis
 import rq
 
 from tests.applications.conftest import empty_server
-from tests.applications.queues.application import RECOVERY_SECONDS, Application
+from tests.applications.queues.application import (
+    RECOVERY_SECONDS,
+    SHORT_VISIBILITY_TIMEOUT,
+    Application,
+    add_to_tasks,
+)
 from tests.harness.wait import wait_until
 from tests.migration.sources import VALKEY, Source
 from tests.retries.lossy_proxy import LossyProxy
@@ -42,11 +47,6 @@ def proxy(server):
 
 def url_of(listener):
     return f"redis://127.0.0.1:{listener.port}"
-
-
-def add_to_tasks(folder, *lines):
-    with (folder / "tasks.py").open("a") as tasks:
-        print(*lines, sep="\n", file=tasks)
 
 
 def with_two_jobs(library, folder, server):
@@ -141,7 +141,11 @@ def test_a_plain_rq_worker_exits(client, proxy, tmp_path):
 )
 def test_a_job_whose_reply_is_lost_runs_later(library, marker, server, proxy, tmp_path):
     application = with_two_jobs(library, tmp_path, server)
-    add_to_tasks(tmp_path, "del app.conf.broker_transport_options['retry_on_timeout']")
+    add_to_tasks(
+        tmp_path,
+        SHORT_VISIBILITY_TIMEOUT,
+        "del app.conf.broker_transport_options['retry_on_timeout']",
+    )
     proxy.lose(marker)
     with application.working(url_of(proxy)):
         application.wait_for([0, 1])

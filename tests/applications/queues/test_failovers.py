@@ -3,7 +3,12 @@
 import pytest
 
 import respkv
-from tests.applications.queues.application import PRODUCERS, Application
+from tests.applications.queues.application import (
+    PRODUCERS,
+    SHORT_VISIBILITY_TIMEOUT,
+    Application,
+    add_to_tasks,
+)
 from tests.manual.pages import files
 
 pytestmark = [pytest.mark.ecosystem, pytest.mark.timeout(600)]
@@ -28,6 +33,7 @@ def cluster(shared):
 @pytest.mark.parametrize("library", PRODUCERS)
 def test_jobs_run_through_the_failures_of_their_node(cluster, library, tmp_path):
     application = Application(library, tmp_path)
+    add_to_tasks(tmp_path, SHORT_VISIBILITY_TIMEOUT)
     faults = [cluster.kill, cluster.pause, lambda _: cluster.restart_all()]
     rounds = [range(number * JOBS, (number + 1) * JOBS) for number in range(len(faults))]
     with application.working(cluster.url), application.producing(cluster.url):
@@ -46,6 +52,7 @@ def test_jobs_run_through_the_failures_of_their_node(cluster, library, tmp_path)
 @pytest.mark.parametrize("library", PRODUCERS)
 def test_a_worker_outlasts_a_lost_quorum(cluster, library, tmp_path):
     application, survivor = Application(library, tmp_path), cluster.nodes[0].client()
+    add_to_tasks(tmp_path, SHORT_VISIBILITY_TIMEOUT)
     producer_waits = library in ("RQ", "BullMQ")
 
     def refusals():
