@@ -88,7 +88,7 @@ class Table(NamedTuple):
     columns: tuple[str, ...]
     rows: dict[str, Sequence[Cell | Ratio]]
     plot_title: str = ""  # if set, the table is also drawn; all rows must have the same unit
-    marks_winners: bool = False  # if set, the columns are those of `_COMPARED`
+    marks_winners: bool = False  # if set, the best number of each row is bold
 
 
 def _compared(run: str, figure: str, peers: Sequence[str] = (REDIS, VALKEY)) -> list[Cell]:
@@ -155,7 +155,7 @@ _FAILOVER: Final = Table(
         "one failover under 16 writers",
         "respkv",
         "Valkey 9.1 with Sentinel",
-        "the same, with WAIT 1",
+        "Valkey with Sentinel and WAIT 1",
     ),
     {
         f"{fault}: {label}": _failover(fault, figure)
@@ -191,7 +191,7 @@ _LIST: Final = _backlog(
         "peak memory without the page cache, MB": "running",
         "restart after a save and `kill -9`, s": "restart",
         "pipelined RPOPs/s, files in the page cache": "jobs taken from the page cache",
-        "pipelined RPOPs/s, files only on the device": "jobs taken from the device",
+        "pipelined RPOPs/s, files read from disk": "jobs taken from the device",
         "CPU of LPUSH, µs": "CPU of LPUSH",
     },
 )
@@ -204,10 +204,10 @@ _MISSES: Final = Table(
         "400,000 strings and hashes: {}, CPU",
         {
             "pipelined GET within respkv's cache": "GET -P 16 within the cache",
-            "pipelined GET beyond it": "GET -P 16 from the page cache",
-            "pipelined SET within the cache": "SET -P 16 within the cache",
-            "pipelined SET beyond it": "SET -P 16 beyond the cache",
-            "HGETALL, HSET and EXPIRE beyond it": "HGETALL, HSET and EXPIRE",
+            "pipelined GET beyond respkv's cache": "GET -P 16 from the page cache",
+            "pipelined SET within respkv's cache": "SET -P 16 within the cache",
+            "pipelined SET beyond respkv's cache": "SET -P 16 beyond the cache",
+            "HGETALL, HSET and EXPIRE beyond respkv's cache": "HGETALL, HSET and EXPIRE",
         },
     ),
 )
@@ -222,13 +222,13 @@ TABLES: Final = {
         {
             label.format(ROWS[name].sizes[-1]): _overload(name)
             for name, label in {
-                "retry-storm": "retry storm: timely replies, % of capacity",
-                "pooled-storm": "the same from {:,} open connections",
+                "retry-storm": "retry storm: replies before the timeout, % of normal peak throughput",
+                "pooled-storm": "retry storm on {:,} pooled connections: replies before the timeout, % of normal peak throughput",
                 "full-cache": "{:,} pipelined SETs at `maxmemory`, with `allkeys-lru`: refused, %",
-                "short-ttls": "{:,} SETs with a TTL of 100 ms: keys left at the last reply, %",
+                "short-ttls": "{:,} SETs with a TTL of 100 ms: keys still stored after the last SET, %",
                 "idle-workers": "{:,} idle workers in BRPOP: a node's disk writes, GB a day",
                 "unread-replies": "{:,} unread GETs of 1 MB: a node's memory growth, MB",
-                "idle-tls": "{:,} idle TLS clients that have read 1 MB: the same",
+                "idle-tls": "{:,} idle TLS clients that have read 1 MB: a node's memory growth, MB",
             }.items()
         },
     ),
@@ -269,25 +269,18 @@ TABLES: Final = {
         BY_MODE,
         ("measurement", *_COMPARED),
         {
-            "three nodes, overload and retries (no WAIT): timely replies, % of capacity": _overload(
-                "retry-storm"
+            "median latency at 3,000 SETs/s in three zones, ms": _compared(
+                "zones", "3,000 SETs/s: median"
             ),
-            "the same from a pool of open connections": _overload("pooled-storm"),
-            "three zones, 300 SETs/s: median, ms": _compared("zones", "300 SETs/s: median"),
-            "three zones, 3,000 SETs/s: median, ms": _compared("zones", "3,000 SETs/s: median"),
-            "the same: p99, ms": _compared("zones", "3,000 SETs/s: p99"),
-            "three nodes, locks: round trips/s": _compared(*_replicated("lock")[:2]),
-            "three nodes, BullMQ: round trips/s": _compared(*_replicated("BullMQ")[:2]),
-            "standalone, cache workload: CPU per round trip, µs": _compared(*_cpu("cache")[:2]),
-            "standalone, Celery: CPU per round trip, µs": _compared(*_cpu("Celery")[:2]),
-            "standalone, pipelined GET beyond respkv's cache: CPU, µs": _MISSES.rows[
-                "pipelined GET beyond it"
-            ],
+            "p99 latency at 3,000 SETs/s in three zones, ms": _compared(
+                "zones", "3,000 SETs/s: p99"
+            ),
+            "BullMQ on three nodes, round trips/s": _compared(*_replicated("BullMQ")[:2]),
+            "CPU per Celery round trip, standalone, µs": _compared(*_cpu("Celery")[:2]),
             **_backlog(
                 "list of 1 KB jobs",
                 {
-                    f"standalone, {BACKLOG_JOBS:,} jobs of 1 KB: memory without the page cache, MB": "running",
-                    "the same: pipelined RPOPs/s": "jobs taken from the page cache",
+                    f"memory for {BACKLOG_JOBS:,} jobs of 1 KB, standalone, without the page cache, MB": "running"
                 },
             ),
         },
@@ -299,9 +292,9 @@ TABLES: Final = {
         (
             "workload",
             "standalone: CPU, µs",
-            "×",
+            "CPU ÷ best of Redis and Valkey",
             "replicated: units/s",
-            "×",
+            "rate ÷ best of Redis and Valkey",
         ),
         {
             name: [
@@ -315,7 +308,12 @@ TABLES: Final = {
     "plain-build": Table(
         PAGE,
         EVERYSEC,
-        ("standalone: CPU per unit, µs", "release build", "`pip install .`", "the same again"),
+        (
+            "standalone: CPU per unit, µs",
+            "release build",
+            "`pip install .`",
+            "`pip install .`, second server",
+        ),
         {
             name: [
                 Cell(PLAIN_BUILD, f"{_cpu(name).figure}, everysec", build)
@@ -367,7 +365,7 @@ TABLES: Final = {
             "10,000,000 keys: {}",
             {
                 "10,000,000 small keys: peak memory without the page cache, MB": "peak anonymous memory of all processes",
-                "their restart after a save and `kill -9`, s": "from kill -9 to the first read",
+                "10,000,000 small keys: restart after a save and `kill -9`, s": "from kill -9 to the first read",
             },
             [VALKEY],
         )
@@ -383,7 +381,7 @@ TABLES: Final = {
     "large": Table(
         PAGE,
         EVERYSEC,
-        ("longest wait, ms", *_COMPARED),
+        ("longest wait of another client, ms", *_COMPARED),
         {
             name: _compared("large", f"longest wait beside {name} of 1,000,000")
             for name in ("RPUSH", "SADD", "ZUNIONSTORE", "a script's LRANGE")
@@ -396,14 +394,14 @@ TABLES: Final = {
         _single(
             "search",
             {
-                "JSON.SET of 1 KB: CPU ÷ SET": f"JSON.SET against SET, {len(TEXT):,} bytes, pipeline 1",
-                "JSON.GET: CPU ÷ GET": f"JSON.GET against GET, {len(TEXT):,} bytes, pipeline 1",
+                "JSON.SET of 1 KB: CPU as a multiple of SET": f"JSON.SET against SET, {len(TEXT):,} bytes, pipeline 1",
+                "JSON.GET: CPU as a multiple of GET": f"JSON.GET against GET, {len(TEXT):,} bytes, pipeline 1",
                 "tag and range query with 100 matches: CPU, µs": "100,000 documents: CPU of a query, selective intersection",
-                "building that index, s": "100,000 documents: time to build the index",
-                "its memory, MiB": "100,000 documents: reported memory of the index",
+                "building a tag and range index, s": "100,000 documents: time to build the index",
+                "memory of the tag and range index, MiB": "100,000 documents: reported memory of the index",
                 "KNN with 384 dimensions: CPU, ms": "100,000 vectors: CPU of KNN 10",
-                "building an index of texts (50 words) and such vectors, s": "100,000 texts with vectors: time to build the index",
-                "restart with that index after a clean stop, s": "100,000 texts with vectors: restart until the index is built",
+                "building an index of texts (50 words) and vectors (384 dimensions), s": "100,000 texts with vectors: time to build the index",
+                "restart with the index of texts and vectors after a clean stop, s": "100,000 texts with vectors: restart until the index is built",
             },
         ),
     ),
@@ -414,28 +412,30 @@ TABLES: Final = {
         _single(
             "features",
             {
-                "INCR through `respkv.connect`: server CPU ÷ plain": "CPU, respkv.connect / redis-py, always: INCR",
-                "the same for a pipeline of 100 SETs": "CPU, respkv.connect / redis-py, always: pipeline of 100 SETs",
+                "INCR through `respkv.connect`: server CPU as a multiple of plain redis-py": "CPU, respkv.connect / redis-py, always: INCR",
+                "100 pipelined SETs through `respkv.connect`: server CPU as a multiple of plain redis-py": "CPU, respkv.connect / redis-py, always: pipeline of 100 SETs",
                 "pipelined SETs/s with the change feed": "feed events, under the same load",
-                "the same without it": "SET, 50 clients, pipelines of 16, feed off",
+                "pipelined SETs/s without the change feed": "SET, 50 clients, pipelines of 16, feed off",
                 "HTTP GETs/s, 32 connections": "HTTP GET, 32 connections",
-                "HTTP PUTs/s": "HTTP PUT, 32 connections",
-                "start of the fixture `respkv_server` (its own settings), ms": "respkv_server ready",
-                "start of `respkv_cluster` (its own settings), ms": "respkv_cluster ready",
+                "HTTP PUTs/s, 32 connections": "HTTP PUT, 32 connections",
+                "start of the fixture `respkv_server` (`appendfsync no`), ms": "respkv_server ready",
+                "start of the fixture `respkv_cluster` (`appendfsync no`), ms": "respkv_cluster ready",
             },
         )
         | _single(
             "production",
-            {"SETs/s over TLS ÷ TCP, no pipeline (`everysec`)": "rate of SET at -P 1 by TLS"},
+            {
+                "SETs/s with TLS ÷ SETs/s without TLS, no pipeline (`everysec`)": "rate of SET at -P 1 by TLS"
+            },
         )
         | _single(
             "tools",
             {
                 "longest lag of `backup follow` under pipelined SETs, s": "backup follow, one node: longest lag",
-                "`restore` of 1,000,000 keys and as many writes, s": "restore of 1,000,000 keys and writes, one node",
+                "`restore` of 1,000,000 keys and 1,000,000 logged writes, s": "restore of 1,000,000 keys and writes, one node",
                 "`import` of a file, strings/s": "import of 1,000,000 strings, one node",
-                "cut-over of a live import at 20,000 writes/s, without the comparison, s": "live import at 20,000 writes/s: cut-over without the comparison",
-                "that comparison, during which writes stay paused, keys/s": "live import at 20,000 writes/s: comparison",
+                "cut-over of a live import at 20,000 writes/s, without comparing the data, s": "live import at 20,000 writes/s: cut-over without the comparison",
+                "comparing the data at a cut-over, while writes stay paused, keys/s": "live import at 20,000 writes/s: comparison",
             },
         ),
     ),
@@ -468,21 +468,15 @@ def _cache(run: str) -> str:
 
 
 def _with_winner(row: Sequence[Cell | Ratio]) -> list[str]:
-    """Return a row's numbers with the best in bold, and then the size of respkv's cache."""
-    cells = {cell.build: cell for cell in row if isinstance(cell, Cell)}
-    own = cells[COMPILED]
+    """Return a row's numbers with the best in bold."""
+    own = Cell(row[0].run, row[0].figure)
     better = max if Figure(own.figure, own.stored()["unit"]).is_higher_better else min
     best = _number(better(cell.median() for cell in row))
-    texts = [
-        _number(cells[build].median()) if build in cells else "not run"
-        for build in (COMPILED, REDIS, VALKEY)
-    ]
-    return [*(f"**{text}**" if text == best else text for text in texts), _cache(own.run)]
+    texts = [_number(cell.median()) for cell in row]
+    return [f"**{text}**" if text == best else text for text in texts]
 
 
 def _caption(table: Table) -> str:
-    if table.marks_winners:
-        return f"Release build of {_version(table)}; {table.settings}."
     reports: dict[str, list[str]] = {}
     folder = "bench/results" if table.page == README else "../bench/results"
     for run in _runs(table):
@@ -494,7 +488,7 @@ def _caption(table: Table) -> str:
 def markdown(name: str) -> str:
     """Return a table with its plot and its sources."""
     table = TABLES[name]
-    columns = [*table.columns, "respkv's cache"] if table.marks_winners else table.columns
+    columns = table.columns
     lines = [f"| {' | '.join(columns)} |", f"|---|{'--:|' * (len(columns) - 1)}"]
     for label, cells in table.rows.items():
         texts = (
