@@ -10,7 +10,9 @@ replicas: 3
 
 # Directives of respkv, such as cache-memory. A change restarts the pods one at a time.
 config:
-  maxmemory: 768mb # of all data, also on disk. Only large values must fit in memory: see docs/sizing.md
+  # maxmemory limits all data, also on disk. The index of keys, search indexes and large values must
+  # fit in memory: see docs/sizing.md.
+  maxmemory: 768mb
   maxmemory-policy: noeviction
   # Set these for a new deployment in replicated mode, so that each node looks like a plain Redis
   # server. They are no defaults because images before 0.6.0 lack them.
@@ -18,7 +20,7 @@ config:
   # initial-report-role: master
 
 # A CPU limit would pause the node, which can cause elections. Unless config sets cache-memory, the
-# cache gets three eighths of the memory limit.
+# cache gets three eighths of the memory limit. Below 512Mi, the server chooses the cache's size.
 resources:
   requests: {cpu: "1", memory: 2Gi}
   limits: {memory: 2Gi}
@@ -73,7 +75,9 @@ updatePolicy: true
 # auto: none on OpenShift, and 999 elsewhere.
 userId: auto
 
-# Replaces the chart's name or alias in the names of all objects. Fixed at installation.
+# As a dependency, the chart accepts `condition: respkv.enabled`, and each alias is a separate
+# deployment with objects named RELEASE-ALIAS.
+# nameOverride replaces the chart's name or alias in the names of all objects. Fixed at installation.
 nameOverride: ""
 
 # The DNS domain of the Kubernetes cluster. Fixed at installation.
