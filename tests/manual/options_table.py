@@ -115,8 +115,8 @@ def _names(names: list[str]) -> str:
 def tables() -> str:
     """Return the generated part of the page, in Markdown."""
     rows = [
-        f"| `{option.name}` | {values_of(option).strip()} | {_settings(option)} "
-        f"| {option.description.replace('*', chr(92) + '*')} |"
+        f"| `{option.name}` | {option.description.replace('*', chr(92) + '*')} "
+        f"| {values_of(option).strip()} | {_settings(option)} |"
         for option in OPTIONS.values()
         if option.description
     ]
@@ -127,7 +127,7 @@ def tables() -> str:
     ]
     return "\n".join(
         [
-            "| option | values | default | CONFIG SET | meaning |",
+            "| option | meaning | values | default | CONFIG SET |",
             "|---|---|---|---|---|",
             *rows,
             "",
