@@ -208,14 +208,17 @@ class Output:
         is_done = not is_waiting and node.router.is_idle(session)
         if not is_done and (timer.input_serial == session.input_serial or not session.replies):
             return
-        now_ms, runs = node.runtime.fast_monotonic_ms(), timer.later_runs or timer.runs
+        now_ms = node.runtime.fast_monotonic_ms()
         duration_ms = now_ms - timer.began_ms
         if duration_ms >= node.runtime.slow_request_ms and node.stats.samples_request(
             now_ms, duration_ms
         ):
             node.slow_calls.record_timed(session)
-        timer.stop()
-        if not is_done:
+        if is_done:
+            timer.stop()
+        else:
+            runs = timer.later_runs or timer.runs
+            timer.stop()
             timer.start(now_ms, node.runtime.clients_work_ms, session.input_serial, runs)
 
     def _write(self, session: Session, data: bytes) -> None:

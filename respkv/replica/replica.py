@@ -233,7 +233,8 @@ class Replica(ProposalPath):
             self._report_leader()
 
     def _advance_state(self) -> None:
-        if self.raft.stored_commit_index > self.poison.committed_index:
+        # The mark protects entries from another leader, which a sole voter cannot have.
+        if self.raft.stored_commit_index > self.poison.committed_index and not self.raft.is_alone:
             self.poison.mark_committed(self.raft.stored_commit_index)
         if self.raft.role != LEADER:
             self._report_leader()  # clients that are refused below are redirected to it

@@ -37,6 +37,14 @@ DISK_FULL_RETRY_SECONDS: Final = 0.1  # retry interval for a write that found th
 class AsyncioRuntime(NodeRuntime):
     """Implements `Runtime` on an asyncio event loop. `failed` gets the error that stops the node."""
 
+    # Compiled code need not test whether attributes with a default are set.
+    _monotonic_ms: int = 0
+    _read_at: float = 0.0  # of `_monotonic_ms`, by the wall clock
+    _valid_until: float = 0.0
+    _wall_ms: int = 0
+    _wall_read_at: float = 0.0
+    _wall_valid_until: float = 0.0
+
     def __init__(
         self, loop: asyncio.AbstractEventLoop, syncer: Syncer, rearm_watchdog: Callable[[int], None]
     ) -> None:
@@ -44,10 +52,6 @@ class AsyncioRuntime(NodeRuntime):
         self.failed: asyncio.Future[None] = loop.create_future()
         self._loop = loop
         self._clock_ns = system.clock_ns()
-        self._monotonic_ms = 0
-        self._read_at = self._valid_until = 0.0  # of `_monotonic_ms`, by the wall clock
-        self._wall_ms = 0
-        self._wall_read_at = self._wall_valid_until = 0.0
         self._syncer = syncer
         self._rearm_watchdog = rearm_watchdog
         self._steps: deque[Steps[None]] = deque()
