@@ -39,10 +39,10 @@ def writes(site: Site, node: LocalNode) -> None:
     assert set(node.pipeline(*values, *expiring)) == {b"OK"}
 
 
-def pools(site: Site, node: LocalNode) -> None:
+def pools(site: Site, node: LocalNode, size: int = 100) -> None:
     """Replace a pool of TLS connections, which have lived for a round."""
     with _pools[node].pop_all():
-        for _ in range(100):
+        for _ in range(size):
             assert _pools[node].enter_context(site.tls_client(node)).call("PING") == b"PONG"
 
 
@@ -117,9 +117,14 @@ def age(site: Site, backup: Process, names: list[str], seconds: float) -> bool:
                 lowest[figure][quarter] = min(lowest[figure][quarter], value)
             is_over = time.monotonic() - began > seconds * (quarter + 1) / QUARTERS
     print(f"the lowest values in each quarter of {rounds} rounds:")
+    return are_level(lowest)
+
+
+def are_level(lowest: dict[tuple[str, str], list[float]]) -> bool:
+    """Print each figure's lowest value in each period; judge the last three periods."""
     is_level = True
     for (owner, unit), values in sorted(lowest.items()):
-        _, second, third, last = values
+        *_, second, third, last = values
         rises = min(third - second, last - third) > NOISE[unit] / 4 and last - second > NOISE[unit]
         is_level &= not rises
         print(f"{owner:22}{unit:12}", *[f"{value:7.1f}" for value in values], "RISES" * rises)

@@ -42,6 +42,11 @@ def create_network() -> None:
 class Machine:
     """A machine on which respkv is installed. It shares the programs of the real one."""
 
+    program: Path | None = (
+        None  # an installed `respkv`, which all machines run; None: this checkout
+    )
+    program_folders: tuple[Path, ...] = ()  # the real directories that it needs
+
     def __init__(
         self,
         root: Path,
@@ -79,7 +84,7 @@ class Machine:
     def _shared(self) -> dict[str, Path]:
         """Return the real directories that hold the system's programs, Python and respkv."""
         wanted = {*_SYSTEM, sys.prefix, sys.base_prefix, *filter(None, sys.path), ROOT}
-        wanted.add(Path(sys.executable).resolve().parent)
+        wanted |= {Path(sys.executable).resolve().parent, *self.program_folders}
         folders = sorted(folder for folder in map(Path, wanted) if folder.is_dir())
         return {str(each): each for each in folders if not set(each.parents) & set(folders)}
 
@@ -93,8 +98,9 @@ class Machine:
             if file.exists():
                 self.path(str(file.parent)).mkdir(exist_ok=True)
                 shutil.copy(file, self.path(str(file)))
-        python = shlex.join(["env", f"PYTHONPATH={ROOT}", sys.executable])
-        self.add_program("respkv", f'exec {python} -m respkv "$@"')
+        checkout = ["env", f"PYTHONPATH={ROOT}", sys.executable, "-m", "respkv"]
+        words = [str(self.program)] if self.program else checkout
+        self.add_program("respkv", f'exec {shlex.join(words)} "$@"')
 
     def path(self, inside: str) -> Path:
         """Return the real path of one of the machine's own files."""

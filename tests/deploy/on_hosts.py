@@ -76,7 +76,7 @@ def _connect_to(deployment: Deployment, node: Host) -> redis.Redis:
     return client
 
 
-def _leader(deployment: Deployment) -> Host:
+def ready_leader(deployment: Deployment) -> Host:
     """Wait until all nodes are ready, and return the leader."""
     leaders: list[Host] = []
 
@@ -104,7 +104,7 @@ def _fail_leader(deployment: Deployment, fault: Fault) -> list[str]:
 
     The result is empty if the leader changed before the fault could begin.
     """
-    leader = _leader(deployment)
+    leader = ready_leader(deployment)
     followers = [node for node in deployment.nodes if node is not leader]
     with (
         _connect_to(deployment, leader) as of_leader,
@@ -131,7 +131,7 @@ def _fail_leader(deployment: Deployment, fault: Fault) -> list[str]:
     return first.keys + second.keys
 
 
-def _scrape(host: Host) -> list[str]:
+def scrape(host: Host) -> list[str]:
     """Return the metrics of each target, requested as prometheus.yml says."""
     config = yaml.safe_load(host.machine.path(f"{HOME}/applications/prometheus.yml").read_text())
     assert all(host.machine.path(file).exists() for file in config["rule_files"])
@@ -160,8 +160,8 @@ def run(directory: Path) -> None:
             pass
         keys += written
         first.keep_backup_running()
-    _leader(deployment)
-    pages = _scrape(deployment.own)
+    ready_leader(deployment)
+    pages = scrape(deployment.own)
     assert all("\nredis_up 1" in page for page in pages)
     assert any("\nrespkv_backup_follow_age_seconds " in page for page in pages)
     first.services["respkv-backup"].stop()
