@@ -59,6 +59,8 @@ class ClientSession(Session):
         self.node.stats.count_error(error)
 
     def push(self, message: bytes) -> None:
+        if self.multi.holds_push(message):
+            return
         if not self.replies:
             self.node.runtime.replies_ready(self)
         self.replies.append(message)
