@@ -12,7 +12,7 @@ from respkv.node.waiting.reasons import MAINTENANCE, Reason
 from respkv.runtime.loop import Loop, Timer
 
 DRAIN_MS: Final = 10_000  # for CLIENT PAUSE to await the commands in flight,
-BROADCAST_DRAIN_MS: Final = 2_000  # and in replicated mode, where it must answer an RPC in time
+BROADCAST_DRAIN_MS: Final = 2_000  # and in replicated mode, where a slower peer counts as silent
 NOT_PAUSED: Final = (
     b"TRYAGAIN no leader has confirmed the pause, so earlier writes may still be applied"
 )

@@ -121,3 +121,26 @@ def test_a_read_behind_a_pause_sees_the_writes_that_the_pause_has_awaited():
         cluster.advance(0.003)
         reader.send_all(READ)
         assert stage.operator.replies(2) == [b"OK", b"1"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("fault", ["all disks", "request", "reply"])
+def test_a_pause_holds_or_is_refused_when_the_drain_of_a_peer_times_out(fault):
+    """The peer's TRYAGAIN comes too late for the RPC, so the leader holds that peer's writes."""
+    with staged("follower") as stage:
+        cluster, leader = stage.cluster, stage.cluster.leader()
+        [peer] = [each for each in cluster.followers() if each is not stage.node]
+        writer = peer.raw_client()
+        if fault == "all disks":
+            hang_disks(stage, 4.5)
+        else:
+            cluster.stall(*((peer, leader) if fault == "request" else (leader, peer)), 4.5)
+        writer.send_all(INCREMENT)
+        cluster.advance(0.02)
+        [reply] = stage.operator.pipeline(PAUSE)
+        if not str(reply).startswith("TRYAGAIN"):
+            assert reply == b"OK"
+            assert fault != "all disks"
+            count = stage.count()
+            cluster.advance(6)
+            assert stage.count() == count
