@@ -150,8 +150,9 @@ def following(data, url):
     words = "-P", "-m", "respkv", "export", "--follow", url, "--force", "--port", str(data.port)
     with subprocess.Popen([sys.executable, *words], stdout=subprocess.PIPE) as process:
         try:
-            assert process.stdout.readline()
-            yield
+            line = process.stdout.readline()
+            assert line
+            yield line
             process.terminate()
             assert b"Finished" in process.communicate(timeout=WAIT_TIMEOUT_SECONDS)[0]
         finally:
@@ -237,3 +238,16 @@ def test_running_readers_follow_sharding_and_its_splits(redis_programs, tmp_path
             by_key = sorted(map(json.loads, lines), key=lambda each: each["key"])
             assert [each["event"] for each in by_key] == ["set", "incrby"] * 6
         assert [each["keep"] for each in feed(data, "on")["streams"]] == [250_000] * 4
+
+
+@pytest.mark.parametrize("data", ["standalone"], indirect=True)
+def test_export_names_the_pause_of_its_destination_and_goes_on_after_it(tmp_path, data):
+    data.run("SET k v")
+    feed(data, "on")
+    with ServerProcess(tmp_path / "copy") as server:
+        copy = Deployment(server)
+        copy.run("CLIENT PAUSE 600000 WRITE")
+        with following(data, f"127.0.0.1:{server.port}") as first_line:
+            assert b"CLIENT UNPAUSE" in first_line
+            copy.run("CLIENT UNPAUSE")
+        assert copy.call("GET", "k") == b"v"

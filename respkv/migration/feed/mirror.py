@@ -21,7 +21,8 @@ from respkv.migration.feed.client import POLL_SECONDS, Call, FeedClient
 from respkv.migration.feed.destination import Destination
 from respkv.migration.feed.large_keys import TEMPORARY_PREFIX, LargeKeys
 from respkv.migration.key_reader import SCAN_KEYS
-from respkv.migration.server import Server
+from respkv.migration.live.pause import PROBE_SECONDS, is_paused
+from respkv.migration.server import ALL_SLOTS, Server, Shard
 from respkv.migration.sizes import LARGE_BYTES, in_groups
 from respkv.remote.capacity import PROBED_KEY, missing_types
 from respkv.remote.client import Refused
@@ -33,6 +34,7 @@ _READ_WHOLE: Final = (
     "Large keys are read whole, which stalls the source. Reading them in parts needs respkv 0.6.0, "
     "and a user who may read all keys and has +@admin."
 )
+_PAUSED: Final = "has paused its writes, as after import --finish: run CLIENT UNPAUSE there"
 _OF_DATABASES: Final = (FLUSHED.decode(), SWAPPED.decode())
 
 
@@ -244,9 +246,13 @@ class LiveExport:
             try:
                 with closing(Destination(self._server)) as destination:
                     destination.claim(self._run)
+                    if self._is_paused():
+                        self._report("warning", f"{self._server.name} {_PAUSED}.", {})
                     return self._follow(Mirror(self._source, destination), destination)
             except ServerUnavailable:
                 if time.monotonic() - self._reached_at > timeout:
+                    if self._is_paused():
+                        raise MigrationError(f"{self._server.name} {_PAUSED}") from None
                     raise
                 reason = f"{self._server.name} is unavailable, and may have lost keys"
                 time.sleep(STATUS_SECONDS)
@@ -256,6 +262,16 @@ class LiveExport:
                 self._source.require_on()
                 reason = "The feed has a gap; if that recurs, raise 'respkv feed on --keep'"
             self._report("warning", f"{reason}. Copying all keys again.", {})
+
+    def _is_paused(self) -> bool:
+        """A server that does not answer PING either is down, not paused."""
+        address = self._server.seed.host, self._server.seed.port
+        try:
+            with self._server.connect(address, PROBE_SECONDS) as client, self._server.explaining():
+                client.call("PING")
+        except MigrationError:
+            return False
+        return is_paused(self._server, Shard(address, ALL_SLOTS))
 
     def _follow(self, mirror: Mirror, destination: Destination) -> None:
         if mirror.prefixes:

@@ -45,7 +45,7 @@ def paused_writes(
     """
     for shard in shards:
         check_sentinel(server, shard.address)
-    to_resume = [shard for shard in shards if not _is_paused(server, shard)]
+    to_resume = [shard for shard in shards if not is_paused(server, shard)]
     ended = threading.Event()
 
     def extend(duration_ms: int) -> None:
@@ -73,8 +73,8 @@ def paused_writes(
         raise
 
 
-def _is_paused(server: Server, shard: Shard) -> bool:
-    """INFO does not say so in Redis, but a pause holds PFCOUNT, which any reader may run."""
+def is_paused(server: Server, shard: Shard) -> bool:
+    """Probe with PFCOUNT, which a pause holds and any reader may run: Redis' INFO does not tell."""
     key = f"respkv-probe{{{tag_of(shard.slots.index(1)).decode()}}}"
     try:
         with server.connect(shard.address, PROBE_SECONDS) as client, suppress(Refused):
