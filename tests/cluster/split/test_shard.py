@@ -167,3 +167,11 @@ def test_it_resumes_after_a_crash_and_replays_the_other_databases(seconds):
         wait_for_shard(cluster)
         assert_filled(cluster)
         assert cluster.at_leader(b"GET", b"gone") is None
+
+
+def test_the_sentinel_commands_of_an_operator_do_not_count_as_clients():
+    with SimulatedReplicatedCluster() as cluster:
+        node = cluster.leader()
+        node.pipeline("SENTINEL HELP", "SENTINEL CKQUORUM mymaster", "SENTINEL FAILOVER mymaster")
+        cluster.advance(3)
+        assert check(node)["sentinel_requests"] == 0

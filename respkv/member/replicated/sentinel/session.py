@@ -21,7 +21,7 @@ from respkv.errors import (
 from respkv.frontend.dispatch import FROM_BROWSERS
 from respkv.member.replicated.sentinel.group import MonitoredGroup
 from respkv.member.replicated.sentinel.login import Login
-from respkv.member.replicated.sentinel.subcommands import answer_sentinel, subcommand_of
+from respkv.member.replicated.sentinel.subcommands import DISCOVERY, answer_sentinel, subcommand_of
 from respkv.member.replicated.sentinel.subscriptions import Subscriptions
 from respkv.network.addresses import is_loopback_client, keep_alive, local_address, remote_address
 from respkv.network.descriptors import TOO_MANY_CLIENTS
@@ -196,7 +196,8 @@ class SentinelSession:
             raise NotForSubscribers(quoted(shown[:128]))
         match name:
             case b"SENTINEL":
-                self._node.library_warnings.record_sentinel_request(self.host)
+                if subcommand_of(argv) in DISCOVERY:
+                    self._node.library_warnings.record_sentinel_request(self.host)
                 return answer_sentinel(self._node, argv, self._endpoint, self._check_failover)
             case b"AUTH" if len(argv) > 3:
                 raise BadSyntax()

@@ -29,6 +29,8 @@ _ALIASES: Final = {  # the last three are Valkey's
     b"PRIMARIES": b"MASTERS",
     b"GET-PRIMARY-ADDR-BY-NAME": b"GET-MASTER-ADDR-BY-NAME",
 }
+# What client libraries ask. The other subcommands come from operators and monitoring.
+DISCOVERY: Final = (b"GET-MASTER-ADDR-BY-NAME", b"MASTER", b"MASTERS", b"REPLICAS", b"SENTINELS")
 _NAME: Final = "<master-name>"
 # Each subcommand's parameters and description. They give the arity, and the text of HELP.
 _SUBCOMMANDS: Final = {
@@ -81,7 +83,8 @@ def answer_sentinel(
     name = subcommand_of(argv)
     if name in _UNSUPPORTED:
         raise CommandError(_NOT_CONFIGURABLE % name)
-    node.environment.count_cross_slot("sentinel")
+    if name in DISCOVERY:
+        node.environment.count_cross_slot("sentinel")
     group = MonitoredGroup(node, endpoint)
     master = group.master
     if name == b"GET-MASTER-ADDR-BY-NAME":
