@@ -5,9 +5,9 @@ committed version that it sees, in a local replica or in a peer's report, and st
 the next start must ask for the password before it has read the log.
 
 The file also holds a digest of each configured value. A value that differs at the next start is an
-*edit*. The node uses it at once, and `cluster/settings_sync.py` commits it for all nodes if the
-option has a shared value. An edit is known to be newer only than the changes that the file held at
-that start. Any other change of the option may be a later CONFIG SET, so it ends the edit.
+*edit*. The node uses it at once, and `member/coordination/settings_sync.py` commits it for all nodes
+if the option has a shared value. An edit is known to be newer only than the changes that the file
+held at that start. Any other change of the option may be a later CONFIG SET, so it ends the edit.
 """
 
 import json

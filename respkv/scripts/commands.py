@@ -1,4 +1,4 @@
-"""EVAL, EVALSHA and their _RO variants. SCRIPT is in `respkv.node`, which owns the script cache.
+"""EVAL, EVALSHA and their _RO variants. SCRIPT is in `server/commands/scripts.py`.
 
 Only the leader runs a script, and the log holds the commands it called; see `keyspace/context.py`.
 """

@@ -1,8 +1,8 @@
 """The base of `Replica`: its role, its keyspace, batching of commands, and delivery of replies.
 
 The components of a replica (`BlockedClients`, `Executor`, `Forwarder`) get this class as an
-argument, and never store it. The server freezes its heap and runs no full garbage collection, so a
-reference cycle would keep the keyspace of a deleted replica in memory for ever.
+argument, and never store it. The server freezes its heap and rarely scans the frozen objects, so a
+reference cycle would keep the keyspace of a deleted replica in memory for a long time.
 """
 
 from typing import NamedTuple
