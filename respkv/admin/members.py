@@ -71,6 +71,8 @@ def wait_for_goal(
     """
     membership: dict[str, Any] = {}
     progress, grace = MoveProgress(), GRACE_POLLS
+    # A new member is unreachable until it has learnt that it was added, and has started.
+    quiet_until = min(time.monotonic() + QUIET_SECONDS, deadline - QUIET_SECONDS)
 
     def pending() -> str:
         nonlocal membership, grace
@@ -82,9 +84,10 @@ def wait_for_goal(
         parts = [split_line(membership["split"])] if membership.get("split") else []
         if membership["moving"]:
             parts.append(progress.line(membership))
-        parts += delays(membership)
-        if any(member_condition(each).has_failed for each in membership["members"]):
-            parts.append("run respkv cluster check for advice")
+        if time.monotonic() >= quiet_until:
+            parts += delays(membership)
+            if any(member_condition(each).has_failed for each in membership["members"]):
+                parts.append("run respkv cluster check for advice")
         return "; ".join(parts) or "waiting for the nodes to apply the change"
 
     try:

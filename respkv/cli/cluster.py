@@ -21,6 +21,7 @@ from respkv.cli.connection_options import add_options, tls_context, with_next_st
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.suggestions import parse_options
 from respkv.cluster.info_parser import parse_cluster_nodes, parse_info, parse_partitions
+from respkv.cluster.repair.status import NOT_NEEDED
 from respkv.cluster.topology import ACTIVE, DRAINED
 from respkv.remote.client import Refused, RespClient, TlsFailure, Unreachable
 from respkv.remote.target import Target
@@ -176,7 +177,7 @@ def _format_status(status: dict[str, Any], unknown_releases: set[str]) -> str:
     if status["failures_tolerated"] is not None and status["health"] != "down":
         health += f", tolerates {tolerance_text(status['failures_tolerated'])}"
     lines += [health, *[f"       {problem['what']}" for problem in status["problems"]]]
-    lines += [f"       {line}" for line in status["operations"]]
+    lines += [f"       {line}" for line in status["operations"] if NOT_NEEDED not in line]
     lines += _format_backup(status["backup"])
     return "\n".join([*lines, _format_semantics(status, unknown_releases)])
 

@@ -20,7 +20,7 @@ from respkv.admin.shard import IRREVERSIBLE, begin_sharding, plan_sharding
 from respkv.admin.upgrade import finalize_upgrade
 from respkv.admin.waiting import POLL_SECONDS
 from respkv.cli.confirmation import add_yes_option, confirm, confirm_change
-from respkv.cluster.repair.status import REBUILDING
+from respkv.cluster.repair.status import NOT_NEEDED, REBUILDING
 from respkv.remote.client import Refused
 from respkv.remote.target import Target
 
@@ -359,7 +359,8 @@ def _check(target: Target, show: Callable[[str], None]) -> dict[str, Any]:
     for warning in health.warnings:
         show(f"warning: {warning['what']}.\n  {warning['do']}")
     for line in health.operations:
-        show(line)
+        if NOT_NEEDED not in line:
+            show(line)
     if health.failures_tolerated is not None and not membership["without_majority"]:
         show(f"the cluster tolerates {tolerance_text(health.failures_tolerated)}")
     critical_zones = membership.get("critical_zones", [])  # releases up to 0.2.0 lack the field

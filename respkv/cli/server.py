@@ -20,6 +20,7 @@ from respkv.cli.version import print_version
 from respkv.cluster.view import BUS_PORT_OFFSET, PORT_MAX, bus_port, is_multi_node
 from respkv.config import Config, ConfigError, read_config
 from respkv.config.options import OPTIONS
+from respkv.config.rewrite import AUTOMATIC
 from respkv.errors import InvariantViolation, LogFailed
 from respkv.log.damage import ForeignDirectory, LogDamaged, UnknownFormat
 from respkv.log.directory import holds_data
@@ -100,9 +101,8 @@ def server(arguments: list[str], serve: Serve = serve_node) -> int:
         for option in OPTIONS.values():
             if not option.description:
                 continue
-            print(
-                f"  --{option.name:<28} {option.description} (default: {option.default or 'none'})"
-            )
+            default = "automatic" if option.name in AUTOMATIC else option.default or "none"
+            print(f"  --{option.name:<28} {option.description} (default: {default})")
         print(f"  --{'json':<28} alias for --log-format json")
         print(f"  --{'version':<28} print the version and exit")
         return 0

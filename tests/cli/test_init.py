@@ -77,3 +77,7 @@ def test_an_emptied_secret_does_not_replace_its_copies(tmp_path, name):
 def test_a_mistake_writes_nothing(tmp_path, line):
     assert respkv("init", "--dir", str(tmp_path), *line.split()).returncode == 2
     assert list(tmp_path.iterdir()) == []
+
+
+def test_the_instructions_install_all_extras(tmp_path):
+    assert "respkv[http,s3,search]" in respkv("init", "--dir", str(tmp_path), *HOSTS).stdout

@@ -174,3 +174,8 @@ def test_a_port_in_use_is_named_with_its_option(
     assert code == 1
     assert f"cannot listen on 127.0.0.1 port {port}: Address already in use" in text
     assert f"choose another with {option}" in text
+
+
+@pytest.mark.parametrize("name", ["cache-memory", "maxmemory-clients"])
+def test_the_help_gives_no_fixed_default_that_follows_the_memory(name: str) -> None:
+    assert re.search(rf"--{name} .*\(default: automatic\)", respkv("server", "--help")[1])

@@ -208,7 +208,8 @@ def _print_steps(directory: Path, state: State, before: list[str]) -> None:
         f"Keep {directory} private, and back it up. Only {directory / 'secrets'} has the CA's key."
     )
     print(
-        "\nInstall respkv[http,s3] on each host, copy its folder there, and run its script as root:"
+        "\nInstall respkv[http,s3,search] on each host, copy its folder there, and run its script "
+        "as root:"
     )
     for host in state.hosts:
         copy = shlex.join(["scp", "-rp", str(directory / host), _address(host, 0)[:-1]])

@@ -12,6 +12,7 @@ RETURNING: Final = "returning"
 STATES: Final = (COUNTDOWN, HELD, REBUILDING, REPAIRED, RETURNING)
 
 UNSTABLE: Final = "keeps failing, and gets no leadership or new replicas until it has been stable"
+NOT_NEEDED: Final = "in replicated mode every node has all data already"
 INFO_PREFIX: Final = "repair_node"
 
 

@@ -19,6 +19,7 @@ from respkv.cluster.repair.plan import REACHED_BY_OTHERS, RepairPlan
 from respkv.cluster.repair.status import (
     COUNTDOWN,
     HELD,
+    NOT_NEEDED,
     REBUILDING,
     REPAIRED,
     RETURNING,
@@ -241,7 +242,7 @@ class Planning:
 
     def _why_off(self) -> str:
         if self._topology.on_every_node:
-            return "in replicated mode every node has all data already"
+            return NOT_NEEDED
         if not self._after_ms:
             return "cluster-repair-after is 0"
         if self._view.semantics < REPAIR_SEMANTICS:

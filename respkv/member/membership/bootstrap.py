@@ -11,6 +11,7 @@ from hiredis import ReplyError
 from respkv.cluster.addresses import bind_advice, bound_hosts
 from respkv.cluster.bootstrap import Bootstrapper
 from respkv.cluster.join import Answer
+from respkv.cluster.view import has_tls_links
 from respkv.config import Config
 from respkv.network.addresses import UNKNOWN, local_address
 from respkv.network.peer.tls import PeerTls
@@ -100,10 +101,15 @@ class WaitReport:
 
 
 def unreachable_self(config: Config) -> list[str]:
-    """Return the problem of a node that no address in `cluster-peers` leads to, if `bind` is it."""
+    """Return the problem of a node that no address in `cluster-peers` leads to, if it is known."""
+    problem = "this node does not answer at any address in cluster-peers"
+    listed = {port for _, port in config["cluster-peers"]}
+    own = {config["tls-port"], config["cluster-announce-tls-port"]}
+    if has_tls_links(config) and not own & listed:
+        return [f"{problem}: the nodes connect with TLS, so list each node's tls-port there"]
     if not bound_hosts(config):  # its name may not resolve yet
         return []
-    return [f"this node does not answer at any address in cluster-peers: {bind_advice(config)}"]
+    return [f"{problem}: {bind_advice(config)}"]
 
 
 async def run_bootstrap(

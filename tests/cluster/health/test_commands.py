@@ -253,3 +253,28 @@ def test_a_drain_of_the_only_replica_names_its_full_disk_and_ends_with_room(oper
     disk.capacity = capacity
     operator.run(f"drain {id_of(full)}")
     assert cluster.leader_of(b"key") is not full
+
+
+@pytest.mark.parametrize("command", ["check", "status"])
+def test_a_dead_node_of_replicated_mode_has_its_repair_state_only_in_json(operate, capsys, command):
+    operator = operate(3, replicated=True)
+    operator.holders[0].kill()
+    operator.cluster.advance(5)
+    words = [command, "--port", str(operator.asked.port)]
+    cluster_command(words)
+    assert "repair" not in capsys.readouterr().out
+    cluster_command([*words, "--json"])
+    assert "repair is held back" in json.loads(capsys.readouterr().out)["operations"][0]
+
+
+@pytest.mark.parametrize("replicated", [True, False])
+def test_a_new_node_is_not_called_unreachable_while_it_starts(operate, replicated):
+    operator = operate(3, replicated)
+    new_id = operator.cluster.start_joining_node()
+    operator.cluster.advance(2)
+    new = operator.cluster.nodes[-1]
+    new.kill()
+    operator.meanwhile(new.launch)
+    output = operator.run(f"add {new_id} --yes")
+    assert "unreachable" not in output
+    assert "advice" not in output

@@ -14,6 +14,7 @@ from respkv.cluster.join import Answer
 from respkv.cluster.locator import MOVED, Locator, hosts_to_dial
 from respkv.config import read_config
 from respkv.log.filesystem import RealFileSystem
+from respkv.member.membership.bootstrap import unreachable_self
 from respkv.member.multiraft.cluster_file import Membership
 from tests.cluster.membership.admin import wait_for_log
 from tests.harness.local_cluster import LocalCluster, LocalNode
@@ -179,3 +180,16 @@ def test_nodes_that_exchange_their_addresses_find_each_other(tmp_path: Path) -> 
         cluster.start(*cluster.nodes)
         assert cluster.at_leader(b"GET", b"key") == b"kept"
         assert cluster.errors_logged() == []
+
+
+@pytest.mark.parametrize("option", ["tls-cluster", "tls-replication"])
+@pytest.mark.parametrize(
+    ("bind", "port", "advice"),
+    [("127.0.0.1", 6379, "tls-port"), ("*", 6379, "tls-port"), ("127.0.0.1", 6380, "Set bind")],
+)
+def test_a_node_with_tls_links_asks_for_the_tls_ports_of_its_peers(
+    option: str, bind: str, port: int, advice: str
+) -> None:
+    options = {option: "yes", "tls-port": "6380", "bind": bind, "cluster-peers": f"a:{port}"}
+    [problem] = unreachable_self(read_config(None, list(options.items())))
+    assert advice in problem
