@@ -44,6 +44,7 @@ GROUPS = {
         "long-replies": "tests.processes.long_replies",
         "idioms": "tests.idioms.__main__",
         "patient": "tests.patient.__main__",
+        "no-worse": "tests.patient.no_worse",
         "backlog": "tests.storage.backlog",
         "soak": "tests.processes.soak",
         "ageing": "tests.ageing.run",

@@ -15,18 +15,19 @@ import shutil
 import sys
 import tempfile
 import time
+from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
 from tests.harness.releases import unpack
 from tests.harness.wait import wait_until
 from tests.idioms import deployments
+from tests.idioms.deployments import Build
 from tests.patient.programs import PROGRAMS
 from tests.patient.site import Site, digest
 from tests.patient.surroundings import (
     LIMIT_MIB,
     PLACEMENTS,
-    Build,
     Servers,
     deployed,
     neighbours,
@@ -83,10 +84,11 @@ def run_strained(name: str, servers: Servers, speed: float, expected: Expected) 
     return ""
 
 
-def run_placement(placement: str, build: Build, expected: dict[str, Expected]) -> int:
-    """Print a row for each program, and return the number of failures."""
+def run_placement(
+    placement: str, build: Build, expected: dict[str, Expected]
+) -> Iterator[tuple[str, bool]]:
+    """Print a row for each program, and yield its name and whether it has passed."""
     limit = ("--memory-limit", f"{LIMIT_MIB}mb") if build.has_memory_limit() else ()
-    failures = 0
     with (
         tempfile.TemporaryDirectory(prefix="respkv-patient-") as scratch,
         deployed(placement, build, Path(scratch), *limit) as servers,
@@ -98,11 +100,10 @@ def run_placement(placement: str, build: Build, expected: dict[str, Expected]) -
             seconds, peak = time.monotonic() - began, servers.pop_peak_mib()
             if limit and peak >= LIMIT_MIB:
                 problem = problem or "a node exceeded its memory limit"
-            failures += bool(problem)
             memory = f"{peak} of {LIMIT_MIB}" if limit else f"{peak}, no limit"
             outcome = f"FAILED: {problem}" if problem else "passed"
             print(f"| {placement} | {name} | {seconds:.1f} | {memory} | {outcome} |", flush=True)
-    return failures
+            yield name, not problem
 
 
 def main() -> int:
@@ -127,7 +128,11 @@ def main() -> int:
         with deployments.deployed("valkey", Path(scratch)) as [port]:
             expected = {name: run_on_valkey(name, port) for name in names}
         print("| placement | program | seconds | peak, MiB | outcome |\n|---|---|--:|--:|---|")
-        failures = sum(run_placement(each, build, expected) for each in options.placement)
+        failures = sum(
+            not passed
+            for each in options.placement
+            for _, passed in run_placement(each, build, expected)
+        )
     print(f"\n{failures} of {len(names) * len(options.placement)} runs failed")
     return 1 if failures else 0
 

@@ -1,11 +1,8 @@
 """The servers of the patient programs, their CPU throttle, and their other clients."""
 
 import contextlib
-import os
 import re
 import signal
-import subprocess
-import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -17,6 +14,7 @@ from pathlib import Path
 from tests.harness.local_cluster import LONG_ELECTION_TIMEOUT, LocalCluster
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.process import ServerProcess
+from tests.idioms.deployments import Build
 from tests.patient.site import Site, exchange
 
 PLACEMENTS = ("standalone", "leader", "follower", "cluster")
@@ -24,21 +22,6 @@ LIMIT_MIB = 256
 RUNNING_SECONDS, STOPPED_SECONDS = 0.06, 0.04  # as a control group's quota of 0.6 CPUs
 NEIGHBOUR_PAUSE_SECONDS = 0.02
 TRIAL_STEPS = 5_000_000
-
-
-@dataclass
-class Build:
-    """The respkv to test: an unpacked release, an installed program, or else this checkout."""
-
-    source: Path | None = None
-    executable: str | None = None
-
-    def has_memory_limit(self) -> bool:
-        """Return whether it knows `--memory-limit`, which came with 0.6.0."""
-        program = [self.executable] if self.executable else [sys.executable, "-m", "respkv"]
-        environment = {**os.environ, "PYTHONPATH": ""}
-        words = [*program, "server", "--help"]
-        return b"--memory-limit" in subprocess.check_output(words, cwd=self.source, env=environment)
 
 
 @dataclass
