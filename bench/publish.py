@@ -39,7 +39,9 @@ RUNS = {
     "many-keys": f"many-keys {_VALKEY} --keys 10000000",
     "misses": f"misses {_PEERS} --seconds 1",
     "elements": f"elements {_VALKEY}",
-    "overload": f"overload {_VALKEY} --modes replicated --sizes large --seconds 3",
+    # Storms vary widely from round to round.
+    "overload": "overload --builds 'valkey-server,respkv compiled' --rounds 5 "
+    "--modes replicated --sizes large --seconds 3",
     "large": f"huge-commands {_PEERS}",
     "search": f"json,search,search-vectors,search-restart {_ALONE} --keys 100000",
     "features": f"retries,feed,http,fixtures {_ALONE}",

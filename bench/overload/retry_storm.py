@@ -18,11 +18,11 @@ SCRIPT = (
     b"local n = 0 for i = 1, 20000 do n = n + i % 7 end return redis.call('INCRBY', KEYS[1], 1)"
 )
 REQUEST = encode_command([b"EVAL", SCRIPT, b"1", b"storm"])
-LOGIN = encode_command([b"SELECT", b"0"])
-TIMEOUT_REQUESTS = 200  # a client waits as long as the servers need for so many
+LOGIN = encode_command([b"AUTH", b"default", b"any"])  # a user without a password accepts any
+TIMEOUT_REQUESTS = 200  # by default, a client waits as long as the servers need for so many
 CAPACITY_CLIENTS = 20
 POLL_SECONDS = 0.003
-OPEN_FILES = 8_192
+OPEN_FILES = 32_768  # a timeout of 1 s keeps four times the capacity connected
 
 
 class _Pool:
@@ -108,11 +108,16 @@ def measure_capacity(ports: Sequence[int], seconds: float) -> float:
 
 
 def timely_share(
-    ports: Sequence[int], capacity: float, timeouts: int, pooled: int = 0, logs_in: bool = False
+    ports: Sequence[int],
+    capacity: float,
+    timeouts: int,
+    pooled: int = 0,
+    logs_in: bool = False,
+    timeout_seconds: float = 0,
 ) -> float:
     """Offer twice the capacity for so many timeouts; return the timely replies as a share of it."""
     system.allow_files(OPEN_FILES)
-    timeout_seconds = TIMEOUT_REQUESTS / capacity
+    timeout_seconds = timeout_seconds or TIMEOUT_REQUESTS / capacity
     with closing(_Pool(ports, timeout_seconds, logs_in)) as pool:
         pool.warm(pooled)
         return _timely_rate(pool, timeouts * timeout_seconds, rate=2 * capacity) / capacity

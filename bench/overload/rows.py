@@ -23,6 +23,7 @@ PIPELINE = 1_000
 CACHE_BYTES_PER_SET = 100  # less than half of what the keys need
 CACHE_BYTES_MIN = 4 << 20  # a peer needs some without any key
 POOLED_TIMEOUTS = 20
+LOGIN_TIMEOUT_SECONDS = 1
 SECONDS_PER_DAY = 86_400
 
 
@@ -53,11 +54,16 @@ class Target(NamedTuple):
         return lambda: max(node.resident_bytes(["Anon"]) - before[node] for node in before) / MB
 
 
-def _storm(target: Target, timeouts: int, pooled: int = 0) -> float:
+def _storm(target: Target, timeouts: int, pooled: int = 0, logs_in: bool = False) -> float:
     ports = target.nodes.client_ports()
     if not (capacity := measure_capacity(ports, target.seconds)):
         raise SystemExit("overload: too few replies to measure the capacity; raise --seconds")
-    return 100 * timely_share(ports, capacity, timeouts, pooled)
+    timeout_seconds = LOGIN_TIMEOUT_SECONDS if logs_in else 0
+    return 100 * timely_share(ports, capacity, timeouts, pooled, logs_in, timeout_seconds)
+
+
+def _login_storm(target: Target, timeouts: int) -> float:
+    return _storm(target, timeouts, logs_in=True)
 
 
 def _pooled_storm(target: Target, connections: int) -> float:
@@ -149,6 +155,13 @@ class Row(NamedTuple):
 
 
 ROWS = {
+    "login-storm": Row(
+        _login_storm,
+        (6, 20),
+        "timely replies in a retry storm with logins and {:,} timeouts of 1 s",
+        "% of capacity",
+        5,
+    ),
     "retry-storm": Row(
         _storm, (5, 50), "timely replies in a retry storm of {:,} timeouts", "% of capacity", 5
     ),
