@@ -1,7 +1,7 @@
 """JSONPath through python-jsonpath: in the dialect of Redis, and with a bound on its work."""
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from functools import partial
 from itertools import islice
 from math import prod
@@ -11,6 +11,7 @@ import regex
 from jsonpath import JSONPath, JSONPathEnvironment, JSONPathError, JSONPathMatch, NodeList, Parser
 from jsonpath.filter import FilterQuery, IntegerLiteral, RelativeFilterQuery
 from jsonpath.function_extensions import ExpressionType, FilterFunction
+from jsonpath.lex import Lexer
 from jsonpath.segments import JSONPathRecursiveDescentSegment
 
 from respkv.errors import CommandError, quoted
@@ -234,11 +235,24 @@ def _compile_pattern(pattern: str) -> Any:
         raise _invalid(pattern, f"invalid regular expression ({error})") from None
 
 
+class _Lexer(Lexer):
+    """Compiles its patterns on first use, because that would slow every start of a server."""
+
+    def __init__(self, *, env: JSONPathEnvironment) -> None:
+        self.env = env
+
+    def tokenize(self, path: str) -> Iterator[Any]:
+        if not hasattr(self, "rules"):
+            super().__init__(env=self.env)
+        return super().tokenize(path)
+
+
 class _Environment(JSONPathEnvironment):
     # The library's own extensions are off.
     pseudo_root_token = filter_context_token = intersection_token = union_token = ""
     key_token = keys_filter_token = ""
     keys_selector_token = "\ud800"  # no path has this; if empty, it would match before any name
+    lexer_class = _Lexer
     parser_class = _Parser
 
     def __init__(self) -> None:
