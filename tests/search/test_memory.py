@@ -191,5 +191,14 @@ def test_a_result_is_refused_only_before_any_effect(large_documents, query):
     assert client("EXISTS d0") == 1
     assert peak_mebibytes(server) < 128
     assert client.call("EVAL", f"{delete} {read} return r[1]", "0", *words) == 1_999
-    found, deleted = client.pipeline("MULTI", words, "DEL d1", "EXEC")[-1]
-    assert (found[0], deleted) == (1_999, 1)
+
+    def has_run():
+        _, queued, _, replies = client.pipeline("MULTI", words, "DEL d1", "EXEC")
+        if queued != b"QUEUED":  # the script has exceeded the limit, until its garbage is freed
+            assert queued.startswith("OOM")
+            assert replies.startswith("EXECABORT")
+            return False
+        assert (replies[0][0], replies[1]) == (1_999, 1)
+        return True
+
+    wait_until(has_run, server.log_text)
