@@ -4,7 +4,7 @@ from collections.abc import Collection
 from typing import Any
 
 from respkv.admin.health import Fields, best_informed, node_ids
-from respkv.cluster.repair.status import UNSTABLE, RepairStatus, parse_repairs
+from respkv.cluster.repair.status import NOT_NEEDED, UNSTABLE, RepairStatus, parse_repairs
 
 
 def repairs_of(infos: Collection[Fields]) -> list[RepairStatus]:
@@ -49,3 +49,8 @@ def operation_lines(infos: Collection[Fields], addresses: dict[str, str]) -> lis
         lines.append(f"moves are held back: {obstacle}")
     split = split_of(infos)
     return [*lines, split_line(split)] if split else lines
+
+
+def without_needless_repairs(lines: list[str]) -> list[str]:
+    """Omit the repairs of replicated mode, which never start. JSON output keeps their lines."""
+    return [line for line in lines if NOT_NEEDED not in line]

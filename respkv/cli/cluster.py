@@ -11,6 +11,7 @@ from respkv.admin.check import joining_advice
 from respkv.admin.cluster_health import collect_health
 from respkv.admin.formatting import format_table
 from respkv.admin.health import member_condition, not_ready_reason, state_words, tolerance_text
+from respkv.admin.operations import without_needless_repairs
 from respkv.admin.owner import confirmed_owner
 from respkv.admin.quorum import quorum_problems
 from respkv.admin.upgrade import COMMAND
@@ -21,7 +22,6 @@ from respkv.cli.connection_options import add_options, tls_context, with_next_st
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.suggestions import parse_options
 from respkv.cluster.info_parser import parse_cluster_nodes, parse_info, parse_partitions
-from respkv.cluster.repair.status import NOT_NEEDED
 from respkv.cluster.topology import ACTIVE, DRAINED
 from respkv.remote.client import Refused, RespClient, TlsFailure, Unreachable
 from respkv.remote.target import Target
@@ -177,7 +177,7 @@ def _format_status(status: dict[str, Any], unknown_releases: set[str]) -> str:
     if status["failures_tolerated"] is not None and status["health"] != "down":
         health += f", tolerates {tolerance_text(status['failures_tolerated'])}"
     lines += [health, *[f"       {problem['what']}" for problem in status["problems"]]]
-    lines += [f"       {line}" for line in status["operations"] if NOT_NEEDED not in line]
+    lines += [f"       {line}" for line in without_needless_repairs(status["operations"])]
     lines += _format_backup(status["backup"])
     return "\n".join([*lines, _format_semantics(status, unknown_releases)])
 

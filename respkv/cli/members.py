@@ -14,13 +14,14 @@ from respkv.admin.goals import Goal
 from respkv.admin.health import tolerance_text
 from respkv.admin.members import submit_change, wait_for_goal
 from respkv.admin.membership import MembershipReader
+from respkv.admin.operations import without_needless_repairs
 from respkv.admin.partitions import list_partitions, partition_table, plan_split, show_partitions
 from respkv.admin.replace import NodeReplacement
 from respkv.admin.shard import IRREVERSIBLE, begin_sharding, plan_sharding
 from respkv.admin.upgrade import finalize_upgrade
 from respkv.admin.waiting import POLL_SECONDS
 from respkv.cli.confirmation import add_yes_option, confirm, confirm_change
-from respkv.cluster.repair.status import NOT_NEEDED, REBUILDING
+from respkv.cluster.repair.status import REBUILDING
 from respkv.remote.client import Refused
 from respkv.remote.target import Target
 
@@ -358,9 +359,8 @@ def _check(target: Target, show: Callable[[str], None]) -> dict[str, Any]:
         show(f"no problems found: {nodes}, replication factor {membership['copies']}")
     for warning in health.warnings:
         show(f"warning: {warning['what']}.\n  {warning['do']}")
-    for line in health.operations:
-        if NOT_NEEDED not in line:
-            show(line)
+    for line in without_needless_repairs(health.operations):
+        show(line)
     if health.failures_tolerated is not None and not membership["without_majority"]:
         show(f"the cluster tolerates {tolerance_text(health.failures_tolerated)}")
     critical_zones = membership.get("critical_zones", [])  # releases up to 0.2.0 lack the field
