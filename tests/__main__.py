@@ -69,6 +69,7 @@ GROUPS = {
         "dashboard-tour": "tests.http.dashboard.tour",
         "dashboard-keys": "tests.http.dashboard.many_keys",
         "dashboard-picture": "tests.http.dashboard.picture",
+        "top-picture": "tests.diagnosis.picture",
         "production": "tests.processes.production.rounds",
         "job-queues": "tests.applications.job_queues",
     },
