@@ -218,9 +218,7 @@ class Multi:
                 self._raws.append(encode_command(argv))
                 transaction.writes = transaction.writes or is_logged(command, argv)
                 self._reads = self._reads or flags & (READONLY | MAY_STORE) != 0
-                # A script gets no OOM once EXEC has begun, so EXEC gets it instead.
-                is_script = flags & (SCRIPT | WRITE) == SCRIPT | WRITE
-                transaction.may_grow |= is_script or flags & DENYOOM != 0
+                transaction.may_grow = transaction.may_grow or flags & DENYOOM != 0
         router.answer(session, QUEUED)
 
     def _note_local(self, transaction: Transaction, name: bytes) -> None:

@@ -114,13 +114,14 @@ def test_unions_and_geo_searches_do_not_stop_halfway():
         assert client.zcard("d") == 400
 
 
-def test_exec_is_refused_whole_if_memory_fills_after_a_script_was_queued():
+def test_exec_runs_whole_if_memory_fills_after_a_script_was_queued():
     with SimulatedServer() as server:
         client, other = raw(server.nodes[0]), raw(server.nodes[0])
         run(client, "RPUSH jobs a, MULTI, LPOP jobs, EVAL redis.call('SET','done',1) 0")
         other.config_set("maxmemory", 1)
-        assert "discarded because of: OOM" in str(run(client, "EXEC"))
-        assert other.llen("jobs") == 1
+        assert run(client, "EXEC") == [b"a", None]
+        assert other.get("done") == b"1"
+        assert "discarded" in str(run(client, "MULTI, EVAL redis.call('SET','more',1) 0, EXEC"))
 
 
 @pytest.mark.slow
