@@ -21,6 +21,7 @@ class DescriptorBudget:
         self.clients_max = sys.maxsize
         self.sessions: list[Sized] = []  # the admitted clients of each kind of port
         self.outgoing = 0  # sockets that commands have opened
+        self.make_room: Callable[[int], None] = lambda _: None  # for so many sockets in all
         self._on_refusal = on_refusal
         self._sockets: dict[int, socket.socket] = {}  # by descriptor; some may be closed
 
@@ -42,7 +43,17 @@ class DescriptorBudget:
 
     def add(self, connected: socket.socket) -> None:
         """Count a socket until it is closed."""
+        if connected.fileno() not in self._sockets:
+            self._grow()
         self._sockets[connected.fileno()] = connected
+
+    def add_outgoing(self) -> None:
+        """Count a socket that a command is about to open."""
+        self._grow()
+        self.outgoing += 1
+
+    def _grow(self) -> None:
+        self.make_room(len(self._sockets) + self.outgoing + 1)
 
     def refuse(self, connected: socket.socket) -> None:
         """Close a socket that does not fit. A TLS client sees a failed handshake."""

@@ -143,9 +143,13 @@ class Process(LifeCycle):
         self._http.changed()
 
     def _divide_descriptors(self) -> None:
-        config, budget = self._config, self.node.descriptors
-        budget.clients_max = client_sockets_max(config)
-        self._runtime.storage.volume.open_files_max = record_files_max(config, budget.count_open())
+        budget = self.node.descriptors
+        budget.clients_max = client_sockets_max(self._config)
+        budget.make_room = self._fit_record_files
+        self._fit_record_files(budget.count_open())
+
+    def _fit_record_files(self, sockets: int) -> None:
+        self._runtime.storage.volume.limit_open_files(record_files_max(self._config, sockets))
 
     def on_leader_changed(self) -> None:
         """Notify Sentinel clients of a new leader."""

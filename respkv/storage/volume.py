@@ -60,8 +60,7 @@ class Volume:
         """Return an open file, which the next call may close. Threads open their own."""
         file = self._open.get(name)
         if file is None:
-            while len(self._open) >= self.open_files_max:
-                self.close(next(iter(self._open)))
+            self._keep_open(self.open_files_max - 1)
             try:
                 file = self.fs.open(self.path(name), create)
             except OSError as error:
@@ -73,6 +72,15 @@ class Volume:
             if not self.reads_ahead:
                 self.fs.advise_random(file)
         return file
+
+    def limit_open_files(self, count: int) -> None:
+        """Set `open_files_max`, and close the files beyond it."""
+        self.open_files_max = count
+        self._keep_open(count)
+
+    def _keep_open(self, count: int) -> None:
+        while len(self._open) > count:
+            self.close(next(iter(self._open)))
 
     def count_reader(self, size: int) -> None:
         """Add to `reader_bytes`."""

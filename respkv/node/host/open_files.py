@@ -37,12 +37,11 @@ def clients_possible(config: Config) -> int:
 
 def client_sockets_max(config: Config) -> int:
     """Return how many descriptors the clients of all ports may take together."""
-    borrowed = record_files_max(config, 0) - RECORD_FILES_MIN
-    return system.files_max() - reserved_files(config) - borrowed
+    return system.files_max() - reserved_files(config)
 
 
 def record_files_max(config: Config, sockets: int) -> int:
-    """Return how many record files may be open. `sockets` may exceed a lowered maxclients."""
+    """Return how many record files may be open. The `sockets` of all ports may exceed maxclients."""
     unused = system.files_max() - reserved_files(config) - max(int(config["maxclients"]), sockets)
     return min(RECORD_FILES_MIN + max(unused, 0), OPEN_FILES_MAX)
 

@@ -177,7 +177,7 @@ class MigrationTask:
             budget = self._session.node.descriptors
             if not budget.room(1):
                 raise CommandError(b"IOERR error or timeout connecting to the client")
-            budget.outgoing += 1
+            budget.add_outgoing()
             try:
                 sent, refusal = await self._send(dumped_keys)
             finally:

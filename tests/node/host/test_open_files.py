@@ -12,6 +12,7 @@ import pytest
 import redis
 
 from respkv.log.spares import SPARES_TARGET
+from respkv.node.host.open_files import RECORD_FILES_MIN
 from tests.harness.certificates import Authority
 from tests.harness.client import Client
 from tests.harness.ports import listening_port
@@ -95,15 +96,39 @@ def test_all_ports_share_one_budget(tmp_path: Path, kind: str) -> None:
         wait_until(lambda: server.ask(b"PING") == b"+PONG\r\n")
 
 
-def test_sentinel_clients_take_nothing_from_maxclients_if_files_suffice(tmp_path: Path) -> None:
+@pytest.mark.parametrize("hard", [250, 1_000])
+def test_sentinel_clients_take_nothing_from_maxclients_if_files_suffice(tmp_path, hard):
     port = listening_port()
     options = "--maxclients", "100", "--sentinel-port", str(port)
     with (
-        server_with(tmp_path, 64, 1_000, *options) as server,
+        server_with(tmp_path, 64, hard, *options) as server,
         connections(("127.0.0.1", port), 100) as sentinel,
         connections(("127.0.0.1", server.port), 99) as ordinary,
     ):
         assert {Client(each).call("PING") for each in sentinel + ordinary} == {b"PONG"}
+
+
+def test_record_files_give_their_descriptors_to_clients(tmp_path):
+    port = listening_port()
+    options = "--maxclients", "50", "--sentinel-port", str(port), "--cache-memory", "1mb"
+    with server_with(tmp_path, 140, 140, *options) as server, Client(server.port) as client:
+        descriptors = Path(f"/proc/{server.process.pid}/fd")
+
+        def record_files():
+            return sum("/records-" in os.path.realpath(each) for each in descriptors.iterdir())
+
+        values = {f"k{number}": os.urandom(50_000) for number in range(2_000)}
+        for key, value in values.items():
+            client.call("SET", key, value)
+        assert client.call("SAVE") == b"OK"
+        assert record_files() > RECORD_FILES_MIN
+        with (
+            connections(("127.0.0.1", port), 50) as sentinel,
+            connections(("127.0.0.1", server.port), 41) as ordinary,
+        ):
+            assert {Client(each).call("PING") for each in sentinel + ordinary} == {b"PONG"}
+            assert record_files() <= RECORD_FILES_MIN
+            assert all(client.call("GET", key) == value for key, value in values.items())
 
 
 def test_a_lack_of_descriptors_is_not_taken_for_damage(tmp_path: Path) -> None:
