@@ -160,4 +160,7 @@ def _table(table: Table, rows_max: int | None) -> Group:
     for row in table["rows"][:rows_max]:
         cells = [(row[field], _FORMATS.get(unit, str)) for field, _, unit in table["columns"]]
         drawn.add_row(*[Text("-" if cell is None else shown(cell)) for cell, shown in cells])
-    return Group(_line(table["title"], table["note"], "dim"), drawn)
+    title, rows = table["title"], len(table["rows"])
+    if drawn.row_count < rows:
+        title += f" ({drawn.row_count} of {rows})"
+    return Group(_line(title, table["note"], "dim"), drawn)

@@ -150,6 +150,13 @@ def test_a_growing_queue_in_database_3(follower):
     assert (queues["idle"]["blocked"], queues["ranking"]["length"]) == (1, 5000)
 
 
+def test_a_table_says_that_it_omits_rows():
+    with respkv.Server() as server:
+        for number in range(12):
+            server.client().rpush(f"jobs:{number}", "job")
+        assert "Queues (10 of 12)" in run_top(server, "--once")
+
+
 def test_a_prefix_without_ttls(follower):
     pipeline = follower.client(db=1).pipeline(transaction=False).flushall()
     for number in range(300):
