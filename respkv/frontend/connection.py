@@ -141,8 +141,9 @@ class Connection:
 
     def _note_leaving(self) -> None:
         session = self.session
-        if not self._had_left and session.is_answered and not self._inbox.has_requests:
-            self._node.connection_growth.note_left(session.socket.fd())
+        if not self._had_left:
+            is_answered = session.is_answered and not self._inbox.has_requests
+            self._node.connection_growth.note_left(session.socket.fd(), is_answered)
         self._had_left = True
         session.socket.advance(PEER_CLOSED)
 

@@ -1,7 +1,9 @@
 """Clients offer twice the capacity, time out, close and retry."""
 
 import signal
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import pytest
@@ -24,6 +26,27 @@ def test_replies_still_come_in_time_and_no_backlog_remains(tmp_path, logs_in):
         began = time.monotonic()
         assert patient.call("SET", "after", "1") == b"OK"
         assert time.monotonic() - began < TIMEOUT_REQUESTS / capacity
+
+
+def test_a_pool_connects_quickly_while_writers_wait_if_nobody_gives_up(tmp_path):
+    script = "for i = 1, 2e6 do end return redis.call('INCR', KEYS[1])"
+    with ServerProcess(tmp_path) as server, ExitStack() as stack:
+        operator, *writers = [stack.enter_context(Client(server.port)) for _ in range(17)]
+        is_done = threading.Event()
+
+        def write(client):
+            while not is_done.is_set():
+                client.call("EVAL", script, "1", "scripts")
+
+        threads = stack.enter_context(ThreadPoolExecutor(len(writers)))
+        stack.callback(is_done.set)
+        threads.map(write, writers)
+        wait_until(lambda: b"admission_waiting_clients:0" not in operator.call("INFO", "respkv"))
+        pool = [stack.enter_context(Client(server.port)) for _ in range(200)]
+        for client in pool:
+            client.send("GET", "scripts")
+        seen = [int(client.reply() or 0) for client in pool]
+        assert max(seen) - min(seen) < 2 * len(pool)
 
 
 def test_a_busy_server_passes_its_probe_and_runs_the_writes_in_its_listen_queue(tmp_path, capsys):
