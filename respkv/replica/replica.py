@@ -333,10 +333,11 @@ class Replica(ProposalPath):
         """Compact the in-memory log, and evict entries beyond this partition's cache share.
 
         A sole voter drops entries once they are applied. Other replicas drop them once a durable
-        snapshot covers them, because a follower may still need them.
+        snapshot covers them, because a follower may still need them. A VOID entry stays that long
+        too, because a rebuild of the state must skip the same entry.
         """
         covered = self.applied_index
-        if not self.is_sole_voter:
+        if not self.is_sole_voter or self.raft.skips.voids:
             covered = min(covered, self.snapshot_index)
         if covered > self.raft.log.base_index:
             self.raft.compact(covered)

@@ -26,17 +26,9 @@ def server(tmp_path: Path) -> Iterator[ServerProcess]:
         yield process
 
 
-def overwrite(server: ServerProcess, old: bytes, new: bytes) -> Path:
-    path = next(at for at in server.directory.glob("records-*") if old in at.read_bytes())
-    with path.open("r+b") as file:
-        file.seek(file.read().index(old))
-        file.write(new)
-    return path
-
-
 def restart_damaged(server: ServerProcess, old: bytes = b"<value>") -> Path:
     server.stop()
-    path = overwrite(server, old, old.swapcase())
+    path = server.overwrite_record(old, old.swapcase())
     server.start()
     return path
 
@@ -245,7 +237,7 @@ def test_data_that_is_still_in_memory_is_written_again(server: ServerProcess) ->
     assert server.ask(b"SETRANGE large 9000000 end") == b":9000003\r\n"
     assert server.ask(b"SAVE") == b"+OK\r\n"
     server.process.send_signal(signal.SIGSTOP)  # or a repair could end before the damage does
-    overwrite(server, b"<value>", b"<VALUE>")
+    server.overwrite_record(b"<value>", b"<VALUE>")
     for pattern in ("*index-*", "value-*", "records-*"):
         for path in server.directory.glob(pattern):
             path.unlink(missing_ok=True)
@@ -266,7 +258,7 @@ def test_records_since_the_checkpoint_are_rebuilt_from_the_log(server: ServerPro
         return any(b"<recent>" in at.read_bytes() for at in server.directory.glob("records-*"))
 
     server.wait(is_written)
-    overwrite(server, b"<recent>", b"<RECENT>")
+    server.overwrite_record(b"<recent>", b"<RECENT>")
     server.wait(lambda: server.ask(b"GET recent") == b"$8\r\n<recent>\r\n")
     assert "rebuilding it from its other files" in server.log_text()
 
@@ -322,7 +314,7 @@ def test_a_search_does_not_omit_a_lost_document(server, damaged):
 
 def test_salvage_advises_a_start_before_a_restore_that_loses_a_record(server):
     server.stop()
-    overwrite(server, b"<value>", b"<VALUE>")
+    server.overwrite_record(b"<value>", b"<VALUE>")
     command = [sys.executable, "-m", "respkv", "wal", "salvage", server.directory]
     advice = subprocess.run(command, capture_output=True, text=True, check=False).stdout
     assert 0 <= advice.find("First start the server") < advice.find("--accept-loss")

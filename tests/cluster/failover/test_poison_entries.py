@@ -41,6 +41,29 @@ def test_a_server_skips_an_entry_that_crashed_it_twice(tmp_path: Path, end: str)
         assert "is skipped" in server.log.read_text()
 
 
+def test_a_skipped_entry_stays_skipped_when_the_state_is_rebuilt(tmp_path: Path) -> None:
+    def is_up_again() -> bool:
+        if not server.is_running:
+            server.launch()
+        return server.ask(b"EXISTS key") == b":0\r\n"
+
+    def is_written() -> bool:
+        server.ask(b"SET filler " + b"x" * 30_000)
+        return any(b"<recent>" in at.read_bytes() for at in server.directory.glob("records-*"))
+
+    with ServerProcess(tmp_path / "data", "--cache-memory", "0", program=PROGRAM) as server:
+        (tmp_path / "small").touch()
+        assert server.ask(f"APPEND key fatal:{tmp_path}/small".encode()) == b""
+        wait_until(is_up_again, server.log_text)
+        (tmp_path / "small").unlink()
+        assert server.ask(b"SET recent <recent>") == b"+OK\r\n"
+        server.wait(is_written)
+        server.overwrite_record(b"<recent>", b"<RECENT>")
+        server.wait(lambda: server.ask(b"GET recent") == b"$8\r\n<recent>\r\n")
+        assert "rebuilding it from its other files" in server.log_text()
+        assert server.ask(b"EXISTS key") == b":0\r\n"
+
+
 def test_the_watchdog_lets_a_replay_take_longer_than_the_first_run(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data", program=PROGRAM) as server:
         assert server.ask(f"APPEND key slow:{tmp_path}/cold".encode()).startswith(b":")
