@@ -66,7 +66,11 @@ class Machines(Generic[Kind]):
         self.send_announcement(node, peer.number, node.member.network.announcement)
 
     def send_announcement(self, node: Kind, number: int, announcement: bytes) -> None:
-        """Deliver an announcement; while the link is cut, retry unless it has been superseded."""
+        """Deliver an announcement; while the link is cut, retry unless it has been superseded.
+
+        The last one for a removed node is never superseded. It stands in for the refused handshake
+        from which a real node learns of its removal.
+        """
         target = self.nodes[self.machine_of[number]]
 
         def arrive() -> None:
@@ -74,7 +78,8 @@ class Machines(Generic[Kind]):
                 target.handle(lambda: target.member.gossip._handle_announcement(announcement))
 
         def try_again() -> None:
-            if announcement is node.member.network.announcement:
+            peers = node.member.network
+            if announcement is peers.announcement or number not in peers.links:
                 self.send_announcement(node, number, announcement)
 
         if (node.id, target.id) in self.network.cut:
