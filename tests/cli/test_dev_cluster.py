@@ -112,6 +112,7 @@ def test_kill_leader_with_no_restart_leaves_node_1_down_and_names_another_port()
         assert redis_cli(cluster.port, "GET", key) == "100\n"
 
 
+@pytest.mark.reference
 def test_plain_nodes_are_masters_and_no_cluster() -> None:
     with DevCluster("--ephemeral", "--replicated", "--plain") as cluster:
         for port in range(cluster.port, cluster.port + 3):

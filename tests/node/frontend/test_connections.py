@@ -73,6 +73,7 @@ def test_info_has_the_sections_of_redis(sockets: Sockets) -> None:
                 {*titles}
                 - {
                     "# Latencystats",
+                    "# Hotkeys",  # of Redis 8.6
                     "# Respkv",
                     "# Partitions",
                     "# Activity",
