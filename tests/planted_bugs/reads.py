@@ -93,11 +93,11 @@ BUGS = [
         "test_a_read_confirmed_after_an_uncommitted_script_is_not_dirty",
     ),
     PlantedBug(
-        "scripts start while a round of reads is served",
+        "scripts start during the submission that seals their batch",
         "replica/core/base.py",
         [("self.leading_term and not in_flush:", "self.leading_term and False:")],
-        test="tests/cluster/failover/test_dirty_reads.py::"
-        "test_scripts_behind_one_read_are_invisible_to_the_next_read_of_its_round",
+        test="tests/replica/test_speculative_execution.py::"
+        "test_a_batch_cut_within_its_turn_is_not_seen_before_its_sync",
     ),
     PlantedBug(
         "streamed reply reads a discarded keyspace",
