@@ -21,7 +21,8 @@ def client_of(server: ServerProcess) -> redis.Redis:
     return redis.Redis(port=server.port, socket_timeout=WAIT_TIMEOUT_SECONDS)
 
 
-def test_a_node_with_5_mb_of_data_stays_below_100_mb(tmp_path: Path) -> None:
+def test_a_node_with_5_mb_of_data_stays_below_100_mb(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(ServerProcess, "fork_servers", None)  # a fork inherits optional imports
     with LocalReplicated(tmp_path) as cluster, client_of(cluster.leader()) as client:
         peaks = [0.0]
 
