@@ -115,7 +115,8 @@ BUGS = [
         elif client.batch_serial in [batch.serial for batch in self.proposals.sealed]:
             for batch in self.proposals.sealed:
                 if batch.serial == client.batch_serial:
-                    batch.items.append((client, handler, argvs, client.db, READ, client.principal))
+                    item = Item(client, handler, argvs, client.db, READ, client.principal)
+                    batch.items.append(item)
         elif client.batch_serial == self.proposals.current.serial:
 """,
             )
