@@ -2,8 +2,8 @@
 
 In a retry storm the connected clients then stay few enough to be answered in time. The others wait
 in the kernel's listen queue, where they cost nothing. Most of those have given up before they are
-accepted, but their writes still run. So while writers wait, each client that gives up delays the
-growth until some other work is done.
+accepted, but their writes still run. So while writers wait and clients give up, the growth follows
+the work that is done.
 """
 
 from collections.abc import Callable
@@ -21,7 +21,7 @@ from respkv.system import system
 GROWTH: Final = 4  # in each turn
 COMMANDS_PER_CONNECTION: Final = 20  # that are admitted while writers wait
 MS_PER_CONNECTION: Final = 100  # besides, so that an operator gets in while nothing advances
-DEBT_MAX: Final = 16  # clients that have given up, and still delay the growth
+PACED_CONNECTIONS: Final = 16  # after the last client that gave up
 VACANCIES_MAX: Final = 128
 
 
@@ -42,7 +42,8 @@ class ConnectionGrowth(AcceptLimit):
         self._stalls = stalls
         self._replicas = replicas
         self._vacancies = 0
-        self._spent = 0  # of what commands and time have earned, on clients that gave up
+        self._spent = 0  # of the connections that commands and time have earned
+        self._paced = 0  # further connections that must be earned
         self._is_slow = False
 
     def note_left(self, fd: int, is_answered: bool) -> None:
@@ -50,7 +51,7 @@ class ConnectionGrowth(AcceptLimit):
         if is_answered and not system.unsent_bytes(fd, or_unacknowledged=True):
             self._vacancies = min(self._vacancies + 1, VACANCIES_MAX)
         else:
-            self._spent += 1
+            self._paced = PACED_CONNECTIONS
 
     def allowed(self) -> int:
         self._runtime.notice_stall()
@@ -59,14 +60,17 @@ class ConnectionGrowth(AcceptLimit):
             self._is_slow, growth = False, super().allowed()
         elif len(self._queue):
             earned = self._queue.admitted // COMMANDS_PER_CONNECTION + now_ms // MS_PER_CONNECTION
-            self._spent = min(max(self._spent, earned - GROWTH), earned + DEBT_MAX)
-            self._is_slow, growth = True, max(earned - self._spent, 0)
+            self._spent = min(max(self._spent, earned - GROWTH), earned)
+            self._is_slow, growth = True, earned - self._spent
         else:
             self._is_slow = self._has_slow_batch(now_ms)
             growth = 1 if self._is_slow else GROWTH
         return growth + self._vacancies
 
     def count(self, accepted: int) -> bool:
+        paced = min(max(accepted - self._vacancies, 0), self._paced)
+        self._spent += paced
+        self._paced -= paced
         self._vacancies = max(self._vacancies - accepted, 0)
         return self._is_slow
 
