@@ -124,6 +124,7 @@ FAMILIES = [
         ZRANGEBYSCORE k -inf +inf LIMIT 0 1 | Lua ZRANGEBYSCORE k -inf +inf LIMIT 0 1
         ZRANGEBYSCORE k {at} +inf LIMIT 0 100 | ZRANGEBYSCORE k -inf +inf LIMIT {at} 10
         ZINTER 2 k small | ZINTER 2 k s21k | ZDIFF 2 small k | ZINTERSTORE o 2 k small
+        ZRANGESTORE o k 5 9 BYSCORE; EXPIRE o 900
         ZRANGESTORE o k 0 99 | ZUNIONSTORE o 2 k small; DEL o | ZADD k {new} m{new}
         ZADD k {other} m{at} | ZINCRBY k 1 m{at} | Lua ZINCRBY k 1 m{at} | ZREM k m{at}; ZADD k {at} m{at}
         ZPOPMIN k; ZADD k {new} m{new} | ZPOPMAX k; ZADD k {new} m{new} | BZPOPMIN k 1; ZADD k {new} m{new}

@@ -1,5 +1,8 @@
 """The gate for room: a segment's writes must fit beside those in flight, in every replica."""
 
+from collections.abc import Iterator
+
+from respkv.commands.generic.sort import is_logged
 from respkv.commands.long_reads import FEW
 from respkv.commands.routing import slot_of_command
 from respkv.commands.table import CONNECTION, EXPANDS, SPECULATIVE, WRITE
@@ -70,9 +73,11 @@ def await_room(session: ClientSession, segment: Segment) -> Wait | None:
     return None
 
 
-def _writes_of(session: ClientSession, segment: Segment) -> list[tuple[Request, list[Call]]]:
-    """Return the requests that submit writes, each with its calls: EXEC has the queued ones."""
-    writes: list[tuple[Request, list[Call]]] = []
+def _writes_of(session: ClientSession, segment: Segment) -> Iterator[tuple[Request, list[Call]]]:
+    """Yield the requests that submit writes, each with its calls: EXEC has the queued ones.
+
+    A list would take quadratic time for a pipeline that is cut after every write.
+    """
     queued: list[Call] = []
     if session.transaction is not None and segment.has_exec:
         queued = calls_of(session.transaction, session.db, session.node.config["databases"])
@@ -80,13 +85,12 @@ def _writes_of(session: ClientSession, segment: Segment) -> list[tuple[Request, 
         command = request.command
         if command.flags & CONNECTION:
             if command.name == b"EXEC" and any([each[1].flags & WRITE for each in queued]):
-                writes.append((request, queued))
+                yield request, queued
             queued = queued if request.is_queued else []
         elif request.is_queued:
             queued.append((request.db, command, request.argv))
-        elif command.flags & WRITE or request.sent is not request.argv:
-            writes.append((request, [(request.db, command, request.argv)]))
-    return writes
+        elif is_logged(command, request.argv) or request.sent is not request.argv:
+            yield request, [(request.db, command, request.argv)]
 
 
 def _replica_of(router: Replica | ClusterRouter, calls: list[Call]) -> Replica | None:

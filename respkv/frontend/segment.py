@@ -5,6 +5,7 @@ including that command. One pass describes it for the gates and for the replicas
 long segment anywhere, but a short one only where its reason says so.
 """
 
+from collections.abc import Iterator
 from typing import Final
 
 from respkv.commands.common.blocking import may_wait
@@ -163,10 +164,9 @@ class Segment:
         self.flags, self.size, self.pipeline = flags, size, pipeline if commands > 1 else None
         return count
 
-    def requests(self) -> list[Request]:
-        """Return the calls one by one. That is slow, so a gate first tests whether it is active."""
+    def requests(self) -> Iterator[Request]:
+        """Yield the calls one by one. That is slow, so a gate first tests whether it is active."""
         session, position = self._session, -1
-        requests: list[Request] = []
         db, is_queued = session.db, session.transaction is not None
         for argvs, raw in self.runs:
             for sent in argvs:
@@ -183,8 +183,7 @@ class Segment:
                 request = Request(position, command, argv, sent)
                 request.db, request.is_queued = db, is_queued
                 request.size = len(raw) if sent is argvs[0] else 0
-                requests.append(request)
-        return requests
+                yield request
 
 
 def _has_own_flags(command: Command) -> bool:
@@ -255,7 +254,7 @@ def _writes(command: Command, argvs: list[Argv]) -> bool:
     if flags & SCRIPT:
         return not flags & READONLY
     if flags & MAY_STORE:
-        return any([is_logged(command, argv) for argv in argvs])
+        return any(is_logged(command, argv) for argv in argvs)
     return flags & WRITE != 0
 
 
