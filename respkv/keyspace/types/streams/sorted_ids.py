@@ -99,6 +99,10 @@ class MemoryIds(SortedIds):
         if not block:
             del self._blocks[at]
             del self._firsts[at]
+        if len(block) & len(block) - 1 == 0 and len(self._blocks) > 1:  # whenever it has halved
+            self._merge_around(at)
+
+    def _merge_around(self, at: int) -> None:
         blocks = self._blocks
         for right in range(max(at, 1), min(at + 2, len(blocks))):
             if len(blocks[right - 1]) + len(blocks[right]) <= BLOCK_MAX // 2:
