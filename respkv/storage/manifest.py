@@ -48,7 +48,11 @@ def read_manifest(volume: Volume, name: str) -> Manifest:
         UnknownFormat: a newer release wrote it.
     """
     with closing(read_file(volume, name)) as chunks:
-        first = next(chunks, b"")
+        return parse_manifest(volume, name, next(chunks, b""))
+
+
+def parse_manifest(volume: Volume, name: str, first: bytes) -> Manifest:
+    """Like `read_manifest`, for a first chunk that the caller has read."""
     if not first.startswith(b'{"format": '):
         raise LogDamaged(volume.path(name), 0, "the file is not a manifest")
     fields = json.loads(first)

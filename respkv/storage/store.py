@@ -10,7 +10,7 @@ from respkv.steps import Steps
 from respkv.storage.chunk_files import read_file
 from respkv.storage.damage import Unreadable, damage_in, is_read_error
 from respkv.storage.index_files import apply_chunk
-from respkv.storage.manifest import read_manifest
+from respkv.storage.manifest import Manifest
 from respkv.storage.records import SALT_DIGITS, RecordFile, Records
 from respkv.storage.table import Table, hash_probe
 from respkv.storage.volume import RECORDS, FileSet
@@ -85,18 +85,16 @@ class Store:
             shared.synced, shared.is_condemned = file.synced, file.is_condemned
             self.records.add_file(shared)
 
-    def opening(self, name: str, checks_sizes: bool = True) -> Steps[dict[int, Table]]:
+    def opening(self, manifest: Manifest, checks_sizes: bool = True) -> Steps[dict[int, Table]]:
         """Load a checkpoint into this new store, and return its tables.
 
         They can be read by position. Everything else needs `indexing` first.
 
         Raises:
             LogDamaged: a file is missing or too short, or the index is corrupt.
-            UnknownFormat: a newer release wrote it.
         """
-        manifest = read_manifest(self.volume, name)
-        if name not in self.file_set.manifests():
-            self.file_set.add_manifest(name, manifest.files())
+        if manifest.name not in self.file_set.manifests():
+            self.file_set.add_manifest(manifest.name, manifest.files())
         self.seed, self.last_array = manifest.seed, manifest.last_array
         self._has_other_hash = manifest.hash_probe != hash_probe(self.seed)
         self.use_files(manifest.indexes, manifest.attachments)

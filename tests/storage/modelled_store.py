@@ -6,7 +6,7 @@ from random import Random
 from respkv.steps import Work, finish
 from respkv.storage.checkpoint import Checkpoint
 from respkv.storage.chunk_files import read_file
-from respkv.storage.manifest import owner_chunks
+from respkv.storage.manifest import owner_chunks, read_manifest
 from respkv.storage.records import size_at
 from respkv.storage.store import Store
 from respkv.storage.table import Table, key_in, payload_in
@@ -33,7 +33,7 @@ class ModelledStore(Driver):
         self.keys = [list(values) for values in self.values]
 
     def _load(self, store: Store) -> list[Table]:
-        found = finish(store.opening(self.saved)) if self.saved else {}
+        found = finish(store.opening(read_manifest(store.volume, self.saved))) if self.saved else {}
         tables = [found.get(number) or store.new_table(1) for number in range(TABLES)]
         for table, items in zip(tables, self._states[self.saved], strict=True):
             flagged = [at for at, (_, payload) in enumerate(items) if len(payload) % 2]

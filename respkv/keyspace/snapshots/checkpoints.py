@@ -26,8 +26,9 @@ from respkv.keyspace.snapshots.state import freeze_first_chunks, load_state_incr
 from respkv.log.damage import LogDamaged
 from respkv.steps import Steps, Work
 from respkv.storage.checkpoint import Checkpoint
+from respkv.storage.chunk_files import read_file
 from respkv.storage.damage import RecordDamaged, RecordLost
-from respkv.storage.manifest import owner_chunks
+from respkv.storage.manifest import parse_manifest
 
 WRITTEN_PER_STEP: Final = 256 << 10  # see `Cache.write_pending`; about a millisecond
 COUNTED_CACHE_BYTES: Final = 128 << 20
@@ -122,14 +123,16 @@ def opening_checkpoint(
     """
     store = backing.store
     assert store is not None
-    tables = yield from store.opening(name, checks_sizes=lost is None)
     registry = backing.subtables
-    for number in [number for number in tables if number < 0]:
-        table = tables.pop(number)
-        yield from store.indexing(table)
-        registry.open(-number, table)
-    registry.unclaimed = set(registry.by_number)
-    with closing(owner_chunks(store.volume, name)) as chunks:
+    # The file is opened only once, because a checkpoint at the same index may replace it meanwhile.
+    with closing(read_file(store.volume, name)) as chunks:
+        manifest = parse_manifest(store.volume, name, next(chunks, b""))
+        tables = yield from store.opening(manifest, checks_sizes=lost is None)
+        for number in [number for number in tables if number < 0]:
+            table = tables.pop(number)
+            yield from store.indexing(table)
+            registry.open(-number, table)
+        registry.unclaimed = set(registry.by_number)
         header, fields = next(chunks), json.loads(next(chunks))
         registry.last_number = fields.get("subtables", 0)
         keyspace = yield from load_state_incrementally(chain([header], chunks), backing)

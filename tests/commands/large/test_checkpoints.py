@@ -188,3 +188,16 @@ def peak_bytes(work: Callable[[], object]) -> int:
         return tracemalloc.get_traced_memory()[1]
     finally:
         tracemalloc.stop()
+
+
+def test_a_checkpoint_can_be_replaced_while_it_is_being_opened(keyspace):
+    keyspace.backing.budget.paged_elements = 8
+    call(keyspace, "HSETEX h EX 100 FIELDS 1 f v")
+    call(keyspace, "RPUSH k" + " x" * 20)
+    save(keyspace, lambda: None)
+    expected = state_digest(keyspace)
+    opening = opening_checkpoint(keyspace.backing.another(), "saved")
+    next(opening)
+    call(keyspace, "DEL k")
+    save(keyspace, lambda: None)
+    assert state_digest(finish(opening)) == expected
