@@ -58,14 +58,6 @@ class Process:
         """Whether the process exists; a paused one does."""
         return hasattr(self, "process") and self.process.poll() is None
 
-    def overwrite_record(self, old: bytes, new: bytes) -> Path:
-        """Damage the record file that holds `old`, and return its path."""
-        path = next(at for at in self.directory.glob("records-*") if old in at.read_bytes())
-        with path.open("r+b") as file:
-            file.seek(file.read().index(old))
-            file.write(new)
-        return path
-
     def log_text(self) -> str:
         """Return the output so far."""
         return self.log.read_text(errors="replace") if self.log.exists() else ""
@@ -148,6 +140,14 @@ class ServerProcess(Process):
             cwd=source,
             start_new_session=True,
         )
+
+    def overwrite_record(self, old: bytes, new: bytes) -> Path:
+        """Damage the record file that holds `old`, and return its path."""
+        path = next(at for at in self.directory.glob("records-*") if old in at.read_bytes())
+        with path.open("r+b") as file:
+            file.seek(file.read().index(old))
+            file.write(new)
+        return path
 
     def wait_ready(self) -> None:
         """Wait until the server answers commands."""
