@@ -141,6 +141,15 @@ class ServerProcess(Process):
             start_new_session=True,
         )
 
+    def wait_for_record(self, value: bytes) -> None:
+        """Write other data until an evicted value has reached a record file."""
+
+        def is_written() -> bool:
+            self.ask(b"SET filler " + b"x" * 30_000)
+            return any(value in at.read_bytes() for at in self.directory.glob("records-*"))
+
+        self.wait(is_written)
+
     def overwrite_record(self, old: bytes, new: bytes) -> Path:
         """Damage the record file that holds `old`, and return its path."""
         path = next(at for at in self.directory.glob("records-*") if old in at.read_bytes())

@@ -252,12 +252,7 @@ def test_data_that_is_still_in_memory_is_written_again(server: ServerProcess) ->
 def test_records_since_the_checkpoint_are_rebuilt_from_the_log(server: ServerProcess) -> None:
     assert server.ask(b"CONFIG SET cache-memory 0") == b"+OK\r\n"
     assert server.ask(b"SET recent <recent>") == b"+OK\r\n"
-
-    def is_written() -> bool:
-        server.ask(b"SET filler " + b"x" * 30_000)
-        return any(b"<recent>" in at.read_bytes() for at in server.directory.glob("records-*"))
-
-    server.wait(is_written)
+    server.wait_for_record(b"<recent>")
     server.overwrite_record(b"<recent>", b"<RECENT>")
     server.wait(lambda: server.ask(b"GET recent") == b"$8\r\n<recent>\r\n")
     assert "rebuilding it from its other files" in server.log_text()

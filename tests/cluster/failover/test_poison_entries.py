@@ -47,17 +47,13 @@ def test_a_skipped_entry_stays_skipped_when_the_state_is_rebuilt(tmp_path: Path)
             server.launch()
         return server.ask(b"EXISTS key") == b":0\r\n"
 
-    def is_written() -> bool:
-        server.ask(b"SET filler " + b"x" * 30_000)
-        return any(b"<recent>" in at.read_bytes() for at in server.directory.glob("records-*"))
-
     with ServerProcess(tmp_path / "data", "--cache-memory", "0", program=PROGRAM) as server:
         (tmp_path / "small").touch()
         assert server.ask(f"APPEND key fatal:{tmp_path}/small".encode()) == b""
         wait_until(is_up_again, server.log_text)
         (tmp_path / "small").unlink()
         assert server.ask(b"SET recent <recent>") == b"+OK\r\n"
-        server.wait(is_written)
+        server.wait_for_record(b"<recent>")
         server.overwrite_record(b"<recent>", b"<RECENT>")
         server.wait(lambda: server.ask(b"GET recent") == b"$8\r\n<recent>\r\n")
         assert "rebuilding it from its other files" in server.log_text()
