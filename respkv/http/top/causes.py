@@ -55,7 +55,8 @@ def _divided(overview: Overview, reports: Reports, own: NodeRow, request: Any) -
             commands.append(sum(_overlaps(report, b"command-spans", end, total_ms)))
     executed = claims.get("execution", 0)
     claims["script"] = max(max(scripts) - executed, 0)
-    claims["admission"] = claims.pop("admission", 0)  # one slow script is enough to start the queue
+    # Earlier claims win. A slow script makes writers wait for admission, so it comes first.
+    claims["admission"] = claims.pop("admission", 0)
     # A quorum leaves out the slowest disks, unless nodes are down.
     followers = max([len(each["followers"]) for each in overview["partitions"]], default=0)
     spare = max(followers // 2 - sum([not node["up"] for node in overview["nodes"]]), 0)
