@@ -12,7 +12,7 @@ MODULES = {
         *("routing", "sets", "strings", "table"),
     ),
     "commands/common/": ("blocking", "operands", "scores", "value_keys"),
-    "commands/generic/": ("expire", "keys", "once", "once_replies"),
+    "commands/generic/": ("expire", "keys", "once", "once_replies", "sort_store"),
     "commands/geo/": ("area", "geohash"),
     "commands/hashes/": ("basic",),
     "commands/hyperloglog/": ("murmur", "sparse"),

@@ -11,7 +11,7 @@ from itertools import pairwise
 from typing import Final
 
 from respkv.commands.arguments import int64_or_none, parse_int64
-from respkv.commands.generic.sort import is_logged
+from respkv.commands.generic.sort_store import is_logged
 from respkv.commands.streams.append import TrimOptions
 from respkv.commands.streams.reads import ReadOptions
 from respkv.commands.streams.references import ACKED, DELREF, Policy

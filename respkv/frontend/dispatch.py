@@ -12,7 +12,7 @@ from typing import Final
 
 from respkv.acl.without_quorum import allowed_without_quorum
 from respkv.commands.common.blocking import may_wait
-from respkv.commands.generic.sort import is_logged
+from respkv.commands.generic.sort_store import is_logged
 from respkv.commands.table import (
     ADMIN,
     AFTER_REPLIES,

@@ -6,7 +6,7 @@ from functools import partial
 from typing import Final
 from zlib import crc32
 
-from respkv.commands.generic.sort import is_logged
+from respkv.commands.generic.sort_store import is_logged
 from respkv.commands.routing import is_routed, slot_of_command
 from respkv.commands.table import (
     AFTER_REPLIES,

@@ -5,7 +5,7 @@ from typing import Final
 from respkv.acl.user import DEFAULT
 from respkv.commands.common.blocking import is_blocking
 from respkv.commands.generic.once import NOTE_COMMAND, once, recaller
-from respkv.commands.generic.sort import is_logged
+from respkv.commands.generic.sort_store import is_logged
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import (
     BLOCKING,

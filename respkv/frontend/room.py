@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from respkv.commands.generic.sort import is_logged
+from respkv.commands.generic.sort_store import is_logged
 from respkv.commands.long_reads import FEW
 from respkv.commands.routing import slot_of_command
 from respkv.commands.table import CONNECTION, EXPANDS, SPECULATIVE, WRITE

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from respkv.commands.common.blocking import may_wait
-from respkv.commands.generic.sort import is_logged
+from respkv.commands.generic.sort_store import is_logged
 from respkv.commands.routing import slot_of_command
 from respkv.commands.table import (
     AFTER_REPLIES,

@@ -3,12 +3,13 @@
 ALPHA compares bytes, as Redis does in the C locale.
 """
 
-from typing import Any, Final
+from typing import Any
 
 from respkv.commands.arguments import INT64_MAX, INT64_MIN, parse_range
 from respkv.commands.generic.keys import in_cluster
 from respkv.commands.generic.sort_incremental import incremental_sort, sort_without_yielding
 from respkv.commands.generic.sort_keys import Options, as_c_string, elements_of, needed_range
+from respkv.commands.generic.sort_store import store_position
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.long_reads import is_long_read, replays_older
 from respkv.commands.table import (
@@ -18,7 +19,6 @@ from respkv.commands.table import (
     READONLY,
     WRITE,
     Argv,
-    Command,
     command,
 )
 from respkv.errors import BadSyntax, CommandError
@@ -29,27 +29,6 @@ from respkv.keyspace.types.set import Set
 from respkv.keyspace.types.values import Container
 from respkv.wire.reply import Reply, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS
-
-_SKIPPED: Final = {b"LIMIT": 2, b"GET": 1, b"BY": 1}
-
-
-def store_position(argv: Argv) -> list[int]:
-    """Return the position of the STORE destination in a list, if any; the last STORE wins."""
-    found: list[int] = []
-    position = 2
-    while position < len(argv):
-        option = argv[position].upper()
-        if option == b"STORE" and position + 1 < len(argv):
-            found = [position + 1]
-        position += 1 + _SKIPPED.get(option, 0)
-    return found
-
-
-def is_logged(command: Command, argv: Argv) -> bool:
-    """Return whether a call may change the keyspace, and so must go through the log."""
-    if command.flags & MAY_STORE:
-        return bool(store_position(argv))
-    return command.flags & WRITE != 0
 
 
 @command(arity=-2, flags=WRITE | DENYOOM | EXPANDS | MAY_STORE, group="generic",

@@ -6,7 +6,7 @@ from typing import Any, Final
 from respkv.commands.arguments import INT32_MAX, INT32_MIN, parse_int64
 from respkv.commands.common.blocking import may_wait
 from respkv.commands.common.released import RELEASED_NAMES
-from respkv.commands.generic.sort import is_logged
+from respkv.commands.generic.sort_store import is_logged
 from respkv.commands.routing import slot_of_command
 from respkv.commands.table import (
     BLOCKING,
