@@ -25,6 +25,7 @@ from respkv.errors import CommittedEntryConflict, InvariantViolation
 from respkv.groups import group_name
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.settings import Settings
+from respkv.keyspace.cluster_wide.users import Users
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from respkv.log.apply_marks import DIVERGED, PartitionMarks
@@ -537,6 +538,12 @@ class Replica(ProposalPath):
         """The shared options, without changes that are not committed."""
         is_ahead = self.is_ahead and self.state.replay is None
         return self._executor.settings_before_run if is_ahead else self.keyspace.settings
+
+    @property
+    def committed_users(self) -> Users:
+        """The ACL users, without changes that are not committed."""
+        is_ahead = self.is_ahead and self.state.replay is None
+        return self._executor.users_before_run if is_ahead else self.keyspace.users
 
     @property
     def script_has_written(self) -> bool:

@@ -80,4 +80,16 @@ BUGS = [
         [("return not self._words", "return False")],
         test="tests/acl/test_empty_file.py",
     ),
+    PlantedBug(
+        "a confirmation skips a replica that is ahead",
+        "node/acl/access_control.py",
+        [
+            (
+                "committed_users for replica in self._replicas()]",
+                "committed_users for replica in self._replicas() if not replica.is_ahead]",
+            )
+        ],
+        test="tests/cluster/security/test_users.py::"
+        "test_a_new_leader_knows_the_last_deletion_while_it_has_uncommitted_scripts",
+    ),
 ]

@@ -29,6 +29,12 @@ class Users(VersionedState):
         others = [each for each in self.files if each != digest]
         return _files_item(self.loads + is_loaded, [*others, digest])
 
+    def copy(self) -> "Users":
+        """Return a copy that later changes do not affect."""
+        copy = Users()
+        copy.change(self.version, ALL, self.pack())
+        return copy
+
     def _apply(self, action: bytes, items: list[bytes]) -> None:
         if action == DROP:
             for name in items:

@@ -313,7 +313,7 @@ class AccessControl:
 
     def newest(self) -> Users | None:
         """Return the newest committed ACL that this node knows."""
-        users = [replica.keyspace.users for replica in self._replicas() if not replica.is_ahead]
+        users = [replica.committed_users for replica in self._replicas()]
         return max(users + self._fetched, key=lambda each: each.version, default=None)
 
     def poll(self) -> None:

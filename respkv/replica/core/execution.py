@@ -10,6 +10,7 @@ from respkv.entry import COMMANDS, FORWARDED, Entry
 from respkv.errors import InvariantViolation
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.settings import Settings
+from respkv.keyspace.cluster_wide.users import Users
 from respkv.replica.admission.refusals import busy_error_line, refusal_of
 from respkv.replica.apply.forwarded_results import Results, encode_results, tracked_reads
 from respkv.replica.apply.replay import EntryReplay
@@ -61,6 +62,7 @@ class Executor:
     def __init__(self, runtime: Runtime, blocked: BlockedClients) -> None:
         self.libraries_before_run = Libraries()  # the committed ones, while the keyspace is ahead
         self.settings_before_run = Settings()  # likewise
+        self.users_before_run = Users()  # likewise
         self.items_begun = 0  # by `run_items`
         self._runtime = runtime
         self._publish: Callable[[bytes, bytes, bool], None] = partial(_publish, runtime)
@@ -179,6 +181,8 @@ class Executor:
                 self.libraries_before_run = replica.keyspace.libraries.copy()
             if self.settings_before_run.version != replica.keyspace.settings.version:
                 self.settings_before_run = replica.keyspace.settings.copy()
+            if self.users_before_run.version != replica.keyspace.users.version:
+                self.users_before_run = replica.keyspace.users.copy()
         speculation = Speculation(
             batch,
             replica.keyspace,

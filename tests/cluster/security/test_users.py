@@ -1,5 +1,7 @@
 """ACL users in cluster mode and in replicated mode: every node enforces a change."""
 
+from functools import partial
+
 import pytest
 import redis
 from redis.exceptions import NoPermissionError
@@ -130,3 +132,32 @@ def test_a_restricted_read_takes_no_more_round_trips_than_another() -> None:
                 return nodes.world.now - began
 
         assert duration("bob pw") < 1.2 * duration("")
+
+
+def test_a_new_leader_knows_the_last_deletion_while_it_has_uncommitted_scripts() -> None:
+    with SimulatedReplicatedCluster() as nodes:
+        leader, (node, other) = nodes.leader(), nodes.followers()
+        assert leader.call("ACL", "SETUSER", "bob", "on", ">pw", "+@all") == b"OK"
+        other.machine.node.replica.raft.may_campaign = False
+        # The node gets the entry, but crashes before it hears of the commit.
+        raft = node.machine.node.replica.raft
+        index = raft.last_index
+        leader.hang_disk(0.1)
+        deletion = nodes.spawn(partial(leader.call, "ACL", "DELUSER", "bob"))
+        while raft.last_index == index:
+            nodes.advance(0.001)
+        node.kill()
+        assert deletion.result() == 1
+        nodes.stall(node, leader, 10)  # so it cannot confirm the users that it has stored
+        nodes.delay(node, other, 0.02)
+        node.launch()
+        nodes._wait(lambda: node.machine.booted and not node.machine.node.loading)
+        leader.kill()
+        # The login waits for the election among scripts, which the new leader runs together.
+        script = partial(node.call, "EVAL", "return redis.call('INCR', 'n')", "0")
+        nodes.spawn(script)
+        login = nodes.spawn(partial(node.call, "AUTH", "bob", "pw"))
+        for _ in range(100):
+            nodes.spawn(script)
+            nodes.advance(0.01)
+        assert str(login.result()).startswith("WRONGPASS")
