@@ -198,6 +198,14 @@ class Raft:
         progresses = self._followers.progress.items()
         return [peer for peer, each in progresses if each.silent_ticks >= self._timer.timeout_ticks]
 
+    def majority_needs_snapshot(self) -> bool:
+        """Return whether the logs of a majority end before this leader's begins.
+
+        A majority has every committed entry, unless a power loss has taken unsynced ones.
+        """
+        progresses = self._followers.progress.items()
+        return self._has_quorum({peer: each.needs_snapshot for peer, each in progresses})
+
     def unresponsive_peers(self) -> list[int]:
         """Return the followers that are not currently replicating this leader's entries.
 

@@ -175,4 +175,11 @@ BUGS = [
         [("        self.source.use_origins(None)\n", "")],
         test=SCAN_ORDER + "test_a_split_copies_every_key_although_a_step_divides_a_replacement",
     ),
+    PlantedBug(
+        "a damaged leader stays although a majority needs its snapshot",
+        "replica/snapshots/scrubber.py",
+        [(" or raft.majority_needs_snapshot()", "")],
+        test="tests/cluster/failover/test_damaged_data.py::"
+        "test_a_damaged_leader_gives_way_if_a_power_loss_has_left_the_others_behind_its_log",
+    ),
 ]

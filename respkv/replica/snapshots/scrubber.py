@@ -235,9 +235,12 @@ class Scrubber:
             )
 
     def _turn_to_peers(self, damage: LogDamaged, now_ms: int) -> None:
-        """A leader transfers first, so the last of several damaged replicas goes on serving."""
+        """A leader transfers first, so the last of several damaged replicas goes on serving.
+
+        It cannot export a snapshot. If a majority needs one, it can neither commit nor transfer.
+        """
         replica, raft = self._replica, self._replica.raft
-        if raft.leader_id not in (0, raft.node_id):
+        if raft.leader_id not in (0, raft.node_id) or raft.majority_needs_snapshot():
             self._storage.damage_found -= 1  # the recovery counts it
             self._recovery.begin(damage)
         elif replica.leads and now_ms >= self._transfer_after_ms:

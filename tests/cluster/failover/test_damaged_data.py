@@ -6,6 +6,7 @@ import pytest
 
 from respkv.cluster.topology import METADATA
 from respkv.simulation.host import DIRECTORY
+from tests.cluster.failover.test_unsynced_writes import lose_power
 from tests.harness.client import Client
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 
@@ -305,3 +306,25 @@ def test_a_half_published_checkpoint_of_a_received_snapshot_is_not_damage(cluste
     assert node.call("GET", KEY) == b"new"
     assert count(node, "damage_found") == 0
     assert len(paths(node, "checkpoint-0-")) == len(paths(node, "mirror-checkpoint-0-")) == 1
+
+
+def test_a_damaged_leader_gives_way_if_a_power_loss_has_left_the_others_behind_its_log():
+    with SimulatedReplicatedCluster("--appendfsync", "everysec") as cluster:
+        set_cache(cluster, 0)
+        leader, followers = cluster.leader(), cluster.followers()
+        cluster.clients[0].mset(DATA)
+        save(cluster)
+        for node in followers:
+            node.hang_disk(0.5)
+        assert leader.call("SET", "unsynced", "1") == b"OK"
+        lose_power(*followers)
+        assert leader.call("SAVE") == b"OK"
+        leader.kill()
+        flip(leader)
+        leader.launch()
+        followers[0].launch()
+        cluster._wait(lambda: leader.machine.booted and "alarm_data_damaged" in leader.info())
+        followers[1].launch()
+        cluster.advance(20)
+        assert followers[0].call("SET", "later", "1") == b"OK"
+        assert_repaired(cluster, leader, {**DATA, b"later": b"1"})
