@@ -148,6 +148,11 @@ def _replicated(workload: str) -> Ratio:
     return Ratio("applications-replicated", REPLICATED.label(workload))
 
 
+def _leader_cpu(workload: str) -> Ratio:
+    figure = f"the leader's CPU per unit: {REPLICATED.label(workload)}"
+    return Ratio("applications-replicated", figure, min)
+
+
 _FAILOVER: Final = Table(
     PAGE,
     ALWAYS,
@@ -222,8 +227,9 @@ TABLES: Final = {
         {
             label.format(ROWS[name].sizes[-1]): _overload(name)
             for name, label in {
-                "retry-storm": "retry storm: replies before the timeout, % of normal peak throughput",
-                "pooled-storm": "retry storm on {:,} pooled connections: replies before the timeout, % of normal peak throughput",
+                "login-storm": "retry storm of clients that log in, with a timeout of 1 s: timely replies, % of capacity",
+                "retry-storm": "retry storm without logins, with a short timeout: timely replies, % of capacity",
+                "pooled-storm": "the same on {:,} pooled connections: timely replies, % of capacity",
                 "full-cache": "{:,} pipelined SETs at `maxmemory`, with `allkeys-lru`: refused, %",
                 "short-ttls": "{:,} SETs with a TTL of 100 ms: keys still stored after the last SET, %",
                 "idle-workers": "{:,} idle workers in BRPOP: a node's disk writes, GB a day",
@@ -295,12 +301,16 @@ TABLES: Final = {
             "CPU ÷ best of Redis and Valkey",
             "replicated: units/s",
             "rate ÷ best of Redis and Valkey",
+            "leader's CPU ÷ best of Redis and Valkey",
         ),
         {
             name: [
-                cell
-                for ratio in (_cpu(name), _replicated(name))
-                for cell in (Cell(ratio.run, ratio.figure), ratio)
+                *(
+                    cell
+                    for ratio in (_cpu(name), _replicated(name))
+                    for cell in (Cell(ratio.run, ratio.figure), ratio)
+                ),
+                _leader_cpu(name),
             ]
             for name in WORKLOADS
         },
