@@ -19,6 +19,10 @@ BULK_BYTES_MAX: Final = 512 << 20
 MANY_ARGUMENTS: Final = 64
 SPLIT_BYTES_MAX: Final = 512 << 10  # twice the size of one socket read
 LARGE_BYTES: Final = 16 << 10  # above this size, copying twice takes longer than making a view
+# The chunks of a longer argument are collected, and then added to the buffer together.
+COLLECT_FROM_BYTES: Final = 512 << 10
+COLLECTED_BYTES_MAX: Final = 8 << 20
+COLLECTED_CHUNKS_MAX: Final = 8192
 
 
 class RequestParser:
@@ -43,11 +47,13 @@ class RequestParser:
         self._missing = 0  # arguments still to come; 0 outside of an array
         self._length = -1  # of the next argument; -1: not known yet
         self._argv: Argv = []
+        self._collected: list[bytes] = []  # what follows `_rest`
+        self._collected_bytes = 0
 
     @property
     def buffered_bytes(self) -> int:
         """Bytes of an incomplete command."""
-        return len(self._rest)
+        return len(self._rest) + self._collected_bytes
 
     @property
     def parsed_bytes(self) -> int:
@@ -57,12 +63,15 @@ class RequestParser:
     @property
     def in_long_argument(self) -> bool:
         """Whether a long argument is still incomplete; reading more of it is cheap."""
-        return self._length > LARGE_BYTES and self._at + self._length > len(self._rest)
+        return self._length > LARGE_BYTES and self._at + self._length > self.buffered_bytes
 
     def feed(self, data: bytes) -> list[Run]:
         """Return the commands that `data` completes."""
         runs: list[Run] = []
         if len(self._rest):
+            if self._length > COLLECT_FROM_BYTES:
+                self._collect(data, runs)
+                return runs
             if len(self._rest) > len(data):
                 self._rest += data
                 self._parse_buffer(runs)
@@ -94,6 +103,25 @@ class RequestParser:
             if parse_by_scanning(payload, lenient, is_lenient=True) == len(payload):
                 self.error, runs = None, lenient
         return runs
+
+    def _collect(self, data: bytes, runs: list[Run]) -> None:
+        """Take a chunk of a long argument, and grow the buffer only rarely.
+
+        A growing buffer moves, and each place that it leaves stays resident. If it grew with every
+        chunk, an argument could add several times its size to the memory of the process.
+        """
+        self._collected.append(data)
+        self._collected_bytes += len(data)
+        if (
+            self.in_long_argument
+            and self._collected_bytes < COLLECTED_BYTES_MAX
+            and len(self._collected) < COLLECTED_CHUNKS_MAX
+        ):
+            return
+        self._collected = [b"".join(self._collected)]  # frees the chunks before the buffer grows
+        self._rest += self._collected.pop()
+        self._collected_bytes = 0
+        self._parse_buffer(runs)
 
     def _reset(self) -> None:
         self.held = False

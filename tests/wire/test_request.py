@@ -1,6 +1,7 @@
 """Request parsing: encoded commands parse back in any chunking, and no byte is read twice."""
 
 import sys
+import tracemalloc
 from types import FrameType
 from typing import Any
 
@@ -184,6 +185,30 @@ def test_a_line_that_comes_byte_by_byte_is_searched_once() -> None:
         parser.feed(chunk)
     assert parser._searched == parser.buffered_bytes == request.INLINE_BYTES_MAX
     assert Parsed([b"\n"], parser).commands == [[b"x" * request.INLINE_BYTES_MAX]]
+
+
+@pytest.mark.parametrize("size", [(512 << 10) + 1, 5_000_000, 20_000_000])
+@pytest.mark.parametrize("step", [65_521, 1 << 20, 9 << 20])
+def test_long_arguments_are_parsed_from_chunks_of_any_size(size, step):
+    value = (bytes(range(251)) * (size // 251 + 1))[:size]
+    pipeline = [[b"PING"], [b"MSET", b"a", value, b"b", value[::-1]], [b"GET", b"a"]]
+    data = encode_pipeline(pipeline)
+    assert Parsed([data[at : at + step] for at in range(0, len(data), step)]).commands == pipeline
+
+
+def test_a_long_argument_in_tiny_chunks_is_counted_and_takes_little_more_than_its_size():
+    command = [b"ECHO", b"ab" * 300_000]
+    data, parser = encode_command(command), RequestParser()
+    tracemalloc.start()
+    try:
+        for at in range(0, len(data) - 2, 2):
+            assert parser.feed(data[at : at + 2]) == []
+            assert parser.buffered_bytes == at + 2
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert peak < 4 * len(data)
+    assert Parsed([data[at + 2 :]], parser).commands == [command]
 
 
 def test_a_pipeline_cut_by_full_reads_stays_on_the_fast_path() -> None:
