@@ -227,6 +227,7 @@ TABLES: Final = {
         {
             label.format(ROWS[name].sizes[-1]): _overload(name)
             for name, label in {
+                "login-storm": "retry storm of clients that log in, with a timeout of 1 s: timely replies, % of capacity",
                 "retry-storm": "retry storm without logins, with a short timeout: timely replies, % of capacity",
                 "pooled-storm": "the same on {:,} pooled connections: timely replies, % of capacity",
                 "full-cache": "{:,} pipelined SETs at `maxmemory`, with `allkeys-lru`: refused, %",
