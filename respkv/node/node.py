@@ -222,10 +222,10 @@ class Node:
         self.admission = AdmissionQueue(
             runtime, self.replicas, self.memory, self.command_stats, self.ready, self._is_paused
         )
-        descriptors = DescriptorBudget(self._count_refusal)
-        descriptors.sessions.append(self.clients)
+        self.descriptors = DescriptorBudget(self._count_refusal)
+        self.descriptors.sessions.append(self.clients)
         self.connection_growth = ConnectionGrowth(
-            runtime, self.admission, self.stalls, self.replicas, descriptors
+            runtime, self.admission, self.stalls, self.replicas
         )
         runtime.on_behind, runtime.check_stall = self.admission.note_behind, self.check_stall
         self.backups = BackupService(config, runtime, self.replicas, self.snapshot_managers)
@@ -334,11 +334,6 @@ class Node:
         self.clients[client.id] = client
         self.users.assign_default_user(client)  # from now on, ACL changes apply to this client
         return b""
-
-    @property
-    def descriptors(self) -> DescriptorBudget:
-        """The budget for the sockets of all client ports."""
-        return self.connection_growth.descriptors
 
     def _count_refusal(self) -> None:
         self.stats.connections_received += 1

@@ -10,7 +10,6 @@ from collections.abc import Callable
 from typing import Final
 
 from respkv.network.acceptor import AcceptLimit
-from respkv.network.descriptors import DescriptorBudget
 from respkv.node.admission.queue import AdmissionQueue
 from respkv.node.clients.stalls import Stalls
 from respkv.replica.outages import STALL_MS
@@ -34,9 +33,7 @@ class ConnectionGrowth(AcceptLimit):
         queue: AdmissionQueue,
         stalls: Stalls,
         replicas: Callable[[], list[Replica]],
-        descriptors: DescriptorBudget,
     ) -> None:
-        self.descriptors = descriptors
         self._runtime = runtime
         self._queue = queue
         self._stalls = stalls
