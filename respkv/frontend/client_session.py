@@ -28,6 +28,7 @@ from respkv.node.waiting.query_buffer import CHUNK_BYTES
 from respkv.replica.batch import database_number
 from respkv.replica.client import BlockedCallHandle
 from respkv.replica.principal import Principal
+from respkv.runtime.loop import Timer
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv
 from respkv.wire.streamed_reply import Encoded
@@ -43,6 +44,8 @@ class ClientSession(Session):
         self.node = node
         self.multi = Multi(node)
         self.output = Output(node, self.socket)
+        self.submitted_bytes = 0  # of large input, since the client was last found idle
+        self._blocked_timer: Timer | None = None  # of `blocked`
 
     # --- replies -----------------------------------------------------------------------------
 
@@ -132,13 +135,11 @@ class ClientSession(Session):
             self.blocked = wait
             self.inbox.timer.stop()  # the client has asked for this wait
             if wait.timeout_ms:
-                self.details.blocked_timer = self.node.call_later(
-                    wait.timer_ms / 1000, wait.time_out
-                )
+                self._blocked_timer = self.node.call_later(wait.timer_ms / 1000, wait.time_out)
 
     def unblocked(self) -> None:
         """End the wait of a blocking command, which has been answered."""
-        timer, self.details.blocked_timer, self.blocked = self.details.blocked_timer, None, None
+        timer, self._blocked_timer, self.blocked = self._blocked_timer, None, None
         if timer is not None:
             timer.cancel()
         self.login.acl_state = UNKNOWN  # the ACL may have changed meanwhile
@@ -229,7 +230,7 @@ class ClientSession(Session):
         return self.output.sent_bytes
 
     def request_bytes(self) -> int:
-        size, submitted = self.inbox.parsed_bytes(), self.details.submitted_bytes
+        size, submitted = self.inbox.parsed_bytes(), self.submitted_bytes
         return submitted if submitted > size and not self.node.router.is_idle(self) else size
 
     def transaction_bytes(self) -> int:
@@ -290,7 +291,7 @@ class ClientSession(Session):
             node.pubsub.forget(self)
             node.mode.await_counts(self)
         node.monitors.forget(self)
-        self.details.no_evict = self.no_touch = self.output.muted = False
+        self.no_evict = self.no_touch = self.output.muted = False
         self.reads_followers = node.reads_followers_by_default
         self.output.mute_next, self.resp, self.db, self.name = 0, 2, 0, b""
         self.reset_authentication()

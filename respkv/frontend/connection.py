@@ -80,8 +80,8 @@ class Connection:
             return
         node.stats.input_bytes += len(data)
         node.stats.socket_reads += 1
-        session.details.input_bytes += len(data)
-        session.details.last_input = node.turn_time
+        session.activity.input_bytes += len(data)
+        session.activity.last_input = node.turn_time
         arrived_ms = UNDATED if node.cluster is None else self._date_input(len(data))
         if inbox.state == IDLE and (len(data) <= CHUNK_BYTES or inbox.parser.in_long_argument):
             node.runtime.begin_input(session)
@@ -215,7 +215,7 @@ class Connection:
         session.login.acl_state = UNKNOWN
         is_idle = node.router.is_idle(session)
         if is_idle:
-            session.details.submitted_bytes = self._unanswered_bytes = 0
+            session.submitted_bytes = self._unanswered_bytes = 0
             if self._inbox.timer.is_running and not (
                 session.replies or session.output.streamed.is_pending
             ):
@@ -265,7 +265,7 @@ class Connection:
         if parsed_bytes >= BURST_BYTES_MIN and not node.router.is_idle(session):
             node.admission.note_burst(min(parsed_bytes, CHUNK_BYTES))
         if parsed_bytes >= COUNTED_BYTES_MIN:
-            session.details.submitted_bytes += parsed_bytes
+            session.submitted_bytes += parsed_bytes
             node.client_memory.update(session)
             if node.client_memory.is_tight:
                 self._unanswered_bytes = UNANSWERED_BYTES_MAX

@@ -190,7 +190,7 @@ class Dispatcher:
     def _count(self, command: Command, calls: int) -> None:
         self._session.last_command = command.display_name
         self._node.command_stats.call(command.stats_number, calls)
-        self._session.details.commands += calls
+        self._session.activity.commands += calls
 
     def _submit_ordinary(self, command: Command, argvs: list[Argv], raw: bytes) -> bool:
         """Submit or queue a run of an ordinary command. Return False if each call needs `_run`."""
@@ -306,7 +306,7 @@ class Dispatcher:
             if node.loading and not flags & LOADING:
                 raise CommandError(node.readiness.loading_error)
         except CommandError as error:
-            session.multi.is_broken, session.details.last_search = True, None
+            session.multi.is_broken, session.last_search = True, None
             if argv[0].upper() == b"EXEC":  # a refused EXEC always discards the transaction
                 session.multi.end(session)
                 error = Discarded(error.text)
@@ -459,7 +459,7 @@ class Dispatcher:
 
     def _put_back(self, command: Command, argv: Argv) -> None:
         self._node.command_stats.retract(command.display_name)
-        self._session.details.commands -= 1
+        self._session.activity.commands -= 1
         self._session.inbox.put_back([argv])
 
     def _change_tracking(self, command: Command, argv: Argv) -> None:

@@ -97,7 +97,7 @@ class Gates:
         session = self._session
         self._stage = PREPARED if self._must_log_in() else PARSED
         self._may_pile_up = not is_idle
-        session.details.peer_replies = None
+        session.inbox.peer_replies = None
 
     def _must_log_in(self) -> bool:
         return not self._session.login.authenticated and self._node.users.requires_password
@@ -193,7 +193,7 @@ class Gates:
         is_whole = segment.pipeline is not None and segment.is_short and segment.has_subcommands
         if isinstance(node.router, ClusterRouter) or not (is_whole or segment.flags & SCRIPT):
             return None
-        asked = session.details.peer_replies
+        asked = session.inbox.peer_replies
         calls: list[tuple[Command, Argv, Argv]] = []
         for request in segment.requests():
             command, argv = request.command, request.argv
@@ -230,7 +230,7 @@ class Gates:
         is_full = output.is_full(session)
         position = self._pacer.first_excess(router, session.db, segment.runs, is_full)
         if position > 0:
-            session.details.last_input = self._node.turn_time
+            session.activity.last_input = self._node.turn_time
             segment.cut(position)
         if position:
             return None

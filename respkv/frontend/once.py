@@ -85,7 +85,7 @@ class FastPath:
             raw = b"".join([encode_command(argv) for argv in argvs])
         session.last_command = command.display_name
         node.command_stats.call(command.stats_number, len(argvs))
-        session.details.commands += len(argvs)
+        session.activity.commands += len(argvs)
         node.router.submit_write(session, _wrapper_of(command, True), argvs, raw)
         return True
 

@@ -59,7 +59,7 @@ def submit_pipeline(node: Node, session: Session, record: bytes, ticket: bytes, 
         argvs = runs[position][0]
         transaction.may_grow = transaction.may_grow or command.flags & DENYOOM != 0
         node.command_stats.call(command.stats_number, len(argvs))
-        session.details.commands += len(argvs)
+        session.activity.commands += len(argvs)
         if command.has_several_keys and node.environment.cross_slot:
             count_cross_slot(node.environment, command, argvs)
         for argv in argvs:

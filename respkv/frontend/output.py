@@ -373,7 +373,7 @@ class Output:
             return
         drained = self.sent_bytes - int(self._socket.transport.get_write_buffer_size())
         if drained != self._drained_bytes:
-            self._drained_bytes, session.details.last_waited = drained, self._node.turn_time
+            self._drained_bytes, session.activity.last_waited = drained, self._node.turn_time
         elif self.streamed.current is not None:
             self._unread_streamed_bytes = self.streamed.current.held_bytes
         elif (wait := session.inbox.pending(reasons.READER)) is not None:

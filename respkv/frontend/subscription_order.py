@@ -19,11 +19,11 @@ def awaits_messages(node: Node, session: Session, argv: Argv) -> bool:
 
     One wait covers all requests that have arrived together.
     """
-    if session.details.barrier_input == session.input_serial and not session.has_forwarded_message:
+    if session.barrier_input == session.input_serial and not session.has_forwarded_message:
         return False
     if not _needs_barrier(node, session, argv):
         return False
-    session.details.barrier_input, session.has_forwarded_message = session.input_serial, False
+    session.barrier_input, session.has_forwarded_message = session.input_serial, False
     reason = reasons.MESSAGES if session.transaction is None else reasons.TRANSACTION
     if not node.mode.await_messages(partial(session.inbox.end_wait, reason)):
         return False

@@ -15,11 +15,11 @@ def close_due(node: Node) -> None:
         client.output.check_reader(client)
         client.update_reading()
         if idle_seconds and _waits(client):
-            client.details.last_waited = node.turn_time
+            client.activity.last_waited = node.turn_time
         elif (
             0
             < idle_seconds
-            < node.turn_time - max(client.details.last_input, client.details.last_waited)
+            < node.turn_time - max(client.activity.last_input, client.activity.last_waited)
         ):
             node.log_limit(client.label, f"the idle timeout ({idle_seconds} s)", logging.INFO)
             if client.output_bytes():  # a close would wait for the client to read them

@@ -25,7 +25,7 @@ async def send_rdb(session: ClientSession) -> None:
     node = session.node
     try:
         with tempfile.TemporaryFile(dir=node.config["dir"], buffering=0) as file:
-            await write_current_rdb(node, file, session.details.rdb_content)
+            await write_current_rdb(node, file, session.rdb_content)
             await _send(session, file)
             await asyncio.to_thread(file.close)  # this frees its space
     except OSError as error:
@@ -90,7 +90,7 @@ async def _send(session: ClientSession, file: IO[bytes]) -> None:
     while data and not session.closing:
         session.push(data)
         session.send_replies()
-        session.details.last_input = session.node.turn_time  # it is not idle
+        session.activity.last_input = session.node.turn_time  # it is not idle
         deadline = loop.time() + STALLED_SECONDS_MAX
         while not session.closing and session.output_bytes() > CHUNK_BYTES:
             if loop.time() > deadline:

@@ -153,7 +153,7 @@ class Broadcaster:
 
     def ask_peers(self, client: Session, calls: list[tuple[Command, Argv, Argv]]) -> Wait:
         """See `Mode.ask_peers`. A call has its command, its arguments, and those as they were sent."""
-        known = client.details.peer_replies = client.details.peer_replies or {}
+        known = client.inbox.peer_replies = client.inbox.peer_replies or {}
         requests: dict[bytes | int, Argv] = {}  # by a script's name, or like `known`
         for command, argv, sent in calls:
             known[id(sent)] = []
@@ -201,7 +201,7 @@ class Broadcaster:
         return True
 
     def _run_for(self, client: Session, command: Command, argv: Argv) -> None:
-        known = (client.details.peer_replies or {}).pop(id(argv), None)
+        known = (client.inbox.peer_replies or {}).pop(id(argv), None)
         if known is not None:
             replies = [execute(command.handler, client, argv), *known]
             self._node.router.answer(client, _merged(client, command, replies))

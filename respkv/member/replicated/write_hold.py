@@ -144,7 +144,7 @@ class WriteHold:
 
 
 def _is_unnamed_client_of(hosts: set[str], client: Session) -> bool:
-    return not client.details.library and client.host in hosts
+    return not client.library.name and client.host in hosts
 
 
 def _has_unsent_replies(client: Session) -> bool:

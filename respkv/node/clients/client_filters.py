@@ -18,14 +18,14 @@ _TEXTS: Final[dict[bytes, Callable[[Session], bytes]]] = {
     b"LADDR": lambda client: client.socket.local.encode(),
     b"IP": lambda client: client.host.encode(),
     b"NAME": lambda client: client.name,
-    b"LIB-NAME": lambda client: client.details.library,
-    b"LIB-VER": lambda client: client.details.library_version,
+    b"LIB-NAME": lambda client: client.library.name,
+    b"LIB-VER": lambda client: client.library.version,
     b"USER": lambda client: client.login.user_name,
 }
 # The letters that a filter accepts, and those that a client has.
 _LETTERS: Final[dict[bytes, tuple[bytes, Callable[[Session], str]]]] = {
     b"FLAGS": (b"OSMPxbtRBdcuAUreTIiEN", flags_of),
-    b"CAPA": (b"r", lambda client: client.details.capabilities),
+    b"CAPA": (b"r", lambda client: client.library.capabilities),
 }
 _TYPES: Final = (b"normal", b"pubsub", b"master", b"primary", b"replica", b"slave")
 _NEGATABLE: Final = (*_TEXTS, *_LETTERS, b"ID", b"TYPE", b"DB")
@@ -115,8 +115,8 @@ class ClientFilters:
         if seconds < 1:
             raise CommandError(b"ERR %b should be greater than 0" % name.lower())
         if kind == b"IDLE":
-            return lambda client: now - client.details.last_input >= seconds
-        return lambda client: now - client.details.created >= seconds
+            return lambda client: now - client.activity.last_input >= seconds
+        return lambda client: now - client.activity.created >= seconds
 
 
 def _type_of(client: Session) -> bytes:

@@ -29,17 +29,17 @@ def describe(client: Session, now: float) -> str:
     is_in_command = client.inbox.state == DISPATCHING or client.blocked is not None
     return (
         f"id={client.id} addr={client.peer} laddr={client.socket.local} fd={client.socket.fd()} "
-        f"name={client.name.decode()} age={max(0, int(now - client.details.created))} "
-        f"idle={max(0, int(now - client.details.last_input))} flags={flags_of(client)} "
+        f"name={client.name.decode()} age={max(0, int(now - client.activity.created))} "
+        f"idle={max(0, int(now - client.activity.last_input))} flags={flags_of(client)} "
         f"db={client.db} {_subscribed(client)} multi={queued} qbuf={client.inbox.unparsed_bytes()} "
         f"qbuf-free=0 argv-mem={client.request_bytes()} multi-mem={client.transaction_bytes()} "
         f"rbs=0 rbp=0 obl=0 oll=0 omem={client.output_bytes()} tot-mem={total_bytes(client)} events=r "
         f"cmd={client.last_command or 'NULL'} user={client.login.user_name.decode(errors='replace')} "
         f"redir={redirect} resp={client.resp} "
-        f"capa={client.details.capabilities} watch={len(client.watched_keys())} "
-        f"lib-name={client.details.library.decode()} lib-ver={client.details.library_version.decode()} "
-        f"tot-net-in={client.details.input_bytes} tot-net-out={client.sent_bytes()} "
-        f"tot-cmds={max(0, client.details.commands - is_in_command)} wait={_wait_of(client)}"
+        f"capa={client.library.capabilities} watch={len(client.watched_keys())} "
+        f"lib-name={client.library.name.decode()} lib-ver={client.library.version.decode()} "
+        f"tot-net-in={client.activity.input_bytes} tot-net-out={client.sent_bytes()} "
+        f"tot-cmds={max(0, client.activity.commands - is_in_command)} wait={_wait_of(client)}"
     )
 
 
@@ -76,7 +76,7 @@ def flags_of(client: Session) -> str:
         flags += "U"
     if client.reads_followers:
         flags += "r"
-    if client.details.no_evict:
+    if client.no_evict:
         flags += "e"
     if client.no_touch:
         flags += "T"

@@ -91,12 +91,12 @@ class LibraryWarnings:
 
     def record_library(self, client: Session) -> None:
         """Note that a client has named its library."""
-        if client.details.library.startswith(DOTNET):
+        if client.library.name.startswith(DOTNET):
             self._record(client)
 
     def record_slot_map(self, client: Session) -> None:
         """Note that a client was given the slot map."""
-        if client.details.library in _GO:
+        if client.library.name in _GO:
             self._record(client).client_id = client.id
 
     def record_sentinel_request(self, host: str) -> None:
@@ -113,9 +113,9 @@ class LibraryWarnings:
             known.last_seen_ms = now_ms
             return known
         name = f" named {_escaped(client.name)}" if client.name else ""
-        description = f"the {_escaped(client.details.library)} client{name} at {client.host}"
+        description = f"the {_escaped(client.library.name)} client{name} at {client.host}"
         self._applications[identity] = _Application(
-            description, client.host, client.details.library not in _GO, now_ms, now_ms
+            description, client.host, client.library.name not in _GO, now_ms, now_ms
         )
         if len(self._applications) > APPLICATIONS_MAX:
             del self._applications[next(iter(self._applications))]
@@ -127,7 +127,7 @@ class LibraryWarnings:
             return
         self._review_due_ms = now_ms + REVIEW_MS
         for client in self._clients.values():
-            is_dotnet = client.details.library.startswith(DOTNET)
+            is_dotnet = client.library.name.startswith(DOTNET)
             if is_dotnet and (known := self._applications.get(_identity(client))):
                 known.last_seen_ms = now_ms
         undecided = {}
@@ -202,7 +202,7 @@ def _identity(client: Session) -> bytes:
     StackExchange.Redis names them after its machine. A proxy hides that machine's address.
     """
     return b"%d %b" % (
-        client.details.library in _GO,
+        client.library.name in _GO,
         client.name[:TEXT_BYTES_MAX] or client.host.encode(),
     )
 

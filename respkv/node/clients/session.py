@@ -1,6 +1,6 @@
 """The session: a client as the rest of the node sees it.
 
-It is made of parts, each of which owns its state: the socket, the inbox, the login and the details.
+It is made of parts, each of which owns its state: the socket, the inbox, the login and so on.
 Replies and closing need the node, which imports this module, so `ClientSession` implements those.
 """
 
@@ -19,7 +19,6 @@ from respkv.pubsub.broker import Subscriptions
 from respkv.replica.apply.transaction import Transaction
 from respkv.replica.client import BlockedCallHandle, Client
 from respkv.replica.principal import Principal
-from respkv.runtime.loop import Timer
 from respkv.scripts.as_user import AsUser
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv
@@ -66,29 +65,24 @@ class AppliedTracking:
         self.pending: deque[tuple[int, ClientTracking | None, list[bytes]]] = deque()
 
 
-class Details:
-    """What only a few commands or checks use of a client."""
+class ClientLibrary:
+    """What a client's library has declared about itself, with CLIENT SETINFO and CLIENT CAPA."""
+
+    def __init__(self) -> None:
+        self.name = b""
+        self.version = b""
+        self.capabilities = ""  # one letter each
+
+
+class Activity:
+    """When and how much a client has been active, for CLIENT LIST and the idle timeout."""
 
     def __init__(self, now: float) -> None:
-        self.library = b""
-        self.library_version = b""
-        self.capabilities = ""  # the letters of those that CLIENT CAPA has declared
         self.created = now
         self.last_input = now
         self.last_waited = now  # for a reply, or read a long one; only for `timeout`
         self.commands = 0
         self.input_bytes = 0
-        self.slow_entry: object = None  # in SLOWLOG, of `RequestTimer.slow_call`
-        self.no_evict = False
-        self.submitted_bytes = 0  # of large input, since the client was last found idle
-        self.blocked_timer: Timer | None = None  # of `Session.blocked`
-        self.rdb_content = ""  # what REPLCONF has asked SYNC to send: "keys" or "functions"
-        self.export: object = None  # the `KeyExport` that RESPKV.EXPORT has opened
-        self.streamed_commands: list[Argv] = []  # COMMANDLOG waits for the size of their replies
-        self.last_search: Argv | None = None  # if it may be run again
-        self.barrier_input = 0  # the last `input_serial` that waited for the messages in flight
-        # What the peers have answered for requests in the inbox, by the `id` of their arguments.
-        self.peer_replies: dict[int, list[Reply]] | None = None
 
 
 class Session(Client):
@@ -101,9 +95,11 @@ class Session(Client):
         self.socket = ClientSocket()
         self.inbox = Inbox(ready)
         self.login = Login()
-        self.details = Details(now)
+        self.library = ClientLibrary()
+        self.activity = Activity(now)
         self.last_command = ""
         self.no_touch = False
+        self.no_evict = False
         self.permissions: User | None = None  # None: unrestricted
         self.transaction: Transaction | None = None  # the commands queued since MULTI
         self.tracking: ClientTracking | None = None
@@ -113,6 +109,11 @@ class Session(Client):
         self.monitors = False  # the client has sent MONITOR
         # Replicated mode: the report with its last change of subscriptions, until all peers have it.
         self.awaited_report = 0
+        self.barrier_input = 0  # the last `input_serial` that waited for the messages in flight
+        self.rdb_content = ""  # what REPLCONF has asked SYNC to send: "keys" or "functions"
+        self.export: object = None  # the `KeyExport` that RESPKV.EXPORT has opened
+        self.streamed_commands: list[Argv] = []  # COMMANDLOG waits for the size of their replies
+        self.last_search: Argv | None = None  # if it may be run again
 
     @property
     def closing(self) -> bool:

@@ -359,7 +359,7 @@ class ClusterRouter:
         if reply_order is not None:
             reply_order.close()
             lacks_master = not reply_order.masters.issuperset(self.view.preferred)
-            if reply_order.has_map and connection.details.library and lacks_master:
+            if reply_order.has_map and connection.library.name and lacks_master:
                 self._slot_maps.add_incomplete(_client_key(connection), reply_order.masters)
 
     # --- commands to partitions --------------------------------------------------------------
@@ -600,7 +600,7 @@ class ClusterRouter:
     def _uncount(self, connection: Session, calls: int) -> None:
         """Retract calls of the current command, which the dispatcher counts before it submits."""
         self._stats.retract(connection.last_command, calls)
-        connection.details.commands -= calls
+        connection.activity.commands -= calls
 
     def _reject(self, connection: Session, error: CommandError) -> None:
         """Refuse one call. As in Redis, it counts as rejected, and not as a call."""
@@ -667,9 +667,7 @@ class ClusterRouter:
         masters = self.view.key_reporters()
         maps = self._slot_maps.clients.get(_client_key(connection))
         if maps is None:  # its map is from another node
-            if not reply_order.has_map and not connection.details.library.startswith(
-                REFRESH_ON_ERROR
-            ):
+            if not reply_order.has_map and not connection.library.name.startswith(REFRESH_ON_ERROR):
                 return False
         elif reply_order.has_map:
             maps.is_pooled = True
@@ -820,7 +818,7 @@ def _needs_slot_map(command: Command, argv: Argv) -> bool:
 
 
 def _client_key(connection: Session) -> ClientKey:
-    return connection.host, connection.details.library
+    return connection.host, connection.library.name
 
 
 def _uses_libraries(argv: Argv) -> bool:

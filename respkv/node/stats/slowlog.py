@@ -202,7 +202,8 @@ class SlowCommandRecorder:
         if session.blocked is not None:
             self._add(SLOW, int(seconds * 1e6), argv, session)
             return
-        timer, entry = session.inbox.timer, session.details.slow_entry
+        timer = session.inbox.timer
+        entry = timer.slow_entry
         if not timer.is_running:
             began_ms = runtime.monotonic_ms() - int(seconds * 1000)
             timer.start(began_ms, runtime.clients_work_ms, session.input_serial, [])
@@ -210,7 +211,7 @@ class SlowCommandRecorder:
         if timer.slow_call is argv and isinstance(entry, LoggedCommand):
             entry.amount += int(seconds * 1e6)  # its later slices, or another partition's part
         else:
-            session.details.slow_entry = self._add(SLOW, int(seconds * 1e6), argv, session)
+            timer.slow_entry = self._add(SLOW, int(seconds * 1e6), argv, session)
         timer.slow_call = argv
 
     def record_slices(self, client: Session, argv: Argv, seconds: float, size: int) -> None:
@@ -317,8 +318,8 @@ class SlowCommandRecorder:
             if isinstance(reply, BlockedReply | DeferredReply):
                 continue
             if is_long(reply):
-                del session.details.streamed_commands[:-STREAMED_COMMANDS_MAX]
-                session.details.streamed_commands.append(argv)
+                del session.streamed_commands[:-STREAMED_COMMANDS_MAX]
+                session.streamed_commands.append(argv)
                 continue
             parts: list[bytes] = []
             encode_into(reply, session.resp, parts)
@@ -326,8 +327,8 @@ class SlowCommandRecorder:
 
     def record_streamed(self, client: Session, size: int) -> None:
         """Log a streamed reply if it was large; its size is known only once it has been sent."""
-        if client.details.streamed_commands:
-            self._add(LARGE_REPLY, size, client.details.streamed_commands.pop(0), client)
+        if client.streamed_commands:
+            self._add(LARGE_REPLY, size, client.streamed_commands.pop(0), client)
 
     def _add(self, kind: bytes, amount: int, argv: Argv, client: Session) -> LoggedCommand | None:
         """Log a command that reaches the log's threshold."""

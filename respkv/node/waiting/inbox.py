@@ -23,6 +23,7 @@ from respkv.node.waiting.query_buffer import QueryBuffer
 from respkv.node.waiting.reasons import Reason
 from respkv.node.waiting.timer import RequestTimer
 from respkv.runtime.loop import Loop
+from respkv.wire.reply import Reply
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Argv, Run, encode_command
 
@@ -79,6 +80,8 @@ class Inbox:
         self.is_interrupted = False  # the rest of the current segment must be put back
         self.is_ending = False  # the connection closes once everything has run
         self.returned_runs = 0  # at the start of `runs`: what the current segment has put back
+        # What the peers have answered for these requests, by the `id` of their arguments.
+        self.peer_replies: dict[int, list[Reply]] | None = None
         self.on_ready: Callable[[], None] | None = None
         self._partial_ms = 0  # when the parser's incomplete request began to arrive; 0: none has
         self._ready = ready

@@ -18,6 +18,7 @@ class RequestTimer:
         self.runs = _NO_RUNS
         self.later_runs: list[Run] | None = None  # the next input, if it came before the reply
         self.slow_call: Argv | None = None  # the last of them that has executed slowly
+        self.slow_entry: object = None  # in SLOWLOG, of `slow_call`
         self.parts: dict[str, float] | None = None  # milliseconds, by the reason of each wait
 
     def start(self, now_ms: int, work_ms: int, input_serial: int, runs: list[Run]) -> None:

@@ -71,9 +71,9 @@ def replconf(session: ClientSession, argv: Argv) -> Reply:
     words = [word.lower() for word in argv]
     for option in zip(words[1::2], words[2::2], strict=True):
         if option == (b"rdb-only", b"1"):
-            session.details.rdb_content = session.details.rdb_content or "keys"
+            session.rdb_content = session.rdb_content or "keys"
         elif option == (b"rdb-filter-only", b"functions"):
-            session.details.rdb_content = "functions"
+            session.rdb_content = "functions"
         elif option[0] not in (b"capa", b"version"):
             raise CommandError(_NO_REPLICAS)
     return OK
@@ -83,7 +83,7 @@ def replconf(session: ClientSession, argv: Argv) -> Reply:
 def sync(session: ClientSession, argv: Argv) -> Any:
     """Send an RDB file to a client that has asked for no replication stream."""
     node = session.node
-    if not session.details.rdb_content:
+    if not session.rdb_content:
         raise CommandError(_NO_REPLICAS)
     if node.in_cluster_mode:
         raise CommandError(USE_EXPORT)
@@ -114,7 +114,7 @@ def export(session: ClientSession, argv: Argv) -> Any:
     _check_reads_all_keys(session)
     if len(argv) > 3:
         raise BadSyntax
-    opened, session.details.export = session.details.export, None
+    opened, session.export = session.export, None
     if len(argv) == 3:
         read = TABLE[b"RESPKV.EXPORT"].with_handler(partial(_open_export, session))
         read.flags = READONLY | INTERNAL
@@ -126,7 +126,7 @@ def export(session: ClientSession, argv: Argv) -> Any:
         part = opened.next_part()
     except OSError as error:
         raise _failure(error) from None
-    session.details.export = opened if part else None
+    session.export = opened if part else None
     return part
 
 
@@ -144,7 +144,7 @@ def _open_export(session: ClientSession, keyspace: Keyspace, argv: Argv) -> Repl
     ]
 
     def adopt() -> Reply:
-        session.details.export = opened
+        session.export = opened
         _close_when_unused(session, weakref.ref(opened))
         return reply
 
@@ -154,13 +154,13 @@ def _open_export(session: ClientSession, keyspace: Keyspace, argv: Argv) -> Repl
 
 def _close_when_unused(session: ClientSession, reference: Callable[[], KeyExport | None]) -> None:
     opened = reference()
-    if opened is None or opened is not session.details.export:
+    if opened is None or opened is not session.export:
         return
     opened.idle_seconds += 1
     if session.id in session.node.clients and opened.idle_seconds <= VIEW_IDLE_SECONDS_MAX:
         session.node.call_later(1.0, partial(_close_when_unused, session, reference))
     else:
-        session.details.export = None
+        session.export = None
 
 
 @command(name="RESPKV.BACKUP", arity=-2, flags=_FLAGS | DIVIDES, group="server")

@@ -62,10 +62,10 @@ def client_setinfo(session: ClientSession, argv: Argv) -> Reply:
     """Record the client library's name or version (from Redis 7.2; current clients send it)."""
     attribute = argv[2].lower()
     if attribute == b"lib-name":
-        session.details.library = checked_name(argv[3], b"lib-name")
+        session.library.name = checked_name(argv[3], b"lib-name")
         session.node.library_warnings.record_library(session)
     elif attribute == b"lib-ver":
-        session.details.library_version = checked_name(argv[3], b"lib-ver")
+        session.library.version = checked_name(argv[3], b"lib-ver")
     else:
         raise CommandError(b"ERR Unrecognized option '%b'" % argv[2])
     return OK
@@ -96,7 +96,7 @@ def client_reply(session: ClientSession, argv: Argv) -> Reply:
 @command(name="CLIENT|NO-EVICT", arity=3, flags=_ALWAYS | ADMIN, group="connection")
 def client_no_evict(session: ClientSession, argv: Argv) -> Reply:
     """Exempt the connection from eviction by maxmemory-clients."""
-    session.details.no_evict = _on_off(argv[2])
+    session.no_evict = _on_off(argv[2])
     return OK
 
 
@@ -114,7 +114,7 @@ def client_no_touch(session: ClientSession, argv: Argv) -> Reply:
 def client_capa(session: ClientSession, argv: Argv) -> Reply:
     """Record the client's capabilities; unknown ones are ignored."""
     if b"redirect" in [word.lower() for word in argv[2:]]:
-        session.details.capabilities = "r"
+        session.library.capabilities = "r"
     return OK
 
 

@@ -95,7 +95,7 @@ class SearchScheduler:
         return describe_builds(self.indexing.indexer and self.indexing.update())
 
     def for_client(self, client: Session, command: Command) -> Command:
-        is_glide = client.resp == 3 and client.details.library.lower().startswith(b"glide")
+        is_glide = client.resp == 3 and client.library.name.lower().startswith(b"glide")
         return with_array_replies(command) if is_glide and not command.flags & WRITE else command
 
     def indexer_of(self, keyspace: Keyspace) -> object:
@@ -113,10 +113,10 @@ class SearchScheduler:
 
     def intercept(self, client: Session, command: Command, argv: Argv, sent: Argv) -> bool:
         node = self._node
-        client.details.last_search = argv if sent is argv and client.transaction is None else None
+        client.last_search = argv if sent is argv and client.transaction is None else None
         if (waited := client.inbox.take_resumed(reasons.SEARCH)) is not None:
             if waited.has_timed_out:
-                client.details.last_search = None
+                client.last_search = None
             return False
         if client.permissions and (denial := self.denial(client.permissions, argv)):
             context = b"toplevel" if client.transaction is None else b"multi"
@@ -151,7 +151,7 @@ class SearchScheduler:
         It must be the client's last command, since no later one may overtake it.
         """
         command = resolve(argv)
-        if argv is not client.details.last_search or client.last_command != command.display_name:
+        if argv is not client.last_search or client.last_command != command.display_name:
             return False
         if client.inbox.state != IDLE:
             return False
@@ -169,7 +169,7 @@ class SearchScheduler:
 
     def _put_back(self, client: Session, command: Command, sent: Argv) -> None:
         self._node.command_stats.retract(command.display_name)
-        client.details.commands -= 1
+        client.activity.commands -= 1
         client.inbox.put_back([sent])
 
     def _wait(self, wait: Wait, command: Command, argv: Argv) -> None:

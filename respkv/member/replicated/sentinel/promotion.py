@@ -45,7 +45,7 @@ class PromotionNotice:
     def _begin(self) -> None:
         self._uninformed = {}
         for client in self._node.clients.values():
-            if client.details.library.startswith(DOTNET):
+            if client.library.name.startswith(DOTNET):
                 self._uninformed.setdefault(client.host, []).append(client.id)
 
     def _notify_subscribers(self) -> None:
