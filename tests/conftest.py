@@ -9,10 +9,10 @@ from collections.abc import Iterator
 import pytest
 from hypothesis import HealthCheck, Phase, settings
 
+from tests.harness.fork_server import ForkServers
 from tests.harness.process import ServerProcess
 from tests.harness.reference_programs import prefer_unpacked, reference_server
 from tests.tiers.compiled import import_source
-from tests.tiers.fork_server import ForkServers
 
 import_source()
 pytest_plugins = ["pytester", "tests.tiers.plugin", "tests.tiers.shared_caches"]

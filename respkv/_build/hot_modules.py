@@ -26,7 +26,7 @@ MODULES = {
     ),
     "json/": ("budget", "declarations", "paths", "reads", "writes"),
     "keyspace/": (
-        *("blocked", "command_stats", "context", "counters", "database", "expires"),
+        *("blocked", "command_stats", "context", "counters", "database", "expires", "feed"),
         *("halves", "iteration", "keyspace", "local", "lru_lfu", "packing", "paging", "slots"),
     ),
     "keyspace/cache/": (
@@ -45,7 +45,7 @@ MODULES = {
     "keyspace/snapshots/": ("chunk_format", "large_dumps"),
     "keyspace/strings/": ("dump_reader", "integers"),
     "keyspace/types/": (
-        *("collection", "document", "encoding_limits", "feed", "field_deadlines", "hash"),
+        *("collection", "document", "encoding_limits", "field_deadlines", "hash"),
         *("indexed_set", "list", "list_block", "memory_estimate", "packed", "set"),
         *("shrinking", "values", "zset", "zset_index"),
     ),

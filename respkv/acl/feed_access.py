@@ -11,7 +11,7 @@ from respkv.acl.used_keys import used_keys
 from respkv.acl.user import User
 from respkv.commands.table import ADMIN, SCRIPT, WRITE, Argv, Command, resolve_subcommand
 from respkv.errors import CommandError, ReservedForFeed
-from respkv.keyspace.types.feed import Feed
+from respkv.keyspace.feed import Feed
 
 DENIED: Final = (
     b"NOPERM the change feed has names of keys that this user may not read. It needs %R~*, or "

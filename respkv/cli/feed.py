@@ -11,7 +11,7 @@ from respkv.admin.feed import NOW, OLDEST, Cursor, StreamStatus
 from respkv.admin.formatting import megabytes, shown
 from respkv.cli.backup import common
 from respkv.http.codec.values import text_or_base64
-from respkv.keyspace.types.feed import DEFAULT_KEEP
+from respkv.keyspace.feed import DEFAULT_KEEP
 from respkv.migration.errors import MigrationError
 from respkv.migration.feed.client import POLL_SECONDS, FeedClient
 

@@ -29,6 +29,7 @@ from respkv.keyspace.counters import COUNTER_MASK, COUNTERS, counter_of, crc_of,
 from respkv.keyspace.database import Database, Databases
 from respkv.keyspace.event_classes import EXPIRED, GENERIC, HASH, KEY_MISS, NEW
 from respkv.keyspace.expires import window_end_ms
+from respkv.keyspace.feed import FLUSHED, SWAPPED, Feed
 from respkv.keyspace.halves import SplitState
 from respkv.keyspace.lazyfree import HUGE_BYTES
 from respkv.keyspace.local import LocalState, NodeEnvironment, NoNode
@@ -36,7 +37,6 @@ from respkv.keyspace.lru_lfu import AccessHistory, AccessTracker
 from respkv.keyspace.positions.imports import Imports
 from respkv.keyspace.positions.requests import Requests
 from respkv.keyspace.positions.restore import RestoreState
-from respkv.keyspace.types.feed import FLUSHED, SWAPPED, Feed
 from respkv.keyspace.types.hash import Hash
 from respkv.keyspace.types.memory_estimate import (
     BUCKET_BYTES,

@@ -11,9 +11,9 @@ from respkv.keyspace.cache.cache import CacheBudget, CachedKey
 from respkv.keyspace.cache.subtables import Subtables
 from respkv.keyspace.cache.value_records import memory_size
 from respkv.keyspace.database import Database
+from respkv.keyspace.feed import Feed
 from respkv.keyspace.lazyfree import LazyFreeQueue
 from respkv.keyspace.paged.forms import in_other_form, is_misplaced, may_page
-from respkv.keyspace.types.feed import Feed
 from respkv.keyspace.types.list import List
 from respkv.keyspace.types.streams.stream import Stream
 from respkv.keyspace.types.values import Container

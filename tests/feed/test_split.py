@@ -4,7 +4,7 @@ import pytest
 import redis
 
 from respkv.admin.feed import NOW, OLDEST, Cursor, parse_events, parse_status
-from respkv.keyspace.types.feed import Feed
+from respkv.keyspace.feed import Feed
 from tests.cluster.split.splits import partitions_at, request_split, shard, split, wait_for_split
 from tests.cluster.split.test_split import UPPER, fill, one_partition
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster

@@ -102,7 +102,7 @@ class ServerProcess(Process):
     source: Path | None = None  # the directory that holds `respkv`; None: this checkout
     executable: str | None = None  # an installed `respkv`, which runs instead of any source
     variables: Mapping[str, str] = {}  # added to the environment
-    fork_servers: Any = None  # if set, the `ForkServers` of tests/tiers/fork_server.py
+    fork_servers: Any = None  # if set, the `ForkServers` of tests/harness/fork_server.py
 
     def __init__(
         self, directory: Path, *options: str, program: tuple[str, ...] = ("respkv", "server")

@@ -4,6 +4,7 @@ Each bug is a text replacement in a copy of the source. `python -m tests.planted
 """
 
 from tests.planted_bugs import (
+    admission,
     backup,
     blocking,
     clocks,
@@ -13,6 +14,7 @@ from tests.planted_bugs import (
     health,
     log,
     membership,
+    memory,
     reads,
     replica,
     retries,
@@ -35,10 +37,12 @@ BUGS = [
     *expiry.BUGS,
     *health.BUGS,
     *security.BUGS,
+    *memory.BUGS,
     *storage.BUGS,
     *backup.BUGS,
     *settings.BUGS,
     *retries.BUGS,
+    *admission.BUGS,
     *feed.BUGS,
     *search.BUGS,
 ]

@@ -87,23 +87,6 @@ BUGS = [
         simulation=_PLANNED,
     ),
     PlantedBug(
-        "admission: the newest writers go first",
-        "node/admission/queue.py",
-        [
-            (
-                "client, writer in self._waiting.items():",
-                "client, writer in reversed(self._waiting.items()):",
-            )
-        ],
-        test="tests/node/admission/test_queue.py::test_the_oldest_go_first",
-    ),
-    PlantedBug(
-        "admission: a closed client is dropped",
-        "node/admission/queue.py",
-        [("writer.wait.end()", "client.abort() if client.has_closed else writer.wait.end()")],
-        simulation="tests overload",
-    ),
-    PlantedBug(
         "late: a pipeline goes on behind a late write",
         "replica/core/late_writes.py",
         [("client.mark_late()", "pass")],

@@ -25,6 +25,7 @@ from respkv.commands.table import (
     container,
 )
 from respkv.errors import CommandError, Unblocked
+from respkv.keyspace.feed import DEFAULT_KEEP, FEED_NAME
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import NodeEnvironment
 from respkv.keyspace.slots import Layout
@@ -35,7 +36,6 @@ from respkv.keyspace.snapshots.feed_streams import (
     own_names,
     stream_name,
 )
-from respkv.keyspace.types.feed import DEFAULT_KEEP, FEED_NAME
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS, SPLIT_SEMANTICS, TRIM_SEMANTICS
 from respkv.wire.reply import OK, Reply
 

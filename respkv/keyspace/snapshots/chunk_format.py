@@ -11,7 +11,7 @@ A chunk is one kind byte and a body, little endian throughout:
     imports    I  see `positions/imports.py`; omitted if nothing was imported since the last flush
     restore    B  see `positions/restore.py`; omitted if nothing was ever restored
     requests   R  see `positions/requests.py`; omitted if RESPKV.ONCE was never used
-    feed       E  see `types/feed.py`; omitted if the change feed was never on. In a checkpoint,
+    feed       E  see `feed.py`; omitted if the change feed was never on. In a checkpoint,
                   a paged one is e, with a type code and a `paged_head` in place of the dump
     split ID   N  `Feed.split_id`, u128; omitted when it is 0
     functions  F  see `cluster_wide/functions.py`; omitted if no library was ever loaded

@@ -3,9 +3,9 @@
 from typing import Final
 
 from respkv.errors import CommandError
+from respkv.keyspace.feed import DEFAULT_KEEP, FEED_NAME, Feed
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import Layout, tag_of
-from respkv.keyspace.types.feed import DEFAULT_KEEP, FEED_NAME, Feed
 from respkv.keyspace.types.streams.groups import Group
 
 RENAMED: Final = (

@@ -9,6 +9,7 @@ from respkv.errors import InvariantViolation
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cache.pinned import paged_head
 from respkv.keyspace.cluster_wide.versioned import VersionedState
+from respkv.keyspace.feed import Feed
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.paged.forms import open_paged
 from respkv.keyspace.snapshots import chunk_format
@@ -16,7 +17,6 @@ from respkv.keyspace.strings.digests import StringHasher
 from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.packed import Packer
 from respkv.keyspace.strings.shared import SharedStrings
-from respkv.keyspace.types.feed import Feed
 from respkv.keyspace.types.streams.stream import Stream
 from respkv.keyspace.types.values import Container
 from respkv.semantics import SHARED_STRINGS_SEMANTICS

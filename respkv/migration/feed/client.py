@@ -15,7 +15,7 @@ from respkv.admin.feed import (
     parse_events,
     parse_status,
 )
-from respkv.keyspace.types.feed import DEFAULT_KEEP, FEED_NAME
+from respkv.keyspace.feed import DEFAULT_KEEP, FEED_NAME
 from respkv.migration.errors import MigrationError
 from respkv.remote.client import Refused
 from respkv.remote.refusals import code_of, is_unknown_command

@@ -8,6 +8,7 @@ from typing import Any, Final
 from respkv.admin.feed import FEED
 from respkv.admin.formatting import shown
 from respkv.cluster.info_parser import parse_info
+from respkv.keyspace.feed import FEED_NAME
 from respkv.keyspace.rdb.hashes import ExpiringHash
 from respkv.keyspace.rdb.payload import body_bytes, seal, version_of
 from respkv.keyspace.rdb.primitives import Reader
@@ -21,7 +22,6 @@ from respkv.keyspace.type_table.table import (
     payload_of,
     value_kind,
 )
-from respkv.keyspace.types.feed import FEED_NAME
 from respkv.migration.errors import MigrationError
 from respkv.migration.feed.client import Call
 from respkv.migration.key_reader import SCAN_KEYS, Dumped

@@ -15,7 +15,7 @@ from itertools import chain, product
 from typing import Any, Final
 
 from respkv.admin.feed import GAP, NOW, Cursor
-from respkv.keyspace.types.feed import FLUSHED, SWAPPED
+from respkv.keyspace.feed import FLUSHED, SWAPPED
 from respkv.migration.errors import MigrationError, ServerUnavailable
 from respkv.migration.feed.client import POLL_SECONDS, Call, FeedClient
 from respkv.migration.feed.destination import Destination

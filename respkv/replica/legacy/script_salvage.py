@@ -5,10 +5,10 @@ from typing import Final
 from respkv.commands.table import SCRIPT, Argv, lookup
 from respkv.entry import Entry
 from respkv.errors import CommandError
+from respkv.log.amend import amend_entry
 from respkv.log.apply_marks import forget_crashes
 from respkv.log.files import FileSystem
 from respkv.log.partition import RecoveredPartition
-from respkv.log.salvage import amend_entry
 from respkv.log.script_mark import IN_SERVER, IN_SNAPSHOT, RunningScript, ScriptMark, read_mark
 from respkv.replica.legacy.script_marks import as_eval
 from respkv.scripts.legacy.commands import keys_and_arguments
