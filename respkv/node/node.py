@@ -141,6 +141,7 @@ class Node:
         self.recovered_index = 0
         self.mode: Mode = Mode([], [])
         self._browser_warning_ms = 0
+        self._limits_logged_ms: dict[str, int] = {}  # see `log_limit`
         self.client_ids: Iterator[int] = count(1)
         self._closing_when_answered: dict[int, Session] = {}  # by client id
         self.loop = loop
@@ -357,7 +358,7 @@ class Node:
 
     def log_limit(self, client: str, limit: str, level: int = logging.WARNING) -> None:
         """Log that a limit closes a client. Each limit is logged at most every ten seconds."""
-        now_ms, logged = self.runtime.monotonic_ms(), self.stats.limits_logged_ms
+        now_ms, logged = self.runtime.monotonic_ms(), self._limits_logged_ms
         if limit not in logged or now_ms - logged[limit] >= LIMIT_WARNING_MS:
             logged[limit] = now_ms
             logger.log(level, "closed the client %s, which exceeded %s", client, limit)
@@ -628,6 +629,7 @@ class Node:
         self.alarms.acknowledge()
         self.command_stats.reset()
         self.stats = NodeStats(self.stats.unknown_outcomes)
+        self._limits_logged_ms.clear()
         self.scripts.evicted = 0
         for hour in self.environment.cross_slot:
             hour.clear()

@@ -29,7 +29,6 @@ class NodeStats:
         self.errors: dict[str, int] = {}
         self.error_replies = 0
         self.samples = Samples()
-        self.limits_logged_ms: dict[str, int] = {}  # see `Node.log_limit`
         self._requests_until_ms = self._requests = self._longest_request_ms = 0
 
     def samples_request(self, now_ms: int, duration_ms: int) -> bool:
