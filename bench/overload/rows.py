@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from functools import partial
 from typing import NamedTuple
 
 from bench.applications.driver import send_to_all
@@ -54,16 +55,27 @@ class Target(NamedTuple):
         return lambda: max(node.resident_bytes(["Anon"]) - before[node] for node in before) / MB
 
 
-def _storm(target: Target, timeouts: int, pooled: int = 0, logs_in: bool = False) -> float:
+def _storm(
+    target: Target,
+    timeouts: int,
+    pooled: int = 0,
+    logs_in: bool = False,
+    timeout_seconds: float = 0,
+) -> float:
     ports = target.nodes.client_ports()
     if not (capacity := measure_capacity(ports, target.seconds)):
         raise SystemExit("overload: too few replies to measure the capacity; raise --seconds")
-    timeout_seconds = LOGIN_TIMEOUT_SECONDS if logs_in else 0
     return 100 * timely_share(ports, capacity, timeouts, pooled, logs_in, timeout_seconds)
 
 
-def _login_storm(target: Target, timeouts: int) -> float:
-    return _storm(target, timeouts, logs_in=True)
+def _wait_after_storm(target: Target, timeouts: int, logs_in: bool = False) -> float:
+    """Return the milliseconds for which a write waits behind the backlog of a storm."""
+    [patient] = target.connect(1)
+    _storm(target, timeouts, logs_in=logs_in)
+    began = time.monotonic()
+    if (reply := patient.call("SET", "after", "1")) != b"OK":
+        raise RuntimeError(f"SET after the storm got {reply}")
+    return 1000 * (time.monotonic() - began)
 
 
 def _pooled_storm(target: Target, connections: int) -> float:
@@ -156,7 +168,7 @@ class Row(NamedTuple):
 
 ROWS = {
     "login-storm": Row(
-        _login_storm,
+        partial(_storm, logs_in=True, timeout_seconds=LOGIN_TIMEOUT_SECONDS),
         (6, 20),
         "timely replies in a retry storm with logins and {:,} timeouts of 1 s",
         "% of capacity",
@@ -171,6 +183,23 @@ ROWS = {
         "timely replies in a retry storm from a pool of {:,}",
         "% of capacity",
         5,
+    ),
+    "short-login-storm": Row(
+        partial(_storm, logs_in=True),
+        (6, 20),
+        "timely replies in a retry storm with logins and {:,} short timeouts",
+        "% of capacity",
+        5,
+    ),
+    "after-storm": Row(
+        _wait_after_storm, (6, 50), "wait of a write after a retry storm of {:,} timeouts", "ms", 50
+    ),
+    "after-login-storm": Row(
+        partial(_wait_after_storm, logs_in=True),
+        (6, 20),
+        "wait of a write after a retry storm with logins and {:,} short timeouts",
+        "ms",
+        50,
     ),
     "full-cache": Row(
         _full_cache, (50_000, 500_000), "refused of {:,} SETs to a full cache", "%", 0
