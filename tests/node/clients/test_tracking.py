@@ -3,7 +3,7 @@
 import contextlib
 import itertools
 import random
-import time
+import re
 from pathlib import Path
 
 import pytest
@@ -179,15 +179,21 @@ def test_prefix_overlap_errors_match_redis(both: Sockets) -> None:
             assert [ours.call(argv) for argv in calls] == [theirs.call(argv) for argv in calls]
 
 
+def cpu_seconds(connection: BytesClient) -> float:
+    """Return the server's CPU time, which other processes do not lengthen."""
+    info = connection.call([b"INFO", b"cpu"])
+    return sum(map(float, re.findall(rb"used_cpu_(?:sys|user):([\d.]+)", info)))
+
+
 def seconds(connection: BytesClient, *calls: list[bytes]) -> float:
-    """Return the duration of the last call, best of three rounds."""
+    """Return the server's CPU time for the last call, best of three rounds."""
     best = float("inf")
     for _ in range(3):
         for argv in calls:
-            began = time.perf_counter()
+            began = cpu_seconds(connection)
             reply = connection.call(argv)
             assert not reply.startswith(b"-")
-        best = min(best, time.perf_counter() - began)
+        best = min(best, cpu_seconds(connection) - began)
     return best
 
 
@@ -207,16 +213,20 @@ def test_insertion_into_a_full_table_is_independent_of_its_size(tmp_path: Path) 
     path = tmp_path / "s"
     fresh = itertools.count()
     times = []
-    with ServerProcess(tmp_path / "data", "--unixsocket", str(path)), connect(path) as reader:
+    with (
+        ServerProcess(tmp_path / "data", "--unixsocket", str(path)),
+        connect(path) as reader,
+        connect(path) as meter,
+    ):
         reader.call([b"CLIENT", b"TRACKING", b"ON"])
         for size in (1_000, 200_000):
             reader.call([b"CONFIG", b"SET", b"tracking-table-max-keys", b"%d" % size])
             took = []
             for _ in range(size // 1_000 + 5):
-                began = time.perf_counter()
+                began = cpu_seconds(meter)
                 reader.send([b"MGET", *[b"%d" % next(fresh) for _ in range(1_000)]])
                 while not reader.reply().startswith(b"*"):
                     pass
-                took.append(time.perf_counter() - began)
-            times.append(min(took[-3:]))  # either process may stall during a round
+                took.append(cpu_seconds(meter) - began)
+            times.append(min(took[-3:]))  # a round may include a tick or a collection
     assert times[1] < 10 * times[0]
