@@ -39,6 +39,7 @@ from bench.harness import delays
 from bench.harness.bench import Bench
 from bench.harness.installation import install, output_of, uncommitted_changes
 from bench.harness.processes import Build, die_with_parent
+from bench.http_api.large_values import large_values
 from bench.http_api.request_rate import request_rate
 from bench.json_documents import json_documents
 from bench.large import huge_commands
@@ -75,6 +76,7 @@ SCENARIOS = {
     "retries": retries,
     "feed": feed,
     "http": request_rate,
+    "http-large": large_values,
     "cliffs": lambda bench: cliffs(bench) + cost_table(bench),
     "many-keys": many_keys,
     "backlog": backlog,

@@ -2,7 +2,6 @@
 
 import json
 import threading
-import time
 from typing import Any
 
 import httpx
@@ -26,8 +25,8 @@ def _store(client: "redis.Redis[bytes]") -> None:
         client.hset("fields", mapping={name: FIELDS[name] for name in names[first:][:20_000]})
 
 
-def _longest_wait(process: HttpServer, key: str, value: Any) -> float:
-    """Return the longest latency of other requests during a read, as a share of its duration."""
+def _served_during_read(process: HttpServer, key: str, value: Any) -> int:
+    """Read a large value, and return the number of other requests that were answered meanwhile."""
     answers: list[httpx.Response] = []
 
     def read() -> None:
@@ -35,27 +34,24 @@ def _longest_wait(process: HttpServer, key: str, value: Any) -> float:
             answers.append(http.get(f"/kv/{key}"))
 
     reader = threading.Thread(target=read)
-    longest = 0.0
+    served = 0
     with process.client() as http:
-        began = time.monotonic()
         reader.start()
         while reader.is_alive():
-            sent = time.monotonic()
             assert http.get("/kv/nothing").status_code == 404
-            longest = max(longest, time.monotonic() - sent)
-        total = time.monotonic() - began
+            served += reader.is_alive()
     assert value_of(answers[0]) == value
-    return longest / total
+    return served
 
 
 @pytest.mark.parametrize(("key", "value"), [("rows", ROWS), ("fields", FIELDS)])
 def test_other_requests_are_served_while_a_large_value_is_encoded(
     shared_server: ServerProcess, http_standalone: HttpServer, key: str, value: Any
 ) -> None:
-    """Best of three attempts, since a busy machine may delay any request."""
+    """`python -m bench --only http-large` measures how long they wait."""
     with redis.Redis(port=shared_server.port) as client:
         _store(client)
-    assert any(_longest_wait(http_standalone, key, value) < 1 / 3 for _ in range(3))
+    assert any(_served_during_read(http_standalone, key, value) >= 3 for _ in range(3))
 
 
 def test_large_json_is_stored_changed_and_refused_as_small_json_is(http: httpx.Client) -> None:
