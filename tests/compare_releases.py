@@ -1,6 +1,6 @@
 """Checks that a released version applies entries as this one does, as a rolling upgrade requires.
 
-python -m tests.compare_releases --released 0.6.0 [--semantics 8] [--seeds 1..400]
+python -m tests.compare_releases --released 0.7.0 [--semantics 8] [--seeds 1..400]
 
 Random calls of every command run in this version, under semantics that both versions know. The
 released version replays the logged entries, and must then produce the same snapshot.

@@ -1,6 +1,6 @@
 """Fails if a patient program or an idiom passes on an earlier release, and not on this build.
 
-python -m tests no-worse [--released 0.5.0 0.6.0] [--program PATH] [--only TEXT...] [--on NAME...]
+python -m tests no-worse [--released 0.6.0 0.7.0] [--program PATH] [--only TEXT...] [--on NAME...]
 
 A release is a version or commit, which runs from its source, or the path of an installed `respkv`.
 This build runs first. With `--failed-only`, the releases run only what has failed on it, which gives
