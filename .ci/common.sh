@@ -1,5 +1,5 @@
 # What .ci/run and .ci/full share. Sourcing this installs the Debian packages that the compiled build
-# needs, and changes to a fresh clone of the last commit.
+# needs. The script then sets `scratch` to its folder for clones, wheels and logs.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -8,21 +8,20 @@ unset PYTHONDONTWRITEBYTECODE
 export PIP_COMPILE=0 # most installed modules are never imported
 export CI=true       # an unlisted skip fails, and a timeout is retried once: see tests/README.md
 export python=.venv/bin/python
+export STEP_SECONDS_MAX=14400 # only ends a hung step
 
 # Debian's interpreter is built with profile-guided optimization, unlike most that are built locally.
 [[ ! -x /usr/bin/python3 ]] || PATH=/usr/bin:$PATH
 
-# step TITLE COMMAND...: runs and times the command. The limit only ends a hung step.
+# step TITLE COMMAND...: runs and times the command, and exits if it fails.
 step() {
     local TIMEFORMAT="--- %0R s (CPU: %0U s user, %0S s system): $1"
     printf '\n=== %s\n' "$1"
-    time timeout --kill-after=30 7200 "${@:2}" || on_failure "$1"
-}
-
-# on_failure TITLE: a script that continues after a failed step redefines this.
-on_failure() {
-    echo "failed: $1"
-    exit 1
+    # With --foreground, Ctrl-C and the signal that stops a job reach the command's children too.
+    time timeout --foreground --kill-after=30 "$STEP_SECONDS_MAX" "${@:2}" || {
+        echo "failed: $1"
+        exit 1
+    }
 }
 
 # Leaves this job only the CPU time that no test wants. Linux may divide the CPU among sessions
@@ -49,12 +48,20 @@ finish() {
     return "$status"
 }
 
-clean_up() {
+# A job either leads a process group, or its child is a `timeout` that signals its own group.
+stop_jobs() {
     for job in "${running[@]}"; do
-        # The child is a step's `timeout`, which passes the signal on.
-        kill "$job" $(cat "/proc/$job/task/$job/children") || true
+        kill -- "$job" "-$job" $(cat "/proc/$job/task/$job/children") || true
     done 2>/dev/null
-    rm -rf "$scratch"
+}
+
+# check_out FOLDER COMMIT: makes the folder a clone of this one at that commit. Files that git
+# ignores stay, so a clone that exists keeps its environment and its build.
+check_out() {
+    [[ -d $1/.git ]] || git clone -q --no-checkout . "$1"
+    git -C "$1" fetch -q "$PWD" "$2"
+    git -C "$1" checkout -q --force --detach "$2"
+    git -C "$1" clean -qfd
 }
 
 # Creates .venv, in which respkv is this clone. pip needs a minute more than uv; it remains for
@@ -70,21 +77,25 @@ install_tools() {
 
 # Builds the wheel that `pip install .` would install. It has its own clone, so it can run as a job.
 compile() {
-    git clone -q . ../compile
+    local commit
+    commit=$(git rev-parse HEAD)
+    [[ ! -e ../wheel/$commit ]] || return 0
+    rm -rf ../wheel
+    check_out ../compile "$commit"
     RESPKV_COMPILE=1 PIP_CONSTRAINT=$PWD/.ci/constraints.txt step "the compilation" bash -c \
         'cd ../compile && python3 -m venv .venv && .venv/bin/pip wheel -q --no-deps -w ../wheel .'
+    touch "../wheel/$commit"
 }
 
 # From here on, every server and tool that a test starts is compiled.
 use_compiled_build() {
-    finish compile
     $python -m tests.tiers.compiled ../wheel/*.whl
 }
 
-# compare_with RELEASE
+# compare_with RELEASE [OPTIONS OF tests.compare_releases]
 compare_with() {
     step "release $1 gives the same state for the same log" \
-        $python -m tests.compare_releases --released "$1"
+        $python -m tests.compare_releases --released "$@"
     step "the log of release $1 is replayed" $python -m tests.compare_replay --released "$1"
     step "nodes of release $1 are upgraded under load, and go back" \
         $python -m tests rolling-upgrade --released "$1"
@@ -101,11 +112,3 @@ if ((${#missing[@]})); then
     apt-get update -qq
     apt-get install -y -qq --no-install-recommends ca-certificates libc6-dev "${missing[@]}" >/dev/null
 fi
-
-export scratch
-scratch=$(mktemp -d)
-trap clean_up EXIT
-# Start with an empty cache, so that a test outside the reference tier cannot silently use redis-server.
-export XDG_CACHE_HOME=$scratch/cache
-git clone -q . "$scratch/respkv"
-cd "$scratch/respkv"

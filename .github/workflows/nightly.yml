@@ -12,12 +12,18 @@ permissions:
 jobs:
   full:
     runs-on: ubuntu-24.04
-    timeout-minutes: 150
+    timeout-minutes: 240
     container:
       image: debian:12
-      options: --init # reaps the orphans of killed servers
+      # --init reaps the orphans of killed servers. Without --privileged, the tests that need a
+      # namespace or a mount are skipped, and a skip fails this job.
+      options: --init --privileged
     steps:
-      - run: apt-get update && apt-get install -y ca-certificates git python3
+      - run: apt-get update && apt-get install -y bzip2 ca-certificates git python3
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # the released versions are taken from the history

@@ -3,6 +3,7 @@
 python -m tests.tiers reference system ecosystem [OPTIONS OF PYTEST]
 
 With CI=true, a `system` or `ecosystem` test that timed out is run once more, alone.
+The exit status is 77 if a program that a tier needs cannot be installed.
 """
 
 import argparse
@@ -13,10 +14,11 @@ import tempfile
 from itertools import takewhile
 from pathlib import Path
 
-from tests.tiers.needs import fetch_for
+from tests.tiers.needs import MissingProgram, fetch_for
 from tests.tiers.plugin import RETRIED_TIERS, TIERS, in_ci
 
 PYTEST = (sys.executable, "-m", "pytest", "-q")
+SKIPPED = 77  # the exit status that .ci/full, like Automake, reports as a skip
 
 
 def run_tier(tier: str, options: list[str]) -> bool:
@@ -50,7 +52,11 @@ def main() -> int:
     count = len(list(takewhile(lambda word: word in ("default", *TIERS), words)))
     arguments, options = parser.parse_args(words[: count or 1]), words[count:]
     for tier in arguments.tiers:
-        fetch_for(tier)
+        try:
+            fetch_for(tier)
+        except MissingProgram as error:
+            print(error, file=sys.stderr)
+            return SKIPPED
         if not run_tier(tier, options):
             return 1
     return 0

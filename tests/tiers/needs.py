@@ -37,6 +37,10 @@ DEBIAN_PACKAGES = {  # by tier: a program or a pattern of files, and the package
 }
 
 
+class MissingProgram(SystemExit):
+    """A Debian package is not installed, and could not be."""
+
+
 def fetch_for(tier: str) -> None:
     """Install what is missing.
 
@@ -55,7 +59,9 @@ def fetch_for(tier: str) -> None:
         _fetch_newer_references()
     if tier == "ecosystem":
         for folder in ("tests/node_client", "tests/applications/search/node"):
-            _run("npm", "ci", "--prefix", str(ROOT / folder), "--no-audit", "--no-fund")
+            prefix = str(ROOT / folder)
+            if not _succeeds("npm", "ci", "--prefix", prefix, "--no-audit", "--no-fund"):
+                raise SystemExit("that command failed, so no test was run")
         build_drivers()
         install_search_libraries()
         installed(ROOT / "tests/retries/requirements-monitoring.txt")
@@ -87,14 +93,16 @@ def _fetch_seaweedfs() -> None:
 
 def _install(packages: list[str]) -> None:
     sudo = () if os.geteuid() == 0 else ("sudo",)
-    if not all(map(shutil.which, (*sudo, "apt-get"))):
-        raise SystemExit(f"this tier needs {', '.join(packages)}: install that, and run it again")
     apt = (*sudo, "env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "-qq")
-    _run(*apt, "update")
-    _run(*apt, "install", "--yes", "--no-install-recommends", *packages)
+    if not (
+        all(map(shutil.which, (*sudo, "apt-get")))
+        and _succeeds(*apt, "update")
+        and _succeeds(*apt, "install", "--yes", "--no-install-recommends", *packages)
+    ):
+        names = ", ".join(packages)
+        raise MissingProgram(f"this tier needs {names}: install that, and run it again")
 
 
-def _run(*command: str) -> None:
+def _succeeds(*command: str) -> bool:
     print(" ".join(command), flush=True)
-    if subprocess.run(command, stdout=subprocess.DEVNULL, check=False).returncode:
-        raise SystemExit("that command failed, so no test was run")
+    return not subprocess.run(command, stdout=subprocess.DEVNULL, check=False).returncode

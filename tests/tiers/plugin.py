@@ -80,14 +80,21 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         metavar="FILE",
         help="if all failures are timeouts that may be retried, list these tests in FILE, as JSON",
     )
+    parser.addoption(
+        "--skips", type=Path, metavar="FILE", help="append the reason of each skip to FILE"
+    )
 
 
 def pytest_configure(config: pytest.Config) -> None:
     for tier, text in TIERS.items():
         config.addinivalue_line("markers", f"{tier}: {text}")
     config.addinivalue_line("markers", "recent_redis_py: left out by tests.tiers.oldest")
-    if config.option.timed_out and not hasattr(config, "workerinput"):
+    if hasattr(config, "workerinput"):
+        return
+    if config.option.timed_out:
         config.pluginmanager.register(TimeoutList(config.option.timed_out))
+    if config.option.skips:
+        config.pluginmanager.register(SkipList(config.option.skips))
 
 
 def _selected_tier(config: pytest.Config) -> str:
@@ -127,12 +134,16 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     items[:] = selected
 
 
+def _reason_of_skip(report: pytest.TestReport | pytest.CollectReport) -> str:
+    reason = report.longrepr[2] if isinstance(report.longrepr, tuple) else "expected to fail"
+    return reason.removeprefix("Skipped: ")
+
+
 def _fail_unlisted_skip(report: pytest.TestReport | pytest.CollectReport) -> None:
     if not (report.skipped and in_ci()):
         return
-    reason = report.longrepr[2] if isinstance(report.longrepr, tuple) else "expected to fail"
-    allowed = ALLOWED_SKIPS.get(report.nodeid.partition("::")[0])
-    if reason.removeprefix("Skipped: ") != allowed:
+    reason = _reason_of_skip(report)
+    if reason != ALLOWED_SKIPS.get(report.nodeid.partition("::")[0]):
         report.outcome = "failed"
         report.longrepr = f"{reason}\nCI accepts only ALLOWED_SKIPS of tests/tiers/plugin.py"
         vars(report).pop("wasxfail", None)  # or pytest would not count the failure
@@ -162,6 +173,20 @@ def pytest_make_collect_report() -> Generator[None, pytest.CollectReport, pytest
     report = yield
     _fail_unlisted_skip(report)
     return report
+
+
+class SkipList:
+    """Writes the file of --skips, by which .ci/full knows that a tier has not run whole."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport | pytest.CollectReport) -> None:
+        if report.skipped:
+            with self._path.open("a") as file:
+                print(_reason_of_skip(report), file=file)
+
+    pytest_collectreport = pytest_runtest_logreport
 
 
 class TimeoutList:

@@ -93,6 +93,17 @@ def test_a_skip_passes_outside_ci(tmp_path: Path) -> None:
     assert run(tmp_path, "def test_it(): pytest.skip('no npm')", "pytest", ci="")[0] == 0
 
 
+def test_a_tier_reports_its_skips(tmp_path: Path) -> None:
+    tests = "def test_it(): pytest.skip('no npm')\ndef test_other(): pass"
+    assert run(tmp_path, tests, "tests.tiers", "default", "--skips=skips", ci="")[0] == 0
+    assert (tmp_path / "skips").read_text() == "no npm\n"
+
+
+def test_a_tier_without_its_programs_is_skipped(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setenv("PATH", str(tmp_path))
+    assert run(tmp_path, ONE_OF_EACH, "tests.tiers", "system")[0] == 77
+
+
 def test_ci_retries_a_timeout_once_and_prints_both_runs(tmp_path: Path) -> None:
     code, output = run(tmp_path, TIMES_OUT_ONCE, "tests.tiers", "system")
     first, _, second = output.partition("RETRY after a timeout: test_it.py::test_slow")
