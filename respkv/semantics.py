@@ -8,7 +8,7 @@ Keep the constants `Final` integer literals, which mypyc inlines into compiled c
 
 from typing import Final
 
-SEMANTICS: Final = 8  # the newest that this release supports
+SEMANTICS: Final = 9  # the newest that this release supports
 DEFAULT_SEMANTICS: Final = 3  # assumed for a node of an older release, which announces none
 
 # Removing a large part of a set or sorted set rebuilds the rest, instead of removing members one by
@@ -86,3 +86,6 @@ SHARD_RELAY_SEMANTICS: Final = 8  # all replicas of a slot get the messages of i
 # decides whether RESPKV.ONCE stores it.
 PARTS_SEMANTICS: Final = 8
 HEALTH_SEMANTICS: Final = 8  # nodes report their conditions and applied indexes to each other
+
+# The numbers that a script passes to a command have the digits of Valkey 9.1, not 17 digits.
+SCRIPT_NUMBER_SEMANTICS: Final = 9

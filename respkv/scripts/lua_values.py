@@ -8,7 +8,10 @@ from math import isfinite
 from typing import Any, Final
 
 from respkv.errors import CommandError, quoted
+from respkv.keyspace.keyspace import Keyspace
+from respkv.scripts.number_text import number_text
 from respkv.scripts.preemption import checkpoint
+from respkv.semantics import SCRIPT_NUMBER_SEMANTICS
 from respkv.wire.reply import (
     BigNumber,
     DoubleText,
@@ -170,18 +173,18 @@ def number_of(number: int) -> float:
     return number if -EXACT_MAX <= number <= EXACT_MAX else float(number)
 
 
-def argument(value: Any) -> bytes | None:
+def argument(value: Any, keyspace: Keyspace | None) -> bytes | None:
     """Return an argument of redis.call as a command gets it; None if its type is not allowed."""
     if type(value) is bytes:
         return value
     if is_exact_integer(value):
         number: int = value
         return b"%d" % number
-    if type(value) in (int, float):
-        if value != value:
-            return b"-nan" if str(value).startswith("-") else b"nan"
-        return b"%.17g" % value
-    return None
+    if type(value) not in (int, float):
+        return None
+    if keyspace is not None and keyspace.node.semantics >= SCRIPT_NUMBER_SEMANTICS:
+        return number_text(float(value))
+    return b"%.17g" % value
 
 
 def integer(number: Any) -> int:
