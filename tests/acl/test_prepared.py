@@ -18,6 +18,7 @@ eval x 2 a1 x; eval x 9 a1; blpop a1 b 0; rename a1 b; bitop or b a1 ac; getdel 
 """
 
 
+@pytest.mark.slow
 def test_no_call_is_allowed_that_the_full_check_denies():
     lines = (CALLS + INDIRECT).strip().splitlines()
     calls = [split(call) for line in lines if line for call in line.split(";")]

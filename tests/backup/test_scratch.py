@@ -37,6 +37,7 @@ def scratch(tmp_path, monkeypatch):
     monkeypatch.setattr("tempfile.tempdir", None)
 
 
+@pytest.mark.slow
 def test_a_long_replay_needs_little_memory_and_space_and_no_file_names(scratch, tmp_path):
     values = {}
 

@@ -72,6 +72,7 @@ def refusal_of(directory: Path, *options: str) -> str:
     return server.log_text().splitlines()[-1]
 
 
+@pytest.mark.slow
 def test_members_keep_the_files_through_checkpoints_a_transfer_and_restarts():
     with SimulatedReplicatedCluster("--snapshot-log-bytes", "64kb") as cluster:
         paths = [f"{DIRECTORY}/{name}" for name in NAMES]

@@ -50,6 +50,7 @@ def test_a_script_that_is_fetched_from_a_peer_is_pinned_only_if_it_is_pinned_the
         assert follower.info("stats")["evicted_scripts"] == "1"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("count", "size"), [(300, 1), (10, 600_000)], ids=["tiny", "large"])
 def test_a_lagging_follower_catches_up_from_the_leaders_disk(count: int, size: int) -> None:
     with SimulatedReplicatedCluster() as cluster:
@@ -65,6 +66,7 @@ def test_a_lagging_follower_catches_up_from_the_leaders_disk(count: int, size: i
         assert follower.machine.snapshot_managers[0].installed == 0  # no snapshot was needed
 
 
+@pytest.mark.slow
 def test_a_deposed_leader_rebuilds_its_state_from_disk_without_its_uncommitted_script() -> None:
     with SimulatedReplicatedCluster() as cluster:
         old, other = cluster.leader(), cluster.followers()[0]

@@ -72,6 +72,7 @@ def test_any_node_shows_and_kills_a_function_in_replicated_mode() -> None:
         caller.disconnect()
 
 
+@pytest.mark.slow
 def test_a_cluster_has_functions_at_every_key() -> None:
     large = COUNTER + "-- " + "x" * 300_000
     with SimulatedCluster("--cluster-partitions", "8") as cluster:
@@ -101,6 +102,7 @@ def test_a_cluster_has_functions_at_every_key() -> None:
             assert node.call("FCALL", "other", "0") == b"other"
 
 
+@pytest.mark.slow
 def test_clients_that_send_changes_to_every_node_see_them_succeed() -> None:
     """Redis Cluster clients broadcast these commands, as each Redis node has its own libraries."""
     with (

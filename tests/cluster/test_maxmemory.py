@@ -34,6 +34,7 @@ def test_leaders_evict_and_every_replica_shrinks(cluster: SimulatedCluster) -> N
     assert min(map(used_bytes, cluster.nodes)) > before + 300_000
 
 
+@pytest.mark.slow
 def test_reads_that_unpack_small_values_cause_no_refusal(cluster: SimulatedCluster) -> None:
     keys = [f"k{number}" for number in range(100)]
     cluster.use_default_page_limits()
@@ -46,6 +47,7 @@ def test_reads_that_unpack_small_values_cause_no_refusal(cluster: SimulatedClust
     limit(cluster, 0, "noeviction")
 
 
+@pytest.mark.slow
 def test_the_leader_refuses_and_others_still_redirect(cluster: SimulatedCluster) -> None:
     limit(cluster, 1, "noeviction")
     first_words = [str(node.call("SET", "k", "v")).split()[0] for node in cluster.nodes]
@@ -74,6 +76,7 @@ def sessions_after_evictions(cluster: SimulatedCluster, leader: SimulatedNode) -
     return leader.call("EXISTS", *SESSIONS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("policy", ["allkeys-lru", "volatile-lfu"])
 @pytest.mark.parametrize("has_failover", [False, True])
 def test_eviction_knows_the_reads_of_another_node(policy: str, has_failover: bool) -> None:
@@ -86,6 +89,7 @@ def test_eviction_knows_the_reads_of_another_node(policy: str, has_failover: boo
         assert sessions_after_evictions(cluster, cluster.leader()) == len(SESSIONS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("policy", ["allkeys-lfu", "volatile-lru"])
 def test_eviction_knows_readonly_reads_at_a_follower(policy: str) -> None:
     with SimulatedCluster("--maxmemory-policy", policy) as cluster:
@@ -95,6 +99,7 @@ def test_eviction_knows_readonly_reads_at_a_follower(policy: str) -> None:
         assert sessions_after_evictions(cluster, leader) == len(SESSIONS)
 
 
+@pytest.mark.slow
 def test_a_report_of_reads_is_bounded_and_later_reads_make_up_for_it() -> None:
     keys = [letter * (REPORT_BYTES_MAX // 3) for letter in "abcd"]
     with SimulatedReplicatedCluster("--maxmemory-policy", "allkeys-lru") as cluster:

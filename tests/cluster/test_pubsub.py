@@ -64,6 +64,7 @@ def test_a_message_from_a_script_is_delivered_once_on_every_node(cluster: Simula
             assert listener.call("UNSUBSCRIBE") == [b"unsubscribe", b"news", 0]  # and nothing else
 
 
+@pytest.mark.slow
 def test_a_subscriber_can_read_the_writes_that_preceded_a_message(
     cluster: SimulatedCluster,
 ) -> None:
@@ -92,6 +93,7 @@ def test_a_subscriber_can_read_the_writes_that_preceded_a_message(
                 assert int(published) == number
 
 
+@pytest.mark.slow
 def test_a_transaction_without_keys_publishes_after_earlier_commands(
     cluster: SimulatedCluster,
 ) -> None:
@@ -208,6 +210,7 @@ def test_a_shard_subscriber_that_has_missed_a_message_is_disconnected(
 # --- redis-py ------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", [2, 3])
 @pytest.mark.recent_redis_py
 def test_redis_py_cluster_listens_to_channels_and_shard_channels(

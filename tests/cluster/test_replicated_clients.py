@@ -84,6 +84,7 @@ def test_shard_channels_belong_to_all_nodes(server: SimulatedReplicatedCluster) 
         assert subscriber.parse_response() == [b"smessage", b"shard", b"hello"]
 
 
+@pytest.mark.slow
 def test_counts_are_right_after_a_node_was_lost_and_came_back() -> None:
     with SimulatedReplicatedCluster() as server:
         survivor, lost = server.followers()
@@ -250,6 +251,7 @@ def test_no_node_writes_after_client_pause_has_answered(server: SimulatedReplica
             wait_until(lambda paused_at=paused_at: total() > paused_at + 100)
 
 
+@pytest.mark.slow
 def test_client_pause_fails_if_a_script_may_still_write(server: SimulatedReplicatedCluster) -> None:
     errors: list[str] = []
     for client in server.clients:
@@ -274,6 +276,7 @@ def test_client_pause_fails_if_a_script_may_still_write(server: SimulatedReplica
     assert server.clients[1].client_unpause()
 
 
+@pytest.mark.slow
 def test_a_pause_outlives_the_leader() -> None:
     with SimulatedReplicatedCluster() as server:
         one, other = server.followers()
@@ -305,6 +308,7 @@ def test_a_restarted_node_honours_the_pause() -> None:
             assert writer.reply() == 1
 
 
+@pytest.mark.slow
 def test_client_list_omits_an_unresponsive_node() -> None:
     with SimulatedReplicatedCluster() as server:
         leader = server.leader()

@@ -79,6 +79,7 @@ def test_a_transaction_is_stopped_by_a_write_through_another_node(
     assert one.get("watched") == b"changed"
 
 
+@pytest.mark.slow
 def test_a_blocked_call_is_served_by_a_push_at_another_node(
     server: SimulatedReplicatedCluster,
 ) -> None:
@@ -120,6 +121,7 @@ def test_a_follower_reads_its_local_replica_on_request() -> None:
             assert client.get("key") == b"value"
 
 
+@pytest.mark.slow
 def test_clients_of_other_nodes_continue_when_the_leader_dies() -> None:
     with SimulatedReplicatedCluster() as server:
         clients = [node.redis(single_connection_client=True) for node in server.followers()]
@@ -179,6 +181,7 @@ def test_without_a_quorum_commands_wait_and_then_fail_with_the_reason() -> None:
                 wait_until(lambda call=call: "cannot reach a majority" in error_of(call))
 
 
+@pytest.mark.slow
 def test_each_subscriber_receives_a_keyspace_notification_once(
     server: SimulatedReplicatedCluster,
 ) -> None:
@@ -199,6 +202,7 @@ def test_each_subscriber_receives_a_keyspace_notification_once(
         client.config_set("notify-keyspace-events", "")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", range(1, 8))
 def test_every_node_holds_a_replica_and_serves(count: int) -> None:
     with SimulatedReplicatedCluster(count=count) as server:

@@ -4,11 +4,13 @@ import hashlib
 from typing import Any
 
 import hiredis
+import pytest
 
 from tests.cluster.test_script_processes import COMPARE_AND_SET
 from tests.harness.simulated import SimulatedCluster, SimulatedNode
 
 
+@pytest.mark.slow
 def test_a_script_runs_at_the_leader_of_its_keys_and_replicates() -> None:
     with SimulatedCluster("--cluster-partitions", "4") as cluster:
         node = cluster.leader_of(b"{a}")

@@ -31,6 +31,7 @@ def read_everywhere(cluster: SimulatedCluster, key: bytes) -> list[object]:
     return [node.pipeline("READONLY", ["GET", key])[1] for node in cluster.nodes]
 
 
+@pytest.mark.slow
 def test_a_nondeterministic_script_has_the_same_effect_on_every_node(
     cluster: SimulatedCluster,
 ) -> None:
@@ -58,6 +59,7 @@ def test_an_endless_script_blocks_only_its_own_partition(
     wait_until(lambda: leader.call("GET", key) == b"before")
 
 
+@pytest.mark.slow
 def test_a_script_that_dies_with_its_leader_does_not_affect_followers(
     cluster: SimulatedCluster,
 ) -> None:
@@ -78,6 +80,7 @@ def entries_ahead(node: SimulatedNode) -> int:
     return sum(int(last) - int(commit) for last, commit in PROGRESS.findall(info))
 
 
+@pytest.mark.slow
 def test_uncommitted_speculative_state_is_rebuilt(cluster: SimulatedCluster) -> None:
     """A leader that is cut off runs a script whose entry never reaches another node."""
     leader, other, _ = cluster.nodes

@@ -30,6 +30,7 @@ def test_scripts_are_tracked_and_pushes_follow_replies(
         assert [reader.call(*call), reader.reply()] == [b"OK", push]
 
 
+@pytest.mark.slow
 def test_client_unblock_works_on_a_call_that_has_just_blocked(
     pair: tuple[Client, Client, bytes],
 ) -> None:
@@ -44,6 +45,7 @@ def test_client_unblock_works_on_a_call_that_has_just_blocked(
         assert waiting.reply() is None
 
 
+@pytest.mark.slow
 def test_a_partition_that_moves_to_a_node_reports_its_changes() -> None:
     options = ("--notify-keyspace-events", "E$", "--cluster-partitions", "4")
     with SimulatedCluster(*options, count=4) as cluster:
@@ -66,6 +68,7 @@ def test_a_partition_that_moves_to_a_node_reports_its_changes() -> None:
         assert reader.reply() == [b"invalidate", [key]]
 
 
+@pytest.mark.slow
 def test_a_partition_that_leaves_a_node_invalidates_the_caches_of_its_clients() -> None:
     with SimulatedCluster("--cluster-partitions", "4", count=4) as cluster:
         node = cluster.nodes[0]

@@ -1,5 +1,7 @@
 """WAIT in cluster mode counts the followers that have a connection's writes on disk."""
 
+import pytest
+
 from tests.harness.simulated import SimulatedCluster
 from tests.harness.wait import wait_until
 
@@ -29,6 +31,7 @@ def test_a_paused_follower_is_not_counted(cluster: SimulatedCluster) -> None:
         assert client.replies(2) == [2, 3]
 
 
+@pytest.mark.slow
 def test_wait_returns_the_minimum_over_partitions(cluster: SimulatedCluster) -> None:
     node = cluster.nodes[0]
     keys = [key.decode() for key in cluster.keys_led_by(node, 40)]

@@ -2,6 +2,7 @@
 
 import re
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -43,6 +44,7 @@ def calls_of(command: Command) -> st.SearchStrategy[Argv]:
     return st.lists(words, max_size=8).map(lambda rest: [*command.name.split(b"|"), *rest])
 
 
+@pytest.mark.slow
 @shared
 @given(st.lists(st.sampled_from(declared()).flatmap(calls_of), max_size=30))
 def test_an_error_changes_nothing_and_replicas_agree(calls: list[Argv]) -> None:

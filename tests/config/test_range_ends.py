@@ -76,6 +76,7 @@ def is_served(server):
         return connection.makefile("rb").read() == b"+OK\r\n"
 
 
+@pytest.mark.slow
 @both_ends
 @pytest.mark.parametrize("mode", [SimulatedServer, SimulatedReplicatedCluster, SimulatedCluster])
 def test_nodes_work_and_recover_with_all_options_at_one_end(mode, end):

@@ -72,6 +72,7 @@ def test_server_requires_the_password_and_does_not_show_it(tmp_path: Path) -> No
     assert "hidden" not in server.log.read_text()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("variable", ["RESPKV_REQUIREPASS", "RESPKV_REQUIREPASS_FILE"])
 def test_config_neither_shows_nor_writes_nor_loses_the_password_of_a_container(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, variable: str

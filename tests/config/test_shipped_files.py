@@ -180,6 +180,7 @@ def test_shipped_file_is_accepted_with_one_log_line(tmp_path: Path, version: str
     assert "hz" not in names  # the file sets the default value
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("version", [next(iter(SHIPPED)), list(SHIPPED)[-1]])
 def test_a_server_starts_with_a_shipped_file(tmp_path: Path, version: str) -> None:
     file = tmp_path / "redis.conf"

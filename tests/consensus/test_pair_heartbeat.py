@@ -1,5 +1,6 @@
 """Quiescent partitions share one heartbeat per node pair, and none stays without a leader."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -280,6 +281,7 @@ def test_a_lost_connection_alone_deposes_no_leader() -> None:
 rows = st.lists(st.tuples(st.integers(0, 63), st.integers(1, 9), st.integers(1, 9)), max_size=9)
 
 
+@pytest.mark.slow
 @given(one=rows, other=rows)
 def test_two_lists_have_one_digest_when_they_are_the_same(one: list[Row], other: list[Row]) -> None:
     assert (digest_of(one) == digest_of(other)) == (one == other)

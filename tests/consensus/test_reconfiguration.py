@@ -1,5 +1,6 @@
 """`next_configuration` reaches the target voters in safe steps from any configuration."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -61,6 +62,7 @@ def test_a_learner_that_is_no_longer_wanted_is_removed() -> None:
     assert steps(Configuration([1, 2, 3], [9]), [1, 2, 3]) == [([1, 2, 3], [], [])]
 
 
+@pytest.mark.slow
 @given(st.data())
 def test_any_move_ends_with_the_wanted_voters(data: st.DataObject) -> None:
     numbers = st.sets(st.integers(1, 9), min_size=1, max_size=5)

@@ -37,6 +37,7 @@ def test_lock_example_needs_its_fencing_token_and_the_seed_reproduces_the_failur
     assert done.stderr.endswith(f"{failed.value}\n")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("replicated", [True, False])
 def test_everything_a_scenario_observes_is_determined_by_the_seed(replicated):
     runs = []
@@ -63,6 +64,7 @@ def test_everything_a_scenario_observes_is_determined_by_the_seed(replicated):
     assert before == (time.time, monotonic, os.urandom, random.getstate())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["crashes", "cuts", "disconnects", "node_pauses", "task_pauses"])
 def test_each_fault_is_visible_to_a_client_and_loses_no_write(fault):
     noticed = []
@@ -86,6 +88,7 @@ def test_each_fault_is_visible_to_a_client_and_loses_no_write(fault):
     assert any(noticed)
 
 
+@pytest.mark.slow
 def test_queues_subscribers_and_info_work_while_leaders_change():
     async def scenario(simulation):
         async with redis.asyncio.from_url(simulation.url) as client:
@@ -119,6 +122,7 @@ def test_simulation_accepts_its_released_keyword(replicated):
     simulate(scenario, [1], replicated=replicated, faults=[])
 
 
+@pytest.mark.slow
 def test_hung_scenario_reports_where_it_waits():
     async def waits_for_ever(simulation):
         simulation.note("my own line")

@@ -69,6 +69,7 @@ def test_a_former_name_fails_and_groups_carry_over(cluster):
         assert "NOPERM" in str(client.call("XRANGE", child, "-", "+"))
 
 
+@pytest.mark.slow
 def test_a_cursor_keeps_the_order_of_a_key_over_splits_and_a_restart(cluster):
     (node,) = cluster.nodes
     node.call("RESPKV.FEED", "ON", FIRST, "1000000")
@@ -120,6 +121,7 @@ def test_a_key_with_the_next_name_holds_the_split_back(cluster):
     wait_for_split(cluster, 2)
 
 
+@pytest.mark.slow
 def test_turning_it_on_stops_an_automatic_split_that_has_begun():
     with SimulatedCluster(count=1) as cluster:
         (node,) = cluster.nodes

@@ -68,6 +68,7 @@ def test_waiting_readers_of_any_database_get_an_expiry(cluster):
     assert events(plain.reply()) == events(grouped.reply()) == ["0 expired k"]
 
 
+@pytest.mark.slow
 def test_a_reader_behind_the_retention_gets_an_error(cluster):
     node = cluster.leader()
     send(node, f"{ON}; XGROUP CREATE __feed__ g $; SET k v; {GROUP_READ} >")

@@ -7,6 +7,7 @@ from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 from tests.json.test_commands import CASES, DOCUMENT, call_of, expected_text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [SimulatedCluster, SimulatedReplicatedCluster])
 def test_every_write_survives_its_leader(kind):
     with kind() as cluster:

@@ -2,6 +2,8 @@
 
 from random import Random
 
+import pytest
+
 from respkv.keyspace.expires import WINDOW_BITS
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
@@ -16,6 +18,7 @@ def earliest_keys(keyspace: Keyspace) -> list[bytes]:
     return list(map(database.key_at, database.deadlines.earliest(database.size())))
 
 
+@pytest.mark.slow
 def test_deadlines_follow_their_keys() -> None:
     rng = Random(20)
     keyspace = Keyspace()

@@ -82,6 +82,7 @@ def check_reads(keyspace: Keyspace, key: bytes, model: Model) -> None:
     assert call(keyspace, "HPEXPIRETIME", key, "FIELDS", 1, "f0") == [expected]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [4, 24, 200, 700])
 def test_commands_agree_with_a_model_and_a_reloaded_replica(size: int) -> None:
     rng, now_ms = Random(size), 1

@@ -87,6 +87,7 @@ def test_any_writes_during_the_copy(seed):
     check_sizes(replicas.finish()[2])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", LARGE)
 def test_large_values_that_change_during_the_copy(kind):
     replicas, (creation, changes) = Replicas(), LARGE[kind]

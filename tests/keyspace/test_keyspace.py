@@ -203,6 +203,7 @@ def test_a_moved_deadline_leaves_nothing_behind_for_the_sweep() -> None:
     assert keyspace.next_deadline_ms() is None
 
 
+@pytest.mark.slow
 def test_repeatedly_moved_deadlines_do_not_accumulate() -> None:
     keyspace = at(0)
     keyspace.set(b"k", b"v")
@@ -292,6 +293,7 @@ def test_digests_differ_when_states_do() -> None:
     assert state("a", "b") == state("a", "b")
 
 
+@pytest.mark.slow
 def test_dropped_memory_is_freed_in_slices() -> None:
     keyspace = at(1)
     for number in range(20_000):

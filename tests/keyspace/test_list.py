@@ -65,6 +65,7 @@ def change(rng: Random, kinds: int, list_: List, plain: list[bytes]) -> None:
             del plain[at]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kinds", [1, 5, 500])
 @pytest.mark.parametrize("seed", range(4))
 def test_list_behaves_like_a_python_list(seed: int, kinds: int) -> None:

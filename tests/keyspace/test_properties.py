@@ -1,5 +1,6 @@
 """Properties of the keyspace under any sequence of changes."""
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -73,6 +74,7 @@ def check(keyspace: Keyspace) -> None:
         assert deadlines.count == len(expiring)
 
 
+@pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @given(before=steps, after=steps)
 def test_loaded_dump_behaves_exactly_like_the_original(
@@ -94,6 +96,7 @@ def test_loaded_dump_behaves_exactly_like_the_original(
     check(loaded)
 
 
+@pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @given(
     stable=st.integers(0, 40),

@@ -138,6 +138,7 @@ def test_semantics_3_dump_has_only_chunk_kinds_that_older_nodes_know() -> None:
     assert state_digest(load_state(chunks)) == state_digest(keyspace)
 
 
+@pytest.mark.slow
 def test_loaded_list_of_equal_items_takes_little_memory() -> None:
     count = 100_000
     keyspace = run(Keyspace(), [b"RPUSH", b"l", *[b"number 7"] * count, b"end"])

@@ -1,5 +1,6 @@
 """The data structures of streams, checked against plain lists."""
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -16,6 +17,7 @@ operations = st.lists(
 )
 
 
+@pytest.mark.slow
 @settings(deadline=None)
 @given(operations)
 def test_sorted_ids_are_a_sorted_list(steps: list[tuple[str, tuple[int, int, int]]]) -> None:
@@ -58,6 +60,7 @@ changes = st.lists(
 )
 
 
+@pytest.mark.slow
 @settings(deadline=None)
 @given(changes, st.sampled_from([1, 60, 300]), st.booleans())
 def test_a_stream_is_a_list_of_entries(

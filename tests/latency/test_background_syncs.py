@@ -23,6 +23,7 @@ def segments(machine: Machine) -> list[int]:
     return [segment_number(name) for name in segment_names(machine.disk, DIRECTORY)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("awaits_syncs", [True, False], ids=["always", "everysec"])
 def test_segments_checkpoints_compaction_and_transfers_sync_in_the_background(awaits_syncs):
     with SimulatedReplicatedCluster("--snapshot-log-bytes", "64kb") as group:

@@ -32,6 +32,7 @@ def ms(round_trips: float, syncs: float):
     return pytest.approx(round_trips * ROUND_TRIP_MS + syncs * SYNC_MS, abs=3)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("count", "consistency", "follower_trips"),
     [(3, "readindex", 0), (5, "readindex", 1), (3, "lease", 1)],
@@ -48,6 +49,7 @@ def test_a_lone_request_takes_the_physical_limit(count, consistency, follower_tr
                 assert zones.time_ms(node, *request(number)) == ms(round_trips, syncs), name
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "limits"), [("write", 1.4), ("script", 1.7), ("once", 1.7), ("pipeline", 1.7)]
 )
@@ -58,6 +60,7 @@ def test_requests_at_all_nodes_wait_for_at_most_one_sync_or_commit(name, limits)
     assert max(times) < (limits + 0.6) * LIMIT_MS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("every", [2, 10, 50])
 def test_scripts_and_writes_do_not_queue_behind_each_other(every) -> None:
     with Zones() as zones:

@@ -9,6 +9,7 @@ from tests.latency.zones import LIMIT_MS, SCRIPT, Zones
 MIXED = (["SET a 1"], ["GET a"], [SCRIPT], ["GET a"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("requests", [MIXED[:2], MIXED], ids=["plain", "with scripts"])
 @pytest.mark.parametrize("stalls_at", [0, 1], ids=["leader", "follower"])
 def test_no_request_waits_for_a_stalled_disk(stalls_at, requests) -> None:
@@ -20,6 +21,7 @@ def test_no_request_waits_for_a_stalled_disk(stalls_at, requests) -> None:
         assert zones.leader() is leader
 
 
+@pytest.mark.slow
 def test_the_entries_that_wait_for_a_stalled_leaders_disk_are_bounded() -> None:
     with Zones("--cluster-election-timeout-ms", "5000") as zones:
         leader, value = zones.leader(), bytes(ADDED_BYTES_MAX // 4)

@@ -27,6 +27,7 @@ def test_a_bit_flip_in_a_sealed_log_is_harmless_or_refused_with_its_location() -
     assert {"right state", "refused, repair loses some"} <= outcomes
 
 
+@pytest.mark.slow
 def test_a_truncated_sealed_log_is_refused_with_the_location() -> None:
     """Segments record their size, so truncation is never mistaken for a torn write (rule 5)."""
     log = SealedLog()
@@ -71,6 +72,7 @@ def test_an_emptied_directory_is_refused_while_its_identity_is_there() -> None:
         open_wal(disk)
 
 
+@pytest.mark.slow
 def test_an_unsealed_last_batch_is_recovered_or_discarded_atomically() -> None:
     """Durability rule 3: the batch is the unit of recovery, for all partitions in it."""
     disk = FaultyDisk(SeededRng(5))

@@ -123,6 +123,7 @@ def operations_of_scenario() -> int:
     return disk.operations
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("power_loss", [True, False], ids=["power loss", "kill"])
 def test_acknowledged_entries_and_votes_survive_a_crash_at_every_disk_operation(
     power_loss: bool,
@@ -137,6 +138,7 @@ def test_acknowledged_entries_and_votes_survive_a_crash_at_every_disk_operation(
             check(disk.after_power_loss() if power_loss else disk.after_kill(), promises)
 
 
+@pytest.mark.slow
 def test_a_crash_at_every_disk_operation_of_recovery_changes_nothing() -> None:
     """Recovery truncates, zeroes and deletes files, and must be idempotent if interrupted."""
     for operation in range(0, operations_of_scenario(), 5):
@@ -157,6 +159,7 @@ def test_a_crash_at_every_disk_operation_of_recovery_changes_nothing() -> None:
                 break
 
 
+@pytest.mark.slow
 def test_after_a_failure_and_a_restart_the_log_holds_what_the_disk_has() -> None:
     """After a failed sync, the page cache may show data that never reached the disk."""
     lost = 0

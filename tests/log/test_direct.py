@@ -37,6 +37,7 @@ def filled(path: Path, byte: bytes) -> Path:
     return path
 
 
+@pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @given(steps=STEPS, start=st.integers(0, 3 * BLOCK))
 def test_batches_are_in_the_file_once_synced(

@@ -18,6 +18,7 @@ TRICKY = st.lists(
 ARGV = st.lists(st.one_of(TRICKY, st.binary(max_size=30)), min_size=1, max_size=18)
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(st.lists(ARGV, min_size=1, max_size=4), st.data())
 def test_a_truncated_payload_is_refused(commands: list[list[bytes]], data: st.DataObject) -> None:

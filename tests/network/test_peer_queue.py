@@ -65,6 +65,7 @@ steps = st.lists(
 )
 
 
+@pytest.mark.slow
 @given(steps)
 def test_appends_of_a_partition_stay_in_order_and_all_arrive(
     steps: list[tuple[int, int | None, bool]],

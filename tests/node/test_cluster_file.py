@@ -55,6 +55,7 @@ def test_an_unknown_format_or_a_damaged_file_is_refused(tmp_path: Path, text: st
         Membership(RealFileSystem(), str(tmp_path))
 
 
+@pytest.mark.slow
 def test_standalone_and_cluster_directories_are_not_interchangeable(
     tmp_path: Path,
 ) -> None:

@@ -42,6 +42,7 @@ def repeat_until_refused(cluster, command):
     raise AssertionError("nothing is refused")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", [SimulatedServer, SimulatedReplicatedCluster, SimulatedCluster])
 @pytest.mark.parametrize(("limit", "threshold"), [(0, "auto"), (LIMIT, "1gb")])
 def test_a_small_limit_refuses_no_write(mode, limit, threshold):

@@ -49,6 +49,7 @@ def test_writes_beyond_the_limit_wait_in_order(place, in_transaction) -> None:
         assert [each.replies(len(commands) + 1)[-1] for each in clients] == [1, 2, 3, 4, 5, 6]
 
 
+@pytest.mark.slow
 def test_a_write_under_backpressure_is_redirected_after_a_leader_change() -> None:
     with placed("cluster") as at:
         clients = crowd(at, ["RPUSH", "{t}list", "x" * 40_000])
@@ -58,6 +59,7 @@ def test_a_write_under_backpressure_is_redirected_after_a_leader_change() -> Non
         assert str(clients[-1].reply()).startswith("MOVED")
 
 
+@pytest.mark.slow
 def test_a_leader_with_followers_refuses_only_the_oversized_write_of_a_pipeline() -> None:
     node = OneVoter(FaultyDisk(SeededRng(1)), follower=2)
     assert node.replica.leads

@@ -1,5 +1,6 @@
 """Blocked calls are replicated state: equal on all replicas, in snapshots, valid for one term."""
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -83,6 +84,7 @@ entries = st.lists(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @given(entries, st.integers(0, 30))
 def test_replicas_agree_wherever_one_began_with_a_snapshot(

@@ -17,6 +17,7 @@ def installed(node):
     return node.machine.snapshot_managers[0].installed
 
 
+@pytest.mark.slow
 def test_a_leader_keeps_its_log_for_a_follower_that_lags():
     with SimulatedReplicatedCluster("--snapshot-log-bytes", "64kb") as cluster:
         leader, (slow, other) = cluster.leader(), cluster.followers()
@@ -44,6 +45,7 @@ def test_a_follower_that_was_down_while_a_backlog_drained_catches_up_from_the_lo
         assert (absent.call("DBSIZE"), installed(absent)) == (10, 0)
 
 
+@pytest.mark.slow
 def test_a_follower_that_is_down_does_not_let_the_log_grow():
     with SimulatedReplicatedCluster("--snapshot-log-bytes", "64kb") as cluster:
         leader, absent = cluster.leader(), cluster.followers()[0]
@@ -57,6 +59,7 @@ def test_a_follower_that_is_down_does_not_let_the_log_grow():
         assert (int(absent.call("GET", "key:9")), installed(absent)) == (199, 1)
 
 
+@pytest.mark.slow
 def test_replicas_with_more_data_compare_digests_less_often_than_they_save():
     with SimulatedReplicatedCluster("--snapshot-log-bytes", "512kb") as cluster:
         leader = cluster.leader()
@@ -72,6 +75,7 @@ def test_replicas_with_more_data_compare_digests_less_often_than_they_save():
         assert max(map(len, digests)) <= 4 < 16 <= int(leader.info()["rdb_saves"])
 
 
+@pytest.mark.slow
 def test_an_idle_node_frees_the_files_of_deleted_data():
     with SimulatedReplicatedCluster() as cluster:
         leader = cluster.leader()

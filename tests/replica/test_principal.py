@@ -133,6 +133,7 @@ def test_a_follower_that_missed_an_acl_change_cannot_bypass_it() -> None:
     assert not node.replica.keyspace.contains(b"key")
 
 
+@pytest.mark.slow
 def test_a_restore_knows_every_command_that_acl_rules_may_name() -> None:
     """A user with an unknown rule would have no permissions there, and lose its writes."""
     names = "import {}; from respkv.acl.selector import all_names; print(sorted(all_names()))"

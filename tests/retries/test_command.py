@@ -53,6 +53,7 @@ def send_all(node: SimulatedNode) -> list[Any]:
     return [send(node, request, f"c{number} 1") for number, request in enumerate(REQUESTS)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("at_leader", [True, False])
 def test_a_repeat_gets_the_first_reply_at_any_node_and_after_restarts(
     cluster: SimulatedReplicatedCluster, at_leader: bool
@@ -174,6 +175,7 @@ def test_maxmemory_pause_and_tracking_apply(cluster: SimulatedReplicatedCluster)
     assert send(node, "ONCE INCR n", "c 2") == 2
 
 
+@pytest.mark.slow
 def test_replicas_store_the_same_reply_to_every_command(
     cluster: SimulatedReplicatedCluster,
 ) -> None:

@@ -63,6 +63,7 @@ def lossy(request: pytest.FixtureRequest, service: Any) -> Iterator[Setup]:
         assert not proxy.marker
 
 
+@pytest.mark.slow
 def test_commands_scripts_and_pipelines_count_once(lossy: Setup) -> None:
     client, wait, proxy = lossy
     proxy.lose(b"INCRBY")
@@ -219,6 +220,7 @@ def test_a_long_pipeline_of_writes_counts_once_and_fails_command_by_command(loss
     assert wait(client.get("n")) == "40"
 
 
+@pytest.mark.slow
 async def test_a_long_pipeline_that_gets_no_connection_keeps_its_commands():
     with respkv.Server() as server, LossyProxy() as proxy:
         url, settings = f"redis://127.0.0.1:{proxy.port}", {"cluster": False, "retry_seconds": 0}
@@ -232,6 +234,7 @@ async def test_a_long_pipeline_that_gets_no_connection_keeps_its_commands():
             assert first.execute() + await second.execute() == list(range(1, 41))
 
 
+@pytest.mark.slow
 def test_a_long_pipeline_needs_only_the_permissions_of_its_commands():
     with respkv.Server() as server:
         server.client().execute_command("ACL SETUSER ann on >p ~n +incrby")
@@ -242,6 +245,7 @@ def test_a_long_pipeline_needs_only_the_permissions_of_its_commands():
         assert (count, type(error)) == (40, redis.exceptions.NoPermissionError)
 
 
+@pytest.mark.slow
 def test_closing_another_connection_leaves_no_doubt_about_a_refusal():
     with respkv.Server() as server:
         client, other = server.connect(retry_seconds=0), server.connect()
@@ -253,6 +257,7 @@ def test_closing_another_connection_leaves_no_doubt_about_a_refusal():
         assert (job, type(error)) == (b"a", redis.exceptions.OutOfMemoryError)
 
 
+@pytest.mark.slow
 @pytest.mark.recent_redis_py
 def test_the_client_side_cache():
     with respkv.Server() as server:
@@ -264,6 +269,7 @@ def test_the_client_side_cache():
         wait_until(lambda: client.get("n") == b"21", "the invalidation")
 
 
+@pytest.mark.slow
 async def test_noscript_ends_a_request_for_later_tasks_and_for_its_delayed_attempt():
     script = "return redis.call('INCR', KEYS[1])"
     call = (sha1(script.encode()).hexdigest(), 1, "n")
@@ -278,6 +284,7 @@ async def test_noscript_ends_a_request_for_later_tasks_and_for_its_delayed_attem
             assert [await asyncio.create_task(client.evalsha(*call)) for _ in "abc"] == [1, 2, 3]
 
 
+@pytest.mark.slow
 def test_a_client_that_a_library_rebuilds_counts_once():
     with respkv.Server() as server, LossyProxy() as proxy:
         proxy.target = server.port
@@ -298,6 +305,7 @@ def test_a_client_that_a_library_rebuilds_counts_once():
             assert client.incr("n") == 6
 
 
+@pytest.mark.slow
 def test_a_blocking_command_is_not_repeated_and_a_slow_clock_catches_up() -> None:
     with respkv.Server() as server, LossyProxy() as proxy:
         proxy.target = server.port
@@ -311,6 +319,7 @@ def test_a_blocking_command_is_not_repeated_and_a_slow_clock_catches_up() -> Non
             assert client.lrange("l", 0, -1) == [b"b"]
 
 
+@pytest.mark.slow
 def test_unusual_pipelines_count_once() -> None:
     with respkv.Server() as server, LossyProxy() as proxy:
         proxy.target = server.port

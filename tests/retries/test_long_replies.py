@@ -25,6 +25,7 @@ def first_and_repeat(keyspace: Keyspace, line: str, semantics: int = 8) -> tuple
     return sent(transaction(keyspace, [])), sent(transaction(keyspace, []))
 
 
+@pytest.mark.slow
 def test_all_forms_store_the_same_replies():
     large = [b"%02d" % at * 125_000 for at in range(40)]
     found = []

@@ -66,6 +66,7 @@ def test_a_forgotten_client_gets_an_error_and_others_are_served(
     assert [run(keyspace, f"RESPKV.ONCE new{n} {n} INCR n") for n in (0, 1, NOW + 1)] == [2, 3, 4]
 
 
+@pytest.mark.slow
 def test_one_user_cannot_evict_or_lock_out_another(keyspace):
     kept, lost = f"RESPKV.ONCE bob/c {NOW} INCR n", f"RESPKV.ONCE ann/c {NOW} INCR n"
     assert [run(keyspace, kept), run(keyspace, lost)] == [1, 2]
@@ -79,6 +80,7 @@ def test_one_user_cannot_evict_or_lock_out_another(keyspace):
     assert run(restored, kept) == run(restored, lost) == b"ONCEEXPIRED"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("semantics", "expected"), [(5, [b"ONCEEXPIRED"] * 3), (6, [1, 2, b"ONCEREPLY"])]
 )

@@ -25,6 +25,7 @@ def connect(cluster, changes, /, **settings):
     return respkv.connect(f"redis://127.0.0.1:{node.port}", connection_class=Lossy, **settings)
 
 
+@pytest.mark.slow
 @pytest.mark.recent_redis_py
 def test_the_child_has_the_stored_replies():
     changes = []
@@ -52,6 +53,7 @@ def test_a_refusal_after_sharding_leaves_the_outcome_unknown(is_transaction, pai
         assert int(client.get(UPPER)) == pairs
 
 
+@pytest.mark.slow
 def test_a_scan_after_sharding_covers_all_nodes():
     keys = {b"%d" % number for number in range(30)}
     with SimulatedReplicatedCluster() as nodes, connect(nodes, [], cluster=True) as client:

@@ -143,6 +143,7 @@ def test_a_lost_cursor_gives_an_error(group):
     assert InlineClient(other).until_run(f"FT.CURSOR READ idx {lost}").startswith("Cursor not")
 
 
+@pytest.mark.slow
 def test_an_added_field_finds_old_documents_on_every_node(group):
     client = InlineClient(group.followers()[0])
     assert client("FT.ALTER idx SCHEMA ADD extra TAG") == b"OK"

@@ -83,6 +83,7 @@ def test_expired_keys_and_fields_are_not_found_before_the_sweep():
             ]
 
 
+@pytest.mark.slow
 def test_a_search_waits_for_a_build_and_sees_the_writes_during_it(group):
     leader, (behind, other) = group.leader(), group.followers()
     writer, reader = InlineClient(leader), InlineClient(behind)
@@ -125,6 +126,7 @@ def test_a_search_that_many_writes_overtake(group, next_command):
         assert (str(searched)[:8], reply) == ("TRYAGAIN", expected or 3 * MANY)
 
 
+@pytest.mark.slow
 def test_a_backlog_holds_only_the_writers_of_indexed_keys(group):
     node = group.leader()
     client = InlineClient(node)
@@ -173,6 +175,7 @@ def test_a_node_that_is_cut_off_does_not_answer_from_its_index(group):
     assert client(RED).startswith("MASTERDOWN")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_large", [False, True])
 def test_dd_deletes_the_documents_once(group, is_large):
     client = InlineClient(group.followers()[0])
@@ -188,6 +191,7 @@ def test_dd_deletes_the_documents_once(group, is_large):
     assert client("FT.DROPINDEX idx DD").startswith("Unknown index name")
 
 
+@pytest.mark.slow
 def test_indexes_count_toward_maxmemory(group):
     node = group.leader()
     client = InlineClient(node)
@@ -202,6 +206,7 @@ def test_indexes_count_toward_maxmemory(group):
     wait_until(lambda: client("SET a 1") == b"OK")
 
 
+@pytest.mark.slow
 def test_eviction_allows_for_the_memory_that_the_index_frees(group):
     node = group.leader()
     client = InlineClient(node)

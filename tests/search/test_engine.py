@@ -136,6 +136,7 @@ def test_every_language_has_a_stemmer() -> None:
         assert hashes.search("words")[0] == 1
 
 
+@pytest.mark.slow
 def test_memory_is_estimated_stays_flat_and_is_freed_without_the_collector() -> None:
     def overwrite(index: Index, first: int) -> int:
         for number in range(first, first + 1000):
@@ -172,6 +173,7 @@ def test_a_rejected_document_does_not_keep_the_objects_of_its_caller_alive():
         gc.enable()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(5, 8))
 def test_fuzzed_searches_are_answered_alike_after_any_history(seed: int) -> None:
     assert search_queries.run(seed, searches=200) > 20

@@ -19,6 +19,7 @@ def client(server):
         yield client
 
 
+@pytest.mark.slow
 def test_a_text_of_many_distinct_words_is_found(tmp_path):
     """Its arrays are large enough for numpy to read the C stack, which once ended the process."""
     text = " ".join(f"req{number}" for number in range(40_000))
@@ -39,6 +40,7 @@ def test_one_field_of_a_large_hash_is_returned_without_reading_the_others():
             assert counted(partial(client, line))["bytes allocated"] < 200_000
 
 
+@pytest.mark.slow
 def test_a_search_waits_for_a_few_large_documents_that_have_left_the_cache(tmp_path):
     document = json.dumps({"id": "a", "state": "x" * 1_000_000})
     writes = [["JSON.SET", f"step:{n}", "$", document] for n in range(12)]

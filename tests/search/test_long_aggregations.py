@@ -44,6 +44,7 @@ def read_all(client, reply):
     return [total, *found]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "cache"), [("HASH", "16kb"), ("HASH", "8mb"), ("JSON", "16kb")])
 def test_no_later_write_changes_the_rows(kind, cache):
     with SimulatedReplicatedCluster("--cache-memory", cache) as group:

@@ -57,6 +57,7 @@ def test_a_build_that_does_not_fit_stops_until_it_does(limited, cure, count):
         assert client(COUNT) == [count]
 
 
+@pytest.mark.slow
 def test_the_old_fields_stay_searchable_if_added_ones_do_not_fit(limited):
     node = limited.nodes[0]
     with InlineClient(node) as client:

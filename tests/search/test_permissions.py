@@ -35,6 +35,7 @@ def replies_on_every_path(client, line):
     ]
 
 
+@pytest.mark.slow
 def test_a_search_needs_all_prefixes(group):
     for rules, is_allowed in {
         "~doc:* ~secret:*": True,
@@ -52,6 +53,7 @@ def test_a_search_needs_all_prefixes(group):
                 assert reply == [1, b"secret:1"] if is_allowed else "NOPERM" in str(reply), rules
 
 
+@pytest.mark.slow
 def test_the_other_commands_need_them_too(group):
     set_rules(group, "+@all ~doc:*")
     client = InlineClient(group.followers()[0], "ann pw")
@@ -78,6 +80,7 @@ def test_a_denial_names_the_prefixes_and_is_logged(group):
     assert b"'doc:*'" in admin("ACL DRYRUN ann FT.DROPINDEX idx DD")
 
 
+@pytest.mark.slow
 def test_dd_needs_write_access(group):
     set_rules(group, "+@all ~doc:* %R~*")
     fill(InlineClient(group.leader()))

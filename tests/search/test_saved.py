@@ -25,6 +25,7 @@ def new_index():
     return Index(b"i", parse_schema((DEFINITION + "L2").encode().split()))
 
 
+@pytest.mark.slow
 def test_a_saved_index_of_other_documents_answers_like_a_new_one(tmp_path):
     rng, old, new = Random(1), new_index(), new_index()
     documents = {b"k%d" % number: random_document(rng) for number in range(300)}

@@ -199,6 +199,7 @@ def test_a_restarted_node_proposes_the_same_initial_cluster() -> None:
     assert proposal() == proposal()
 
 
+@pytest.mark.slow
 def test_nodes_with_different_initial_clusters_never_bootstrap() -> None:
     cluster = calm_cluster()
     for number, cluster_id in ((1, "a"), (2, "a"), (3, "b")):
@@ -209,6 +210,7 @@ def test_nodes_with_different_initial_clusters_never_bootstrap() -> None:
     assert "have different initial clusters" in cluster.nodes[1].bootstrap_error
 
 
+@pytest.mark.slow
 def test_a_directory_wiped_before_all_have_confirmed_stops_bootstrap() -> None:
     cluster = calm_cluster()
     initial_cluster = initial_cluster_of(cluster, "a")
@@ -222,6 +224,7 @@ def test_a_directory_wiped_before_all_have_confirmed_stops_bootstrap() -> None:
     assert "start all nodes with empty ones" in cluster.nodes[1].bootstrap_error
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [1, 2, 3])
 def test_a_wiped_node_is_refused_and_the_others_continue(number: int) -> None:
     cluster = calm_cluster()

@@ -95,6 +95,7 @@ def test_a_view_shares_the_cache_and_sees_no_later_change(change: str) -> None:
     assert volume.reader_bytes == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fill", "line"),
     [
@@ -128,6 +129,7 @@ def test_reads_stop_paging_when_the_heads_have_used_their_share() -> None:
     assert 0 < len(pair.stored.keyspace.backing.subtables.by_number) < 6
 
 
+@pytest.mark.slow
 def test_evicted_elements_leave_no_memory_behind() -> None:
     pair = reopened(f"SADD a {' '.join(map(str, range(1_500)))}", 1 << 20)
     value, budget = pair.stored.keyspace.lookup(b"a"), pair.stored.budget

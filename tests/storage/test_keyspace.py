@@ -135,6 +135,7 @@ def test_fields_expire_in_a_hash_that_was_saved_just_after_it_got_deadlines() ->
     pair.finish()
 
 
+@pytest.mark.slow
 def test_the_cache_keeps_its_budget_and_used_memory_counts_all_keys() -> None:
     pairs = [Pair(cache_bytes=size) for size in (0, 20_000, 1 << 30)]
     for pair in pairs:
@@ -146,6 +147,7 @@ def test_the_cache_keeps_its_budget_and_used_memory_counts_all_keys() -> None:
     assert len({pair.stored.keyspace.used_bytes() for pair in pairs}) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cache_bytes", [0, 1 << 20])
 def test_a_power_loss_at_any_file_operation_leaves_the_state_at_a_checkpoint(
     cache_bytes: int,

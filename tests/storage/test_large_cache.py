@@ -3,10 +3,13 @@
 import tracemalloc
 from random import Random
 
+import pytest
+
 from respkv.keyspace.cache.sharded_dict import ShardedDict
 from tests.harness.simulated import SimulatedServer
 
 
+@pytest.mark.slow
 def test_no_run_of_insertions_resizes_much_of_a_sharded_dict(monkeypatch):
     monkeypatch.setattr("respkv.keyspace.cache.sharded_dict.FIRST_ITEMS_MAX", 100)
     for keys in list(range(50_000)), [b"%d" % at for at in range(50_000)]:
@@ -20,6 +23,7 @@ def test_no_run_of_insertions_resizes_much_of_a_sharded_dict(monkeypatch):
         assert max(steps) < 500_000  # one dict allocates 2.6 MB
 
 
+@pytest.mark.slow
 def test_sharded_keys_and_fields_that_are_written_through_survive_a_kill(monkeypatch):
     monkeypatch.setattr("respkv.keyspace.cache.sharded_dict.FIRST_ITEMS_MAX", 5)
     monkeypatch.setattr("respkv.keyspace.cache.subtables.DIRTY_FIELDS_MAX", 5)

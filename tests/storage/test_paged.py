@@ -168,6 +168,7 @@ def test_a_medium_collection_gets_pages_only_when_it_is_loaded_twice() -> None:
     pair.finish()
 
 
+@pytest.mark.slow
 def test_a_scan_of_a_long_list_stays_near_the_limit_of_the_cache() -> None:
     pair = Pair(cache_bytes=8_000, page_limits=(4, 64))
     pair.call([b"RPUSH", b"a", *[b"%d" % (number % 9) for number in range(3_000)]])

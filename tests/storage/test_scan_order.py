@@ -67,6 +67,7 @@ def rewrite(keyspaces: list[Keyspace], random: Random, index: int) -> None:
         keyspace.context.applying = False
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cache_bytes", [0, 5_000, 1 << 20])
 def test_scans_walks_checkpoints_and_compactions_between_any_two_commands(cache_bytes):
     random, stored = Random(cache_bytes), StoredKeyspace(cache_bytes, cache_bytes)

@@ -95,6 +95,7 @@ def test_keys_and_records_at_the_limits_of_their_size_codes() -> None:
     data.restart()
 
 
+@pytest.mark.slow
 def test_keys_with_equal_hashes_stay_apart() -> None:
     data = ModelledStore(1)
     seen, keys, hashed = {}, [], data.tables()[0]._hash
@@ -188,6 +189,7 @@ def test_a_power_loss_at_any_file_operation_leaves_a_whole_checkpoint(seed: int)
     assert data.store.volume.compacted_bytes
 
 
+@pytest.mark.slow
 def test_a_disk_that_fills_at_any_point_loses_nothing() -> None:
     for room in count(0, 150):
         data = saved_once(1)
@@ -206,6 +208,7 @@ def test_a_disk_that_fills_at_any_point_loses_nothing() -> None:
     assert room > 2_000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hot_keys", [50, 1_000])
 def test_record_files_take_at_most_twice_the_live_data(hot_keys: int) -> None:
     data = ModelledStore(1)

@@ -18,7 +18,7 @@ TIERS = {
     "ecosystem": "other people's applications, clients in other languages, the browser",
     "reference": "needs redis-server or its tools",
     "system": "real processes: signals, sockets, disks, TLS, the CLI",
-    "slow": "simulations, model checks and crash tests that take seconds of CPU time each",
+    "slow": "simulations, model checks and crash tests that take over 0.25 s of CPU time each",
 }
 RETRIED_TIERS = ("system", "ecosystem")
 REFERENCE_FIXTURE = "redis_programs"  # any test that uses it, even indirectly, is in `reference`

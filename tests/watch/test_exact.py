@@ -127,6 +127,7 @@ def test_a_long_watch_follows_its_key_through_splits(key: str) -> None:
             assert freed == WATCHED_KEY_BYTES * (key == TWIN)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("singly", [0, 100], ids=["large", "small"])
 def test_a_flush_or_swap_touches_the_keys_that_exist(
     singly: int, monkeypatch: pytest.MonkeyPatch

@@ -56,6 +56,7 @@ def allowed_calls() -> list[str]:
     ]
 
 
+@pytest.mark.slow
 def test_every_allowed_command_is_answered(loading: SimulatedNode) -> None:
     for line in [*allowed_calls(), *CALLS]:
         with InlineClient(loading) as client:

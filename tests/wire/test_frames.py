@@ -23,6 +23,7 @@ def split(splitter: FrameSplitter, pieces: list[bytes]) -> list[Frame]:
     return [frame for piece in pieces for frame in splitter.feed(piece)]
 
 
+@pytest.mark.slow
 @given(frames, cuts)
 def test_packed_frames_decode_in_any_chunking(sent: list[Frame], places: list[int]) -> None:
     stream = b"".join(pack_frame(*frame) for frame in sent)
@@ -39,6 +40,7 @@ def test_the_largest_body_passes_and_one_byte_more_is_refused_on_both_sides() ->
         FrameSplitter(1024).feed(pack_frame(1, 0, largest)[:HEADER_BYTES])
 
 
+@pytest.mark.slow
 @given(frames.filter(bool), st.data())
 def test_any_flipped_bit_is_noticed(sent: list[Frame], data: st.DataObject) -> None:
     stream = bytearray(b"".join(pack_frame(*frame) for frame in sent))

@@ -86,6 +86,7 @@ def comparable(decoded: Any) -> Any:
     return decoded
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("resp", [2, 3])
 @given(reply=replies)
 def test_a_reply_decodes_to_its_value(resp: int, reply: Any) -> None:

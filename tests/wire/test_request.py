@@ -17,6 +17,7 @@ from respkv.wire.split import parse_by_splitting
 from tests.wire.streams import Parsed, commands, cut, cuts, encode_pipeline, pipelines
 
 
+@pytest.mark.slow
 @given(pipelines, cuts)
 def test_encoded_commands_parse_back_in_any_chunking(
     pipeline: list[Any], places: list[int]
@@ -28,6 +29,7 @@ def test_encoded_commands_parse_back_in_any_chunking(
     assert parsed.parser.buffered_bytes == 0
 
 
+@pytest.mark.slow
 @given(pipelines, st.integers(0, 1 << 16))
 def test_only_commands_before_a_protocol_error_are_returned(
     pipeline: list[Any], place: int
@@ -169,6 +171,7 @@ def lines_executed(chunks: list[bytes]) -> int:
     return executed
 
 
+@pytest.mark.slow
 def test_a_command_in_a_thousand_chunks_costs_no_more_than_in_one() -> None:
     """The parsed part of an incomplete command is not read again for the next chunk."""
     data = encode_command([b"DEL"] + [b"k%d" % number for number in range(100_000)])
@@ -196,6 +199,7 @@ def test_long_arguments_are_parsed_from_chunks_of_any_size(size, step):
     assert Parsed([data[at : at + step] for at in range(0, len(data), step)]).commands == pipeline
 
 
+@pytest.mark.slow
 def test_a_long_argument_in_tiny_chunks_is_counted_and_takes_little_more_than_its_size():
     command = [b"ECHO", b"ab" * 300_000]
     data, parser = encode_command(command), RequestParser()

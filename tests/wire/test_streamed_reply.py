@@ -70,6 +70,7 @@ def test_parts_are_small_and_make_up_the_reply(kind: str, resp: int, stepped: bo
         assert not stepped or not any(held)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("resp", [2, 3])
 def test_each_reply_of_a_transaction_is_streamed(resp: int) -> None:
     kinds = [reply for kind in REPLIES for reply in REPLIES[kind]]

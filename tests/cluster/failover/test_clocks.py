@@ -85,6 +85,7 @@ def test_all_nodes_report_a_clock_that_jumps_until_it_is_corrected(days):
         wait_until(lambda: not any(map(skew_alarm, cluster.nodes)))
 
 
+@pytest.mark.slow
 @either_direction
 def test_two_nodes_that_disagree_after_a_cold_start_keep_their_keys(days):
     with SimulatedCluster() as cluster:
@@ -113,6 +114,7 @@ def test_keys_keep_their_remaining_time_when_all_clocks_change(days):
         assert not any("alarm" in node.log_text() for node in cluster.nodes)
 
 
+@pytest.mark.slow
 def test_the_node_whose_new_clock_tips_the_majority_expires_nothing():
     with SimulatedCluster() as cluster:
         keys, since = set_sessions(cluster), time.time()
@@ -122,6 +124,7 @@ def test_the_node_whose_new_clock_tips_the_majority_expires_nothing():
         assert_time_is(cluster, keys, 30)
 
 
+@pytest.mark.slow
 def test_a_new_leader_logs_the_change_of_time_that_the_old_one_missed():
     with SimulatedCluster() as cluster:
         keys, since = set_sessions(cluster), time.time()
@@ -133,6 +136,7 @@ def test_a_new_leader_logs_the_change_of_time_that_the_old_one_missed():
         assert_time_is(cluster, keys, 30)
 
 
+@pytest.mark.slow
 def test_a_restart_without_a_reboot_distinguishes_a_correction_from_downtime():
     with SimulatedCluster() as cluster:
         keys, since = set_sessions(cluster), time.time()
@@ -145,6 +149,7 @@ def test_a_restart_without_a_reboot_distinguishes_a_correction_from_downtime():
         assert_time_is(cluster, keys, 30)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("power_loss", [False, True])
 def test_keys_expire_while_the_whole_cluster_is_down(power_loss):
     with SimulatedCluster() as cluster:
@@ -156,6 +161,7 @@ def test_keys_expire_while_the_whole_cluster_is_down(power_loss):
         assert [cluster.at_leader(b"EXISTS", key) for key in keys] == [0, 0, 0]
 
 
+@pytest.mark.slow
 @either_direction
 def test_a_follower_with_a_wrong_clock_reads_by_the_majority_time(days):
     with SimulatedReplicatedCluster() as cluster:
@@ -166,6 +172,7 @@ def test_a_follower_with_a_wrong_clock_reads_by_the_majority_time(days):
         assert wrong.call("TTL", "key") == 90
 
 
+@pytest.mark.slow
 def test_a_node_that_was_down_during_a_correction_learns_it():
     with SimulatedReplicatedCluster() as cluster:
         late = cluster.followers()[0]

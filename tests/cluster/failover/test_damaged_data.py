@@ -77,6 +77,7 @@ def node_in(cluster: SimulatedReplicatedCluster, role: str) -> SimulatedNode:
 both_roles = pytest.mark.parametrize("role", ["leader", "follower"])
 
 
+@pytest.mark.slow
 @both_roles
 @pytest.mark.parametrize(
     "argv",
@@ -99,6 +100,7 @@ def test_a_read_gets_an_error_or_the_right_reply(cluster, role, argv):
     assert f"{path} is damaged" in node.log_text()
 
 
+@pytest.mark.slow
 @both_roles
 def test_a_half_applied_transaction_has_an_unknown_outcome_and_applies_once(cluster, role):
     node = node_in(cluster, role)
@@ -108,6 +110,7 @@ def test_a_half_applied_transaction_has_an_unknown_outcome_and_applies_once(clus
     assert_repaired(cluster, node, {**DATA, KEY: b"new", b"before": b"1", b"after": b"1"})
 
 
+@pytest.mark.slow
 @both_roles
 def test_a_script_cannot_catch_the_damage_and_runs_on_the_next_leader(cluster, role):
     leader, node = cluster.leader(), node_in(cluster, role)
@@ -117,6 +120,7 @@ def test_a_script_cannot_catch_the_damage_and_runs_on_the_next_leader(cluster, r
     assert_repaired(cluster, leader, {**DATA, b"runs": b"1"})
 
 
+@pytest.mark.slow
 def test_a_blocked_claim_on_a_damaged_stream(cluster):
     leader = cluster.leader()
     leader.pipeline("XADD s 1-1 f <entry>", "XGROUP CREATE s g $")
@@ -127,6 +131,7 @@ def test_a_blocked_claim_on_a_damaged_stream(cluster):
         assert_repaired(cluster, leader)
 
 
+@pytest.mark.slow
 def test_expiry_of_a_damaged_key(cluster):
     leader = cluster.leader()
     leader.call("SET", "brief", "<brief>", "EX", "5")
@@ -166,6 +171,7 @@ def test_damage_that_no_client_touches_is_repaired(cluster, prefix, fault, is_ru
     assert_repaired(cluster, node)
 
 
+@pytest.mark.slow
 def test_no_entry_is_skipped_when_all_replicas_are_damaged(cluster):
     leader = cluster.leader()
     for node in cluster.nodes:
@@ -185,6 +191,7 @@ def test_no_entry_is_skipped_when_all_replicas_are_damaged(cluster):
             assert_repaired(cluster, node, {**DATA, KEY: b"new"})
 
 
+@pytest.mark.slow
 def test_the_last_replica_keeps_serving_its_other_keys(cluster):
     for node in cluster.nodes:
         flip(node)
@@ -193,6 +200,7 @@ def test_the_last_replica_keeps_serving_its_other_keys(cluster):
     assert cluster.leader().call("GET", "key:8") == DATA[b"key:8"]
 
 
+@pytest.mark.slow
 def test_an_intact_replica_gets_the_log_of_the_damaged_ones(cluster):
     leader, (other, intact) = cluster.leader(), cluster.followers()
     intact.kill()
@@ -204,6 +212,7 @@ def test_an_intact_replica_gets_the_log_of_the_damaged_ones(cluster):
     assert_repaired(cluster, leader, {**DATA, b"late": b"1"})
 
 
+@pytest.mark.slow
 def test_a_damaged_snapshot_file_is_exported_again(cluster):
     leader, (first, second) = cluster.leader(), cluster.followers()
     flip(first)
@@ -216,6 +225,7 @@ def test_a_damaged_snapshot_file_is_exported_again(cluster):
     assert "snapshot from the leader is discarded" in second.log_text()
 
 
+@pytest.mark.slow
 def test_a_snapshot_file_of_the_same_state_replaces_a_damaged_checkpoint(cluster):
     leader, follower = cluster.leader(), cluster.followers()[0]
     flip(follower)
@@ -229,6 +239,7 @@ def test_a_snapshot_file_of_the_same_state_replaces_a_damaged_checkpoint(cluster
     assert "rebuilding it from its other files" in leader.log_text()
 
 
+@pytest.mark.slow
 def test_cluster_mode_redirects_to_an_intact_replica():
     with SimulatedCluster("--cluster-partitions", "2") as cluster:
         set_cache(cluster, 0)
@@ -242,6 +253,7 @@ def test_cluster_mode_redirects_to_an_intact_replica():
         assert node.call("GET", KEY) == VALUE
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("before", ["PING", "INCR other"])
 def test_debug_of_a_damaged_key_replies_and_the_connection_continues(cluster, before):
     leader = cluster.leader()
@@ -272,6 +284,7 @@ def test_a_follower_that_needs_a_snapshot_does_not_delay_the_leaders_repair(
     assert lagging.call("GET", "late") == b"2"
 
 
+@pytest.mark.slow
 def test_the_files_of_a_missing_manifest_are_deleted_after_the_repair(cluster):
     node = node_in(cluster, "follower")
     node.kill()
@@ -289,6 +302,7 @@ def test_the_files_of_a_missing_manifest_are_deleted_after_the_repair(cluster):
     assert_repaired(cluster, node)
 
 
+@pytest.mark.slow
 def test_a_half_published_checkpoint_of_a_received_snapshot_is_not_damage(cluster):
     node = cluster.followers()[0]
     node.kill()
@@ -308,6 +322,7 @@ def test_a_half_published_checkpoint_of_a_received_snapshot_is_not_damage(cluste
     assert len(paths(node, "checkpoint-0-")) == len(paths(node, "mirror-checkpoint-0-")) == 1
 
 
+@pytest.mark.slow
 def test_a_damaged_leader_gives_way_if_a_power_loss_has_left_the_others_behind_its_log():
     with SimulatedReplicatedCluster("--appendfsync", "everysec") as cluster:
         set_cache(cluster, 0)

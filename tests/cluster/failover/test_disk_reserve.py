@@ -102,6 +102,7 @@ def cold_hashes(cluster: SimulatedReplicatedCluster, count: int) -> list[str]:
     return keys
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", ["transaction", "script", "pipeline"])
 def test_small_updates_of_cold_hashes_do_not_fill_the_disk(cluster, form):
     keys = cold_hashes(cluster, 20)
@@ -118,6 +119,7 @@ def test_small_updates_of_cold_hashes_do_not_fill_the_disk(cluster, form):
         assert node.pipeline(*[("HGET", key, "views") for key in keys]) == [b"15"] * len(keys)
 
 
+@pytest.mark.slow
 def test_a_transaction_whose_values_do_not_fit_is_refused(cluster):
     keys = cold_hashes(cluster, 60)
     leave_room(cluster.nodes, 700_000)
@@ -147,6 +149,7 @@ def test_strings_that_a_transaction_only_reads_are_not_counted(cluster):
     assert leader.pipeline("MULTI", ("MGET", *keys), "INCR n", "EXEC")[-1] == [values, 1]
 
 
+@pytest.mark.slow
 def test_deleting_is_a_way_out_after_a_script_has_written_more_than_fits(cluster):
     cold_hashes(cluster, 1)
     leave_room(cluster.nodes, 1_000_000)

@@ -136,6 +136,7 @@ def test_a_call_whose_entry_is_lost_is_not_repeated_for_a_closed_client() -> Non
         assert leader.call("LLEN", "jobs") == 1
 
 
+@pytest.mark.slow
 def test_a_timeout_keeps_running_across_a_failover() -> None:
     with SimulatedReplicatedCluster(count=5) as cluster:
         leader, home = cluster.leader(), cluster.followers()[-1]

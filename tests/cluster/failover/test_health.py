@@ -86,6 +86,7 @@ def test_a_frozen_node_is_unreachable_within_two_seconds_and_reachable_once_it_r
     assert [unreachable_from(node) for node in nodes.nodes] == [[], [], []]
 
 
+@pytest.mark.slow
 def test_a_node_that_was_frozen_does_not_blame_its_peers(nodes: SimulatedCluster) -> None:
     frozen = leader_first(nodes)[1]
     logged = len(frozen.log_text())
@@ -117,6 +118,7 @@ def test_nodes_that_share_no_partition_watch_each_other_too() -> None:
         assert [unreachable_from(node) for node in others] == [[frozen.port]] * 6
 
 
+@pytest.mark.slow
 def test_the_time_until_a_node_is_unreachable_follows_the_election_timeout() -> None:
     with SimulatedReplicatedCluster("--cluster-election-timeout-ms", "3000") as cluster:
         leader, frozen, _ = leader_first(cluster)
@@ -171,6 +173,7 @@ def test_flushall_does_not_wait_for_a_frozen_leader() -> None:
 # --- nodes without a quorum ----------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("position", [0, 1], ids=["leader", "follower"])
 def test_a_node_that_is_cut_off_fails_readiness_and_notifies_subscribers_and_caches(
     nodes: SimulatedCluster, position: int
@@ -192,6 +195,7 @@ def test_a_node_that_is_cut_off_fails_readiness_and_notifies_subscribers_and_cac
     assert verdict(nodes.nodes) == ([], 1)
 
 
+@pytest.mark.slow
 def test_an_election_while_nobody_publishes_drops_no_client(
     nodes: SimulatedCluster,
 ) -> None:
@@ -205,6 +209,7 @@ def test_an_election_while_nobody_publishes_drops_no_client(
         assert caching.call("PING") == b"PONG"
 
 
+@pytest.mark.slow
 def test_nodes_that_reach_a_majority_stay_ready_while_some_partitions_have_no_quorum() -> None:
     with SimulatedCluster(count=5) as cluster:
         cluster.advance(0.5)
@@ -225,6 +230,7 @@ def test_nodes_that_reach_a_majority_stay_ready_while_some_partitions_have_no_qu
 # --- readiness after a start ---------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_node_that_starts_without_a_quorum_is_not_ready(nodes: SimulatedCluster) -> None:
     first, second, _ = nodes.nodes
     for node in nodes.nodes:

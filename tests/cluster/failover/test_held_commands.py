@@ -53,6 +53,7 @@ def calls_and_rejections(node: SimulatedNode, command: str, repeats: int) -> tup
     return int(stats["calls"]), int(stats["rejected_calls"])
 
 
+@pytest.mark.slow
 def test_a_held_command_is_counted_once(cluster: SimulatedCluster) -> None:
     assert calls_and_rejections(cluster.nodes[2], "FLUSHALL", 3) == (3, 0)
     survivor = without_majority(cluster)
@@ -93,6 +94,7 @@ def test_held_commands_run_in_order_once_there_is_a_leader(cluster: SimulatedClu
     cluster.wait_ready()
 
 
+@pytest.mark.slow
 def test_clients_that_disconnect_with_held_commands_are_freed(
     cluster: SimulatedCluster,
 ) -> None:

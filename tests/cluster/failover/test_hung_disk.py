@@ -10,6 +10,7 @@ from tests.harness.wait import wait_until
 HANGS_SECONDS = 20
 
 
+@pytest.mark.slow
 def test_writes_continue_while_a_leader_with_a_hung_disk_is_replaced() -> None:
     with SimulatedReplicatedCluster() as cluster:
         leader, follower = cluster.leader(), cluster.followers()[0]
@@ -40,6 +41,7 @@ def test_in_cluster_mode_all_partitions_leave_a_hung_disk(cluster: SimulatedClus
     assert cluster.world.now - began < 3 * SECOND
 
 
+@pytest.mark.slow
 def test_a_followers_hung_disk_does_not_delay_other_nodes() -> None:
     with SimulatedReplicatedCluster() as cluster:
         leader, (hung, healthy) = cluster.leader(), cluster.followers()
@@ -52,6 +54,7 @@ def test_a_followers_hung_disk_does_not_delay_other_nodes() -> None:
         assert leader.info()["role"] == "master"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["BLPOP jobs 0", "GET n"])
 def test_clients_of_a_follower_with_a_hung_disk_do_not_wait_for_ever(command: str) -> None:
     with SimulatedReplicatedCluster() as cluster:

@@ -32,6 +32,7 @@ def assert_intact(cluster: SimulatedReplicatedCluster, data: dict[bytes, bytes])
     assert cluster.leader().call("SET", "later", "1") == b"OK"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("number", "seconds"), [(errno.EIO, 0.3), (errno.EBADMSG, 12), (errno.ENOMEM, 3)]
 )
@@ -51,6 +52,7 @@ def test_members_recover_by_themselves_once_reads_work(cluster, are_all, number,
     assert_intact(cluster, {**DATA, KEY: value})
 
 
+@pytest.mark.slow
 def test_all_members_wait_for_a_committed_write(cluster):
     leader = cluster.leader()
     assert leader.call("RPUSH", "ids", "7") == 1
@@ -63,6 +65,7 @@ def test_all_members_wait_for_a_committed_write(cluster):
         assert node.call("LRANGE", "sorted", "0", "-1") == [DATA[KEY]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("prefix", ["records-0-", "index-0-", "checkpoint-0-"])
 def test_files_that_are_missing_at_every_start_are_used_once_they_are_back(cluster, prefix):
     moved = []
@@ -79,6 +82,7 @@ def test_files_that_are_missing_at_every_start_are_used_once_they_are_back(clust
     assert_intact(cluster, DATA)
 
 
+@pytest.mark.slow
 def test_a_state_that_is_only_a_snapshot_file_survives_read_errors(cluster):
     node = cluster.followers()[0]
     node.kill()

@@ -40,6 +40,7 @@ def leave_last_writes_on_the_leader(cluster):
     return leader
 
 
+@pytest.mark.slow
 @policies
 def test_the_membership_can_change_after_a_power_loss_during_a_move(policy):
     options = "--appendfsync", policy, "--cluster-partitions", "4"
@@ -52,6 +53,7 @@ def test_the_membership_can_change_after_a_power_loss_during_a_move(policy):
         assert isinstance(asked.call("RESPKV.MEMBERS", "ADD", drained), bytes)
 
 
+@pytest.mark.slow
 def test_a_split_survives_a_power_loss():
     with SimulatedCluster("--appendfsync", "no", "--cluster-partitions", "1") as cluster:
         assert cluster.at_leader(b"SET", b"key", b"value") == b"OK"
@@ -85,6 +87,7 @@ def test_a_vote_survives_a_power_loss(seed):
         assert {node.call("GET", "key") for node in cluster.nodes} == {b"after"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("saves", [False, True])
 @pytest.mark.parametrize("restarts", [False, True])
 def test_a_node_gives_up_the_writes_that_the_others_have_lost(saves, restarts):
@@ -117,6 +120,7 @@ def leave_the_leader_with_a_node_that_gives_up_writes(cluster):
     return node, leader, down
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["SET new 1", "EVAL \"return redis.call('INCR', 'new')\" 0"])
 def test_a_node_that_gives_up_writes_completes_the_quorum(command):
     options = "--appendfsync", "no", "--cluster-hold-ms", "60000"
@@ -134,6 +138,7 @@ def test_a_node_that_gives_up_writes_completes_the_quorum(command):
         assert down.call("GET", "later") == b"101"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("restarts", [False, True])
 def test_a_witness_helps_to_elect_no_node_that_lacks_the_entry(restarts):
     options = "--appendfsync", "no", "--cluster-hold-ms", "60000"
@@ -202,6 +207,7 @@ def test_a_switch_to_always_syncs_the_earlier_writes_before_its_reply(kind, line
         assert cluster.leader().call("GET", "key") == b"value"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("wait", ["WAITAOF 1 2 0", "WAITAOF 0 1 0", "WAIT 3 0"])
 @pytest.mark.parametrize("compacts", [False, True])
 def test_no_wait_confirms_a_write_whose_index_another_entry_has_taken(wait, compacts):
@@ -232,6 +238,7 @@ def test_no_wait_confirms_a_write_whose_index_another_entry_has_taken(wait, comp
             assert client.pipeline("SET key again", "WAITAOF 1 2 0", "WAIT 2 0")[1:] == [[1, 2], 2]
 
 
+@pytest.mark.slow
 def test_waitaof_reports_a_lost_write_in_cluster_mode():
     with SimulatedCluster("--appendfsync", "no", "--cluster-partitions", "4") as cluster:
         node, *others = cluster.nodes
@@ -246,6 +253,7 @@ def test_waitaof_reports_a_lost_write_in_cluster_mode():
         assert "may have been lost" in str(client.reply())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("policy", "is_cut"), [("no", False), ("always", True)])
 def test_waitaof_confirms_a_write_that_has_survived_a_failover_and_a_compaction(policy, is_cut):
     with SimulatedReplicatedCluster("--appendfsync", policy) as cluster:
@@ -264,6 +272,7 @@ def test_waitaof_confirms_a_write_that_has_survived_a_failover_and_a_compaction(
         assert client.pipeline("WAITAOF 1 2 5000", "WAIT 2 5000") == [[1, 2], 2]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_waitaof_confirms_the_writes_to_a_replica_that_has_moved_away(seed):
     options = "--appendfsync", "no", "--cluster-partitions", "4"

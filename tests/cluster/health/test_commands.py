@@ -77,6 +77,7 @@ def operate(monkeypatch, capsys):
         yield start
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "opposite", "reason"),
     [
@@ -131,6 +132,7 @@ def test_a_move_names_its_failed_destination_and_fails_once_it_is_redirected(ope
     assert "partition 0 is not on node" in output
 
 
+@pytest.mark.slow
 def test_a_drain_does_not_wait_for_an_unrelated_move_and_is_listed(operate):
     operator = operate(5)
     operator.stall_moves()
@@ -139,6 +141,7 @@ def test_a_drain_does_not_wait_for_an_unrelated_move_and_is_listed(operate):
     assert " up,drained " in operator.run("nodes")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["full disk", pytest.param("cut", marks=slow)])
 def test_a_node_with_an_old_topology_neither_ends_nor_prolongs_the_wait(operate, fault):
     operator = operate(5)
@@ -213,6 +216,7 @@ def conditions(cluster):
     return sorted(each.name for each in conditions_of(infos).values())
 
 
+@pytest.mark.slow
 def test_the_tools_blame_one_end_of_a_cut_link(operate):
     operator = operate(3)
     cut_link(operator.cluster, *operator.holders)
@@ -221,6 +225,7 @@ def test_the_tools_blame_one_end_of_a_cut_link(operate):
     assert operator.run("nodes").count(" link_cut ") == 1
 
 
+@pytest.mark.slow
 def test_a_change_that_full_disks_cannot_commit_names_them(operate):
     operator = operate(3, replicated=True)
     nodes = operator.cluster.nodes
@@ -255,6 +260,7 @@ def test_a_drain_of_the_only_replica_names_its_full_disk_and_ends_with_room(oper
     assert cluster.leader_of(b"key") is not full
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["check", "status"])
 def test_a_dead_node_of_replicated_mode_has_its_repair_state_only_in_json(operate, capsys, command):
     operator = operate(3, replicated=True)
@@ -267,6 +273,7 @@ def test_a_dead_node_of_replicated_mode_has_its_repair_state_only_in_json(operat
     assert "repair is held back" in json.loads(capsys.readouterr().out)["operations"][0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("replicated", [True, False])
 def test_a_new_node_is_not_called_unreachable_while_it_starts(operate, replicated):
     operator = operate(3, replicated)

@@ -25,6 +25,7 @@ def readiness_changes(cluster, node, seconds):
     return [is_ready for is_ready, _ in groupby(samples)]
 
 
+@pytest.mark.slow
 def test_a_distant_node_is_added_under_steady_writes():
     with SimulatedReplicatedCluster() as cluster:
         leader, new_id = cluster.leader(), cluster.start_joining_node()
@@ -51,6 +52,7 @@ def test_a_preferred_leader_with_a_slower_disk_leads_again():
         assert holds_within(cluster, 5, lambda: preferred.machine.led)
 
 
+@pytest.mark.slow
 @both_modes
 def test_a_node_that_falls_behind_is_not_ready_until_it_keeps_pace(kind, monkeypatch):
     monkeypatch.setattr("respkv.consensus.progress.IN_FLIGHT_BYTES_MAX", 1000)
@@ -72,6 +74,7 @@ def test_a_node_that_falls_behind_is_not_ready_until_it_keeps_pace(kind, monkeyp
         assert verdict(cluster.nodes) == ([], 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("sync_ms", "is_ready"), [(400, True), (1500, False)])
 def test_readiness_is_steady_with_a_slow_disk(sync_ms, is_ready):
     with SimulatedReplicatedCluster() as cluster:
@@ -98,6 +101,7 @@ def test_a_stall_of_all_nodes_leaves_one_ready(kind):
             assert "ready" in map(readiness, cluster.nodes)
 
 
+@pytest.mark.slow
 def test_a_long_script_makes_no_follower_lag():
     with SimulatedReplicatedCluster() as cluster:
         leader, follower, _ = leader_first(cluster)

@@ -15,6 +15,7 @@ def row(asked, node):
     return next((each for each in members(asked)["members"] if each["id"] == id_of(node)), None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("fault", "cause"), [(hang, "hung disk"), (fill_disk, "no disk space")])
 def test_only_the_failed_node_of_three_can_be_removed(fault, cause):
     with SimulatedReplicatedCluster() as cluster:
@@ -38,6 +39,7 @@ def test_a_removal_does_not_leave_the_quorum_to_a_cut_link():
         assert "lost a link" in order(leader, "REMOVE", id_of(leader))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [SimulatedCluster, SimulatedReplicatedCluster])
 def test_the_node_that_reaches_both_ends_of_a_cut_link_leads(kind):
     with kind() as cluster:
@@ -51,6 +53,7 @@ def test_the_node_that_reaches_both_ends_of_a_cut_link_leads(kind):
         assert [node.info("respkv")["ready"] for node in cluster.nodes] == ["1"] * 3
 
 
+@pytest.mark.slow
 def test_a_lower_replication_factor_drops_hung_replicas_first():
     with SimulatedCluster(*FIVE, "--cluster-replication-factor", "5", count=5) as cluster:
         asked, hung = cluster.nodes[0], cluster.nodes[3:]
@@ -61,6 +64,7 @@ def test_a_lower_replication_factor_drops_hung_replicas_first():
         write_all(cluster)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", [hang, fill_disk])
 def test_replicas_that_cannot_store_the_log_are_rebuilt(fault):
     with SimulatedCluster(*FIVE, "--cluster-repair-after", "2", count=4) as cluster:
@@ -72,6 +76,7 @@ def test_replicas_that_cannot_store_the_log_are_rebuilt(fault):
         assert not row(asked, failed)["coming"]
 
 
+@pytest.mark.slow
 def test_a_drain_avoids_a_hung_disk():
     with SimulatedCluster(*FIVE, count=5) as cluster:
         asked, drained, *_, hung = cluster.nodes
@@ -94,6 +99,7 @@ def test_sentinel_offers_no_hung_follower():
         assert "NOGOODSLAVE" in str(leader.call("SENTINEL", "FAILOVER", "mymaster"))
 
 
+@pytest.mark.slow
 def test_an_idle_node_notices_that_its_disk_hangs_and_that_it_works_again():
     with SimulatedReplicatedCluster() as cluster:
         leader, hung, _ = leader_first(cluster)
@@ -104,6 +110,7 @@ def test_an_idle_node_notices_that_its_disk_hangs_and_that_it_works_again():
         assert hung.call("INCR", "n") == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("policy", ["always", "everysec"])
 def test_a_removal_does_not_leave_the_quorum_to_a_disk_that_hung_while_idle(policy):
     with SimulatedReplicatedCluster("--appendfsync", policy) as cluster:
@@ -123,6 +130,7 @@ def test_a_node_that_cannot_lead_refuses_a_failover(fault, cause):
         assert cause in str(failed.call("CLUSTER", "FAILOVER"))
 
 
+@pytest.mark.slow
 def test_a_joining_node_whose_disk_fills_is_not_ready_until_it_has_caught_up():
     with SimulatedReplicatedCluster() as cluster:
         leader = cluster.leader()

@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from respkv.admin.health import cluster_problems
 from respkv.admin.operations import operation_lines
 from respkv.admin.partition_loads import partition_loads
@@ -42,6 +44,7 @@ def limit_moves(cluster, rate):
         node.call("CONFIG", "SET", "cluster-move-bytes-per-second", str(rate))
 
 
+@pytest.mark.slow
 def test_a_removed_voter_is_reported_and_replaced_although_its_move_is_cancelled():
     with SimulatedCluster(*FOUR, count=4) as cluster:
         asked, *_, lost = cluster.nodes
@@ -58,6 +61,7 @@ def test_a_removed_voter_is_reported_and_replaced_although_its_move_is_cancelled
         assert [each["copies"] for each in members(asked)["members"]] == [4] * 3
 
 
+@pytest.mark.slow
 def test_an_operation_that_has_no_room_or_no_destination_is_refused():
     with SimulatedCluster(*FOUR, "--maxmemory-policy", "allkeys-lru", count=4) as cluster:
         asked, drained, other, _ = cluster.nodes
@@ -73,6 +77,7 @@ def test_an_operation_that_has_no_room_or_no_destination_is_refused():
         assert copies(cluster) == [3] * 4
 
 
+@pytest.mark.slow
 def test_a_drain_is_held_while_its_destination_is_full_and_says_so():
     with SimulatedCluster(*FOUR, count=4) as cluster:
         asked, drained, *_ = cluster.nodes
@@ -87,6 +92,7 @@ def test_a_drain_is_held_while_its_destination_is_full_and_says_so():
         wait(cluster, lambda: copies(cluster) == [4, 0, 4, 4])
 
 
+@pytest.mark.slow
 def test_sharding_with_two_of_five_nodes_down_keeps_every_quorum():
     with SimulatedReplicatedCluster(count=5) as cluster:
         leader = cluster.leader()
@@ -100,6 +106,7 @@ def test_sharding_with_two_of_five_nodes_down_keeps_every_quorum():
         assert leader.info("respkv")["under_replicated_partitions"] == "0"
 
 
+@pytest.mark.slow
 def test_a_live_replicated_node_stays_while_another_is_down():
     with SimulatedReplicatedCluster(count=5) as cluster:
         down, live, *_ = cluster.followers()
@@ -108,6 +115,7 @@ def test_a_live_replicated_node_stays_while_another_is_down():
         assert "is unreachable" in order(cluster.leader(), "REMOVE", id_of(live))
 
 
+@pytest.mark.slow
 def test_a_repair_turns_from_a_destination_whose_disk_fills():
     with repairing(5) as cluster:
         fill(cluster, keys=100, size=100_000)
@@ -125,6 +133,7 @@ def test_a_repair_turns_from_a_destination_whose_disk_fills():
         assert copies(cluster)[at] == held
 
 
+@pytest.mark.slow
 def test_the_rate_limit_covers_log_entries():
     with SimulatedCluster("--cluster-partitions", "1", count=4) as cluster:
         fill(cluster, keys=40, size=100_000)
@@ -138,6 +147,7 @@ def test_the_rate_limit_covers_log_entries():
         assert not members(asked)["moving"]
 
 
+@pytest.mark.slow
 def test_a_split_under_writes_refuses_none_and_finishes():
     options = "--log-bytes-max", "64mb", "--snapshot-log-bytes", "8mb"
     with SimulatedCluster("--cluster-partitions", "1", *options, count=1) as cluster:
@@ -152,6 +162,7 @@ def test_a_split_under_writes_refuses_none_and_finishes():
         wait(cluster, lambda: partitions_at(node) == 2)
 
 
+@pytest.mark.slow
 def test_a_zone_that_is_set_at_a_restart_takes_effect():
     with SimulatedCluster() as cluster:
         for node, zone in zip(cluster.nodes, "aab", strict=True):
@@ -161,6 +172,7 @@ def test_a_zone_that_is_set_at_a_restart_takes_effect():
         wait(cluster, lambda: members(cluster.nodes[0])["critical_zones"] == ["a"])
 
 
+@pytest.mark.slow
 def test_a_node_that_keeps_failing_gets_nothing_until_it_is_stable():
     with SimulatedCluster(*FOUR, count=4) as cluster:
         asked, *_, flapping = cluster.nodes
@@ -219,6 +231,7 @@ def test_an_option_for_new_clusters_is_not_ignored_silently():
         assert "run respkv cluster replication-factor" in node.log_text()
 
 
+@pytest.mark.slow
 def test_add_says_why_a_node_gets_nothing():
     with SimulatedCluster(*FOUR, count=4) as cluster:
         asked, *_, full = cluster.nodes

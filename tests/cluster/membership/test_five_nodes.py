@@ -1,8 +1,11 @@
 """Five nodes with replication factor 3: some nodes do not vote in an election."""
 
+import pytest
+
 from tests.harness.simulated import SimulatedCluster
 
 
+@pytest.mark.slow
 def test_nodes_without_a_replica_learn_the_leader_after_an_election() -> None:
     with SimulatedCluster(count=5) as five:
         key = b"key"

@@ -34,6 +34,7 @@ def restart_at(cluster, began_with: int, semantics: int) -> None:
     cluster.start(*cluster.nodes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("began_with", "semantics"), [(5, 5), (5, 6), (6, 6)])
 def test_an_upgrade_keeps_the_answers(began_with: int, semantics: int) -> None:
     with SimulatedReplicatedCluster() as cluster:
@@ -70,6 +71,7 @@ def add_node(cluster) -> None:
     cluster.advance(2)
 
 
+@pytest.mark.slow
 def test_initial_options_become_the_defaults_of_a_new_deployment() -> None:
     options = "--initial-report-cluster", "no", "--initial-report-role", "master"
     with SimulatedReplicatedCluster(*options) as cluster:
@@ -82,6 +84,7 @@ def test_initial_options_become_the_defaults_of_a_new_deployment() -> None:
         assert reported(cluster) == {(True, b"master"), (True, b"slave")}
 
 
+@pytest.mark.slow
 def test_initial_options_change_neither_an_existing_deployment_nor_its_new_node() -> None:
     with SimulatedReplicatedCluster() as cluster:
         restart_with(cluster, {"initial-report-cluster": "no", "initial-report-role": "master"})

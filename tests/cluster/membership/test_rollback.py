@@ -72,6 +72,7 @@ def test_a_rolled_back_node_stops_and_its_current_directory_is_accepted(
         assert values(cluster) == {b"new"}
 
 
+@pytest.mark.slow
 def test_no_number_of_starts_gets_a_rolled_back_node_in() -> None:
     with SimulatedReplicatedCluster() as cluster:
         node, *others = cluster.nodes
@@ -92,6 +93,7 @@ def test_no_number_of_starts_gets_a_rolled_back_node_in() -> None:
         assert OLDER_COPY in node.launch_until_exit()  # even with no peer left to refuse the node
 
 
+@pytest.mark.slow
 def test_a_node_may_start_more_often_than_its_directory_lists() -> None:
     with SimulatedReplicatedCluster() as cluster:
         node = cluster.nodes[0]
@@ -127,6 +129,7 @@ def test_the_run_history_distinguishes_a_copy_from_the_original(
     assert is_rolled_back(listed, Position(3, "c", 50), was_refused) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_rebooted", [False, True])
 def test_the_only_node_with_acknowledged_writes_stops_and_keeps_them(is_rebooted: bool) -> None:
     with SimulatedReplicatedCluster() as cluster:
@@ -151,6 +154,7 @@ def test_the_only_node_with_acknowledged_writes_stops_and_keeps_them(is_rebooted
         write(cluster, b"later")
 
 
+@pytest.mark.slow
 def test_a_cluster_is_restored_from_backups_of_different_times() -> None:
     with SimulatedCluster() as cluster:
         backups = []
@@ -181,6 +185,7 @@ def test_a_follower_that_lost_its_unsynced_tail_catches_up() -> None:
         assert follower.call("GET", "key:7") == b"new"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("option", ["cluster-peers", "cluster-join"])
 def test_a_copy_with_the_addresses_of_another_cluster_stops(option: str) -> None:
     with SimulatedCluster() as cluster:
@@ -201,6 +206,7 @@ def test_a_copy_with_other_peers_stops_although_its_cluster_join_is_unchanged() 
         assert "the options name only staging-1:7001" in node.launch_until_exit()
 
 
+@pytest.mark.slow
 def test_new_peer_addresses_are_accepted_if_one_old_address_is_listed() -> None:
     with SimulatedCluster() as cluster:
         node = cluster.nodes[0]

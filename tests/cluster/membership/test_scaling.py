@@ -169,6 +169,7 @@ def test_an_invalid_admin_request_changes_nothing(cluster: SimulatedCluster) -> 
     cluster.wait_ready()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("earlier", [("SET", "1"), ("BLPOP", "0.001")])
 def test_a_connection_is_served_after_its_partition_has_left_and_returned(earlier) -> None:
     with SimulatedCluster("--cluster-partitions", "4", count=4) as cluster:

@@ -212,6 +212,7 @@ def test_a_learner_is_not_released_and_a_former_learner_is_released_again() -> N
     assert placement.others == {4: config_epoch_of(2, 31)}
 
 
+@pytest.mark.slow
 @settings(max_examples=40, deadline=None)
 @given(st.lists(st.tuples(st.integers(0, 5), st.integers(0, 9)), max_size=12))
 def test_any_admin_requests_preserve_the_replication_factor(

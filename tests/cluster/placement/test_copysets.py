@@ -66,6 +66,7 @@ def test_a_drain_a_return_and_a_join_each_copy_about_one_share(nodes: int) -> No
         assert_even(topology)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("zones", [0, 3])
 @pytest.mark.parametrize("waits", [True, False])
 @pytest.mark.parametrize(("nodes", "partitions"), [(1, 2), (3, 1), (3, 6)])

@@ -66,6 +66,7 @@ def walk(topology, placement, up):
     return now.voters
 
 
+@pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @given(
     st.integers(3, 7),
@@ -118,6 +119,7 @@ def test_the_rules_hold(nodes, zones, version, history):
             assert set(voters) <= set(topology.active())
 
 
+@pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @given(
     st.integers(3, 7),
@@ -173,6 +175,7 @@ def test_a_bad_plan_stops_only_its_own_partition(monkeypatch, planted, down, roo
     assert topology.plan()["moves"]
 
 
+@pytest.mark.slow
 def test_the_operator_sees_a_bad_plan(monkeypatch):
     with SimulatedCluster("--cluster-partitions", "1", count=4) as cluster:
         cluster.advance(2)

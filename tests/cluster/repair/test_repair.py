@@ -67,6 +67,7 @@ def test_five_nodes_survive_failures_in_turn_and_take_the_nodes_back():
         assert [cluster.at_leader(b"GET", key) for key in KEYS] == KEYS
 
 
+@pytest.mark.slow
 def test_every_node_shows_the_countdown_and_what_holds_repair_back():
     with repairing(4, after="600") as cluster:
         lost, asked, *_ = cluster.nodes

@@ -29,6 +29,7 @@ def client(cluster: SimulatedCluster, request: pytest.FixtureRequest) -> Iterato
 # --- redis-py ------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_common_commands_work_through_redis_py(client: Client) -> None:
     for number in range(50):
         assert client.set(f"key:{number}", number)
@@ -48,6 +49,7 @@ def test_common_commands_work_through_redis_py(client: Client) -> None:
     assert client.dbsize(target_nodes="primaries") == 0
 
 
+@pytest.mark.slow
 def test_a_pipeline_over_all_nodes_answers_in_order(client: Client) -> None:
     pipe = client.pipeline()
     for number in range(300):
@@ -85,11 +87,13 @@ def test_a_transaction_of_one_slot(client: Client) -> None:
     assert client.get("{tag}a") == b"changed"
 
 
+@pytest.mark.slow
 def test_keys_of_several_slots_are_refused(client: Client) -> None:
     with pytest.raises(redis.exceptions.RedisClusterException):
         client.mget("a", "b")
 
 
+@pytest.mark.slow
 @pytest.mark.recent_redis_py
 def test_failover_is_not_noticed_by_a_retrying_client(cluster: SimulatedCluster) -> None:
     client: Client = cluster.nodes[0].redis_cluster()

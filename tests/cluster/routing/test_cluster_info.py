@@ -56,6 +56,7 @@ def test_cluster_shards_reports_each_nodes_offset(cluster: SimulatedCluster) -> 
     wait_until(agree, lambda: str([offsets(node) for node in cluster.nodes]))
 
 
+@pytest.mark.slow
 def test_info_respkv_counts_terms_entries_and_elections(
     cluster: SimulatedCluster,
 ) -> None:

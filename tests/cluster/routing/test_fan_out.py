@@ -63,6 +63,7 @@ def test_flushall_at_any_node_removes_all_keys(filled: SimulatedCluster) -> None
     assert [ask(node, "DBSIZE") for node in filled.nodes] == [0, 0, 0]
 
 
+@pytest.mark.slow
 def test_flushall_by_a_client_that_does_not_know_a_master(filled: SimulatedCluster) -> None:
     with killed(filled, filled.nodes[1]) as others:
         client = others[0].redis_cluster()
@@ -101,12 +102,14 @@ def test_each_key_is_listed_once_while_the_leaders_stay(filled: SimulatedCluster
     assert_masters_list_their_slots(filled)
 
 
+@pytest.mark.slow
 def test_the_master_of_a_slot_lists_it_after_a_failover(filled: SimulatedCluster) -> None:
     take_over(filled.nodes[0], filled.key_led_by(filled.nodes[1]))
     filled.advance(1)
     assert_masters_list_their_slots(filled)
 
 
+@pytest.mark.slow
 def test_the_master_of_a_slot_lists_it_while_a_node_is_down(filled: SimulatedCluster) -> None:
     key = filled.key_led_by(filled.nodes[2])
     filled.nodes[2].kill()
@@ -117,6 +120,7 @@ def test_the_master_of_a_slot_lists_it_while_a_node_is_down(filled: SimulatedClu
         assert_masters_list_their_slots(filled)
 
 
+@pytest.mark.slow
 def test_scans_miss_nothing_if_slots_move_to_a_node_that_was_asked(
     filled: SimulatedCluster,
 ) -> None:
@@ -129,6 +133,7 @@ def test_scans_miss_nothing_if_slots_move_to_a_node_that_was_asked(
     assert {*found, *scan(second)} == set(KEYS)
 
 
+@pytest.mark.slow
 def test_keys_misses_nothing_if_a_client_repeats_it_only_where_it_failed(filled) -> None:
     first, second, third = filled.nodes
     key = filled.key_led_by(second)
@@ -187,6 +192,7 @@ def test_a_client_with_a_stale_slot_map_gets_one_error_when_a_master_returns(
     client.close()
 
 
+@pytest.mark.slow
 @pytest.mark.recent_redis_py
 def test_redis_py_finds_all_keys_with_a_map_that_lacks_a_master(filled: SimulatedCluster) -> None:
     with killed(filled, filled.nodes[0]) as others:
@@ -196,6 +202,7 @@ def test_redis_py_finds_all_keys_with_a_map_that_lacks_a_master(filled: Simulate
     client.close()
 
 
+@pytest.mark.slow
 def test_redis_py_finds_all_keys_after_a_redirect_to_a_returned_master(filled):
     returning = filled.nodes[0]
     key = next(key for key in KEYS if leads(returning, key))
@@ -211,6 +218,7 @@ def test_redis_py_finds_all_keys_after_a_redirect_to_a_returned_master(filled):
         assert set(client.scan_iter(count=50)) == set(KEYS)
 
 
+@pytest.mark.slow
 def test_redis_py_mistakes_no_master_for_a_replica(filled: SimulatedCluster) -> None:
     """With cluster-announce-replicas, each node also appears as a replica in CLUSTER SLOTS."""
     for node in filled.nodes:

@@ -107,6 +107,7 @@ def test_planned_work_causes_only_redirects(work: str) -> None:
         assert len(cluster.leaders()) == (5 if work == "join" else 3)
 
 
+@pytest.mark.slow
 def test_shard_subscriptions_last_as_long_as_the_replica() -> None:
     with SimulatedCluster("--cluster-partitions", "4", count=4) as cluster:
         first, *_, last = cluster.nodes

@@ -119,6 +119,7 @@ def test_a_node_that_leads_nothing_is_shown_as_a_follower() -> None:
     assert [by for _, _, by in view.ranges_with_followers(all_=False)] == [(1,), (2,), (1,)]
 
 
+@pytest.mark.slow
 @given(st.lists(st.integers(0, 3), min_size=16, max_size=16))
 def test_ranges_name_the_leader_of_each_slot_and_are_maximal(leaders: list[int]) -> None:
     view = three_nodes(16)

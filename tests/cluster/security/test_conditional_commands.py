@@ -65,6 +65,7 @@ def test_a_restricted_user_waits_for_as_many_round_trips_as_default(place: str) 
             assert [round_trips(each, unit) for each in clients] == [1, 1], unit
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("place", ["leader", "follower", "cluster", "reconnected-follower"])
 def test_a_node_that_missed_a_change_runs_nothing_for_the_old_login(place: str) -> None:
     """The new bob has the same permissions, so checking the rules again would not be enough."""

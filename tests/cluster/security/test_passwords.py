@@ -87,6 +87,7 @@ def test_users_count_as_a_password(own: bytes, theirs: bytes, joins: bool) -> No
     assert (join_refusal(own, {"h:1": theirs}) == "") == joins
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_password_is_introduced_and_changed_node_by_node_but_not_lost(
     kind: type[SimulatedCluster],

@@ -22,6 +22,7 @@ def may_log_in(node: SimulatedNode) -> bool:
         return False
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [SimulatedCluster, SimulatedReplicatedCluster])
 def test_all_nodes_enforce_a_change_once_it_is_acknowledged(kind: type[SimulatedCluster]) -> None:
     with kind() as nodes:
@@ -121,6 +122,7 @@ def test_a_cut_off_node_does_not_rely_on_its_last_confirmation_of_the_acl() -> N
             assert "TRYAGAIN no leader has confirmed" in str(bob("PUBLISH a b"))
 
 
+@pytest.mark.slow
 def test_a_restricted_read_takes_no_more_round_trips_than_another() -> None:
     with SimulatedReplicatedCluster() as nodes:
         call_with_retries(nodes.leader(), "ACL SETUSER bob on >pw ~a +@all")

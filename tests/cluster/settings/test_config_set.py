@@ -159,6 +159,7 @@ def test_respkv_config_needs_the_permissions_of_config() -> None:
         assert "expected" in call(node, "RESPKV.CONFIG RESET")
 
 
+@pytest.mark.slow
 def test_min_replicas_is_accepted_as_far_as_a_quorum_gives_it() -> None:
     with SimulatedReplicatedCluster() as cluster:
         node = cluster.followers()[0]

@@ -33,6 +33,7 @@ def stored_bytes(node: SimulatedNode) -> bytes:
     return b"".join(f.read_at(0, f.size()) for f in files)
 
 
+@pytest.mark.slow
 def test_the_password_protects_every_node_and_is_stored_as_a_hash(
     cluster: SimulatedCluster,
 ) -> None:
@@ -68,6 +69,7 @@ def test_a_node_that_missed_the_password_closes_the_clients_that_it_let_in() -> 
         assert late.reply() == "closed"
 
 
+@pytest.mark.slow
 def test_a_restart_changes_the_password_but_never_removes_it() -> None:
     with SimulatedReplicatedCluster() as cluster:
         node = cluster.nodes[0]
@@ -83,6 +85,7 @@ def test_a_restart_changes_the_password_but_never_removes_it() -> None:
         assert accepted(cluster, "") == [True] * 3
 
 
+@pytest.mark.slow
 def test_a_reset_leaves_no_node_without_a_password() -> None:
     def configure_and_reset(node: SimulatedNode) -> object:
         restart(node, requirepass="own")
@@ -103,6 +106,7 @@ def test_a_reset_leaves_no_node_without_a_password() -> None:
         assert accepted(cluster, "own") == [True] * 3
 
 
+@pytest.mark.slow
 def test_a_transaction_changes_the_password_only_if_that_commits() -> None:
     with SimulatedReplicatedCluster() as cluster:
         leader, (node, _) = cluster.leader(), cluster.followers()
@@ -118,6 +122,7 @@ def test_a_transaction_changes_the_password_only_if_that_commits() -> None:
         assert (accepted(cluster, ""), accepted(cluster, "new")) == ([False] * 3, [True] * 3)
 
 
+@pytest.mark.slow
 def test_the_password_survives_a_log_that_has_lost_it() -> None:
     with SimulatedReplicatedCluster() as cluster:
         assert call(cluster.nodes[0], "CONFIG SET requirepass new") == b"OK"

@@ -23,6 +23,7 @@ def timeouts(cluster: SimulatedCluster) -> list[str]:
     return values(cluster, "timeout")
 
 
+@pytest.mark.slow
 def test_nodes_that_were_down_or_are_new_get_the_option(cluster: SimulatedCluster) -> None:
     first, second, last = cluster.nodes
     last.kill()
@@ -33,6 +34,7 @@ def test_nodes_that_were_down_or_are_new_get_the_option(cluster: SimulatedCluste
     wait_until(lambda: values(cluster, "timeout") == ["200"] * 3)
 
 
+@pytest.mark.slow
 def test_an_edit_replaces_a_shared_value_once(cluster: SimulatedCluster) -> None:
     first, second, last = cluster.nodes
     restart(first, timeout="101")
@@ -52,6 +54,7 @@ def test_an_edit_replaces_a_shared_value_once(cluster: SimulatedCluster) -> None
     assert call(first, "RESPKV.CONFIG SHARED") == [b"maxmemory", b"1073741824"]
 
 
+@pytest.mark.slow
 def test_an_edit_holds_without_a_quorum_and_can_be_taken_back() -> None:
     with SimulatedReplicatedCluster("--timeout", "100") as cluster:
         node = cluster.nodes[0]
@@ -112,6 +115,7 @@ def test_config_set_wins_over_an_edit_that_was_not_committed(stops: bool) -> Non
         assert values(cluster, "timeout", "new") == ["400"] * 3
 
 
+@pytest.mark.slow
 def test_snapshots_keep_the_options() -> None:
     with SimulatedReplicatedCluster() as cluster:
         leader = cluster.leader()

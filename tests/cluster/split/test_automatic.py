@@ -35,6 +35,7 @@ def test_one_node_grows_to_four_that_have_equal_shares():
         assert [cluster.at_leader(b"GET", key) for key in keys] == keys
 
 
+@pytest.mark.slow
 def test_a_configured_number_is_kept_after_a_restart_without_the_option():
     with SimulatedCluster("--cluster-partitions", "2", count=1) as cluster:
         (first,) = cluster.nodes
@@ -48,6 +49,7 @@ def test_a_configured_number_is_kept_after_a_restart_without_the_option():
         assert partitions_at(first) == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_on_before", [True, False])
 def test_nothing_splits_by_itself_while_the_feed_is_on(is_on_before):
     with SimulatedCluster(count=1) as cluster:
@@ -60,6 +62,7 @@ def test_nothing_splits_by_itself_while_the_feed_is_on(is_on_before):
         assert (partitions_at(cluster.nodes[0]), len(cluster.leaders())) == (2, 2)
 
 
+@pytest.mark.slow
 def test_a_metadata_leader_without_replicas_knows_that_the_feed_is_on():
     with SimulatedCluster("--cluster-replication-factor", "1", count=1) as cluster:
         turn_feed_on(cluster)

@@ -41,6 +41,7 @@ def test_a_cursor_names_any_partition_and_fits_a_double(initial, count):
         assert decode_cursor(cursor.encode(initial), initial) == cursor
 
 
+@pytest.mark.slow
 def test_scans_return_every_key_although_partitions_split_and_move_away():
     with one_partition("--cluster-replication-factor", "1") as cluster:
         leader = fill(cluster)
@@ -61,6 +62,7 @@ def test_scans_return_every_key_although_partitions_split_and_move_away():
         assert set(leader.redis_cluster().scan_iter()) == KEYS
 
 
+@pytest.mark.slow
 def test_counts_and_the_cluster_state_do_not_change_at_a_split():
     with one_partition() as cluster:
         sizes, lists, in_slot, pages, infos = send_throughout_split(

@@ -40,6 +40,7 @@ def drop_messages(node, partition):
     node.machine.receive = receive_others
 
 
+@pytest.mark.slow
 def test_an_unsaved_child_keeps_a_write_although_its_parent_needs_a_snapshot():
     with one_partition() as cluster:
         leader = cluster.leader_of(UPPER)
@@ -65,6 +66,7 @@ def test_an_unsaved_child_keeps_a_write_although_its_parent_needs_a_snapshot():
         assert cluster.at_leader(b"INCR", LOWER) == 2
 
 
+@pytest.mark.slow
 def test_a_child_gets_its_quorum_from_a_replica_whose_parent_is_lost():
     with one_partition() as cluster:
         fill(cluster)

@@ -169,6 +169,7 @@ def test_it_resumes_after_a_crash_and_replays_the_other_databases(seconds):
         assert cluster.at_leader(b"GET", b"gone") is None
 
 
+@pytest.mark.slow
 def test_the_sentinel_commands_of_an_operator_do_not_count_as_clients():
     with SimulatedReplicatedCluster() as cluster:
         node = cluster.leader()

@@ -63,6 +63,7 @@ def test_a_split_resumes_after_a_crash(victims, delay_ms):
         assert_filled(cluster)
 
 
+@pytest.mark.slow
 def test_a_write_to_an_unsaved_child_survives_a_power_loss_of_all_nodes():
     with one_partition() as cluster:
         fill(cluster)
@@ -78,6 +79,7 @@ def test_a_write_to_an_unsaved_child_survives_a_power_loss_of_all_nodes():
         assert_filled(cluster, others=1)
 
 
+@pytest.mark.slow
 def test_a_node_that_has_missed_the_splits_gets_all_partitions():
     with one_partition() as cluster:
         fill(cluster)

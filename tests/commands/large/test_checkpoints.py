@@ -110,6 +110,7 @@ def test_checkpoint_has_the_value_from_its_start(keyspace: Keyspace, name: str) 
     assert keyspace.local.lazy_free.pending() == 0
 
 
+@pytest.mark.slow
 def test_hash_may_be_emptied_and_refilled_during_a_checkpoint(keyspace: Keyspace) -> None:
     fields = [b"%d" % n for n in range(COUNT)]
     run(keyspace, *[[b"HSET", b"k", field, b"v" + field] for field in fields])
@@ -118,6 +119,7 @@ def test_hash_may_be_emptied_and_refilled_during_a_checkpoint(keyspace: Keyspace
     save(keyspace, lambda: changes and run(keyspace, changes.pop()))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["hash", "zset", "loose list", "stream", "long string"])
 def test_first_write_after_the_start_does_not_copy_the_value(keyspace: Keyspace, name: str) -> None:
     fill = WORKLOADS[name][0]
@@ -129,6 +131,7 @@ def test_first_write_after_the_start_does_not_copy_the_value(keyspace: Keyspace,
         )
 
 
+@pytest.mark.slow
 def test_checkpoint_has_the_feed_and_the_requests_from_its_start(keyspace: Keyspace) -> None:
     keyspace.feed.name, keyspace.feed.keep = b"feed", 5_000
     numbers = iter(range(1, 1 << 30))
@@ -151,6 +154,7 @@ def test_checkpoint_has_the_feed_and_the_requests_from_its_start(keyspace: Keysp
     assert save(keyspace, change) < MIB // 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "lines",
     [

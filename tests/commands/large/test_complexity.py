@@ -112,6 +112,7 @@ def test_work_does_not_grow_with_the_collection(shape: str, form: str) -> None:
     assert not growing, "\n".join(growing)
 
 
+@pytest.mark.slow
 def test_hdel_on_a_few_long_fields_reads_no_other_field() -> None:
     subject = Subject("cold pages", "HSET k + {i} " + "v" * 50_000, 100)
     assert subject.work_of("HDEL k 1")["bytes read"] < 100_000

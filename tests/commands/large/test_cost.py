@@ -36,6 +36,7 @@ def test_payload_estimate_is_close_to_the_restored_size(
     assert used < 4 * estimate + LARGE_BYTES
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "line",
     [
@@ -69,6 +70,7 @@ def test_command_estimate_is_close_to_the_size_of_its_result(line: str, handlers
     assert estimate / 5 < used_bytes(handlers, b"to") < 2 * estimate
 
 
+@pytest.mark.slow
 def test_pipeline_of_unions_stops_at_maxmemory(tmp_path: Path) -> None:
     """One union may exceed the limit, as in Redis; all later ones get OOM."""
     served = Served(tmp_path, "--maxmemory", "10mb")

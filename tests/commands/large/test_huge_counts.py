@@ -107,6 +107,7 @@ def test_large_geo_searches_match_redis(reference: Reference, served: Served, re
             assert comparable(argv, ours, resp) == comparable(argv, theirs, resp), options
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("resp", [2, 3])
 def test_fields_and_members_come_with_their_values_and_scores(served: Served, resp: int) -> None:
     served.clear()

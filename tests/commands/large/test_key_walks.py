@@ -43,6 +43,7 @@ def listing(walk: KeyWalk, found: list[bytes]) -> Steps[list[bytes]]:
     return sorted(found)
 
 
+@pytest.mark.slow
 def test_later_writes_do_not_change_the_list(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(key_walk, "STEP_KEYS", 3)
     for seed in range(200):

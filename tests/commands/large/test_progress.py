@@ -7,6 +7,7 @@ from tests.storage.pair import Pair
 ENTRIES = 2_100
 
 
+@pytest.mark.slow
 def test_long_deliveries_report_their_progress() -> None:
     pair, reports = Pair(0, 1 << 30), []
     pair.run("XGROUP CREATE k g 0 MKSTREAM")

@@ -45,6 +45,7 @@ removals = st.tuples(
 )
 
 
+@pytest.mark.slow
 @given(removals)
 def test_sorted_sets(removal: tuple[bytes, int, int]) -> None:
     name, first, last = removal

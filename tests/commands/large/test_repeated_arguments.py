@@ -124,6 +124,7 @@ def test_repeated_key_takes_less_time_than_copies_of_the_key(words: bytes) -> No
     assert seconds([b"k"] * 40) < seconds(copies) / 2
 
 
+@pytest.mark.slow
 def test_ids_with_the_same_hash_are_delivered_as_fast_as_others() -> None:
     """Python hashes an integer modulo 2^61 - 1."""
 

@@ -19,6 +19,7 @@ from tests.commands.reference import Argv
 COUNT = LONG_ITEMS + 1_000
 
 
+@pytest.mark.slow
 @settings(deadline=None, max_examples=15)
 @given(
     st.sampled_from([0, 1, 100, 5_000, 30_000]),
@@ -128,6 +129,7 @@ def test_pattern_lookups_see_one_point_in_time_under_concurrent_writes(
     assert found in states
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "line", [b"SORT l BY w* LIMIT 50 3 GET w*", b"SCAN 0 COUNT 100000 TYPE list", b"KEYS w7?"]
 )
@@ -144,6 +146,7 @@ def test_steps_use_the_database_of_the_call_even_if_another_is_selected(line: by
     assert reply.finish() == expected
 
 
+@pytest.mark.slow
 def test_write_before_the_first_step_does_not_mix_two_states() -> None:
     database = Database()
     argv = b"SORT l BY nosort GET w*".split()
@@ -167,6 +170,7 @@ def run_to_completion(database: Database, argv: Argv) -> object:
     return reply.text if isinstance(reply, CommandError) else reply
 
 
+@pytest.mark.slow
 def test_non_numeric_element_fails_as_in_a_short_list() -> None:
     database = Database()
     for bad in (b"x", b"1e999"):

@@ -3,6 +3,7 @@
 import contextlib
 from functools import cache
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -55,6 +56,7 @@ READS = [
 ]
 
 
+@pytest.mark.slow
 @settings(deadline=None, max_examples=6)
 @given(
     st.sampled_from(READS),

@@ -117,6 +117,7 @@ def test_a_read_only_user_of_the_previous_release_gains_no_write() -> None:
     assert gained == {b"HTTL", b"HPTTL", b"HEXPIRETIME", b"HPEXPIRETIME"}
 
 
+@pytest.mark.slow
 def test_storing_rules_keeps_their_meaning() -> None:
     rng = Random(1)
     names = sorted(all_names() - RELEASED_NAMES) + 3 * [b"@" + name for name in categories()]

@@ -110,6 +110,7 @@ def test_older_semantics_ignore_the_active_times_of_a_payload(handlers: Ours) ->
     assert older.keyspace.lookup(b"s").dump_code() == 5
 
 
+@pytest.mark.slow
 def test_a_damaged_payload_is_refused_or_gives_a_working_stream(handlers: Ours) -> None:
     body = run(handlers, f"{GROUP}; {NEWEST}; DUMP s")[:-10]
     target = Ours(proves=False)

@@ -35,6 +35,7 @@ def test_time_rises_from_script_to_script(kind):
         assert is_rising(replies)
 
 
+@pytest.mark.slow
 def test_time_rises_across_a_failover_to_a_slower_clock_and_a_restart():
     with SimulatedReplicatedCluster() as cluster:
         leader = cluster.leader()

@@ -80,6 +80,7 @@ def test_script_resources_are_bounded(script: str, handlers: Ours) -> None:
     assert handlers.call([b"EVAL", b"return 'fine'", b"0"]) == b"$4\r\nfine\r\n"
 
 
+@pytest.mark.slow
 def test_script_receives_large_replies_and_arguments(handlers: Ours) -> None:
     for first in range(0, 100_000, 5_000):
         handlers.call([b"RPUSH", b"list", *(b"%d" % n for n in range(first, first + 5_000))])

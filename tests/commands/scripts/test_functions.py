@@ -247,6 +247,7 @@ def test_library_with_an_endless_loop_is_not_loaded(
     assert server.call([b"FUNCTION", b"LIST"]) == b"*0\r\n"
 
 
+@pytest.mark.slow
 def test_the_libraries_of_a_cluster_fit_into_one_entry(handlers: Ours) -> None:
     handlers.keyspace.node.in_cluster = True
     comment = b"--" + b"x" * (3 << 20) + b"\n"

@@ -43,5 +43,6 @@ def test_lua_files_of_the_legacy_engine_are_unchanged(path: str) -> None:
     assert sha256(content).hexdigest() == SHA256[path]
 
 
+@pytest.mark.slow
 def test_legacy_engine_is_imported_on_first_use() -> None:
     subprocess.run([sys.executable, "-c", REPLAY_IN_NEW_PROCESS], check=True, timeout=120)

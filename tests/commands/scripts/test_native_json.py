@@ -2,6 +2,7 @@
 
 from random import Random
 
+import pytest
 from lupa.lua51 import LuaRuntime
 
 from respkv.scripts.native_json import NativeDecoder
@@ -9,6 +10,7 @@ from tests.commands.reference import Ours
 from tests.fuzz.json_decoders import BAD_CHARACTERS, UNUSUAL, USUAL, compare, generate, search
 
 
+@pytest.mark.slow
 def test_the_decoders_agree_on_generated_documents() -> None:
     search(documents=1_000, seed=0)
 

@@ -94,6 +94,7 @@ def random_items(rng: random.Random, count: int) -> bytes:
     return pattern
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cases", [250])
 @pytest.mark.parametrize("window_bytes", [4, 7, 12])
 def test_windows_give_the_results_and_errors_of_lua(window_bytes: int, cases: int) -> None:

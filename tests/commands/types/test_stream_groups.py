@@ -463,6 +463,7 @@ def test_many_pending_entries_are_freed_in_slices(line: str, handlers: Ours) -> 
     assert slices >= 20  # the group's and the consumer's references
 
 
+@pytest.mark.slow
 def test_consumer_with_many_pending_entries_is_deleted(handlers: Ours) -> None:
     for number in range(1, 3_001):
         handlers.call([b"XADD", b"s", b"%d-1" % number, b"a", b"b"])

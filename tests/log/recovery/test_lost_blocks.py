@@ -241,6 +241,7 @@ def test_the_end_is_recorded_on_a_full_disk() -> None:
     assert read_durable_end(disk_of(history.after("stop")), DIRECTORY) == (9, 1)
 
 
+@pytest.mark.slow
 def test_two_crashes_during_recovery_keep_the_writes_and_the_evidence() -> None:
     history = History(recycles=True)
     files = history.after("stop")

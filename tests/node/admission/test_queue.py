@@ -79,6 +79,7 @@ def test_a_pipeline_that_advances_in_steps_runs_after_a_close(mode):
         assert node.call("INCR", "n") == 5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("place", ["standalone", "leader", "follower", "cluster"])
 def test_no_wait_behind_work_makes_a_write_late(place):
     with placed(place, "--busy-reply-threshold", "0") as at:
@@ -94,6 +95,7 @@ def test_no_wait_behind_work_makes_a_write_late(place):
         assert node.call("INCR", "{t}n") == 5
 
 
+@pytest.mark.slow
 def test_patient_writers_are_served_while_others_give_up():
     with faulty(MODES["replicated"]) as (cluster, _):
         node = cluster.leader()

@@ -150,6 +150,7 @@ def test_a_stall_of_a_node_that_has_led_throughout_makes_no_write_late():
         assert leader.call("GET", "n") == b"6"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", [freeze_leader, freeze_follower])
 def test_nothing_runs_behind_a_late_write(fault):
     with SimulatedReplicatedCluster() as group:

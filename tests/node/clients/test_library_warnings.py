@@ -26,6 +26,7 @@ def warnings_of(cluster) -> list[dict[str, str]]:
     return client_warnings([node.info("respkv") for node in cluster.nodes])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("library", "question", "value"), [("rueidis", "SLOTS", "no"), ("valkey", "SHARDS", "slots")]
 )
@@ -50,6 +51,7 @@ def test_a_go_client_with_a_slot_map_is_reported_after_it_has_crashed(library, q
         assert warnings_of(cluster) == []
 
 
+@pytest.mark.slow
 def test_dotnet_is_reported_only_if_it_lacks_a_node(monkeypatch) -> None:
     monkeypatch.setattr(library_warnings, "KEEP_MS", 8_000)
     with SimulatedReplicatedCluster() as cluster:

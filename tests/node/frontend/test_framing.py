@@ -34,6 +34,7 @@ def test_a_scripts_result_is_one_reply(server: ServerProcess, result: str, reply
         assert client.call([b"PING"]) == b"+PONG\r\n"
 
 
+@pytest.mark.slow
 def test_every_command_has_one_reply_whatever_its_arguments() -> None:
     with SimulatedReplicatedCluster() as cluster, cluster.followers()[0].raw_client() as client:
         for top in TABLE.values():

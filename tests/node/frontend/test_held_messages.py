@@ -146,6 +146,7 @@ WAITING_COMMANDS: list[list[Command]] = [
 ]
 
 
+@pytest.mark.slow
 @everywhere
 @pytest.mark.parametrize("ending", ["close", "reset"])
 def test_what_a_client_has_sent_runs_after_it_has_gone(name: str, ending: str) -> None:

@@ -135,6 +135,7 @@ def test_reads_see_one_state_although_a_key_expires_among_them(name: str) -> Non
             assert pong == b"PONG"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["standalone", "leader", "follower"])
 def test_a_pipeline_is_not_divided_by_a_full_entry_or_a_full_queue(
     name: str, monkeypatch: pytest.MonkeyPatch
@@ -147,6 +148,7 @@ def test_a_pipeline_is_not_divided_by_a_full_entry_or_a_full_queue(
         check_all(place.node.raw_client(), [[GET, large, INCR, large, large, INCR]] * 3)
 
 
+@pytest.mark.slow
 @everywhere
 def test_reads_see_one_state_although_a_message_precedes_a_slow_script(name: str) -> None:
     with placed(name) as place, rivals(place, INCR.split()):
@@ -265,6 +267,7 @@ def test_a_read_stays_with_a_deletion_while_memory_is_full() -> None:
             assert [client.replies(2)[0] for client in clients].count(b"user") == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "write",
     [

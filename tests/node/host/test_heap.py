@@ -27,6 +27,7 @@ serve(Config(), begun=use_buffers)
 """
 
 
+@pytest.mark.slow
 def test_idle_threads_keep_no_buffers() -> None:
     growth = subprocess.check_output([sys.executable, "-c", PROGRAM], timeout=60)
     assert int(growth) < 3 * BUFFER_BYTES

@@ -25,6 +25,7 @@ def run(client, line):
     return pipeline.execute(raise_on_error=False)[-1]
 
 
+@pytest.mark.slow
 def test_what_cannot_fit_is_refused_without_an_effect_and_the_advice_works():
     with SimulatedReplicatedCluster(*LIMITED) as cluster:
         follower = next(node for node in cluster.nodes if node is not cluster.leader())
@@ -137,7 +138,8 @@ def test_writes_that_fit_only_one_after_another_all_run():
         assert sorted([item for task in tasks for item in task.result()]) == ITEMS
 
 
-@pytest.mark.parametrize("protocol", [2, pytest.param(3, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", [2, 3])
 def test_replies_in_parts_have_the_elements_of_their_moment(protocol):
     def of_stream(entries):
         return [[b"x", entries]] if protocol == 2 else {b"x": entries}

@@ -37,6 +37,7 @@ def fill(cluster, client):
     pytest.fail("no key was refused")
 
 
+@pytest.mark.slow
 def test_the_cache_shrinks_before_new_keys_are_refused_and_grows_back():
     with SimulatedServer(*LIMITED) as server:
         scale_down(server)
@@ -63,6 +64,7 @@ def test_the_cache_shrinks_before_new_keys_are_refused_and_grows_back():
         assert storage(node, "cache_limit_bytes") > USABLE_BYTES * 0.3
 
 
+@pytest.mark.slow
 def test_large_values_do_not_count_against_a_cache_that_is_empty():
     with SimulatedServer("--memory-limit", "128mb", "--cache-memory", "45mb") as server:
         client = server.nodes[0].redis()
@@ -146,6 +148,7 @@ def test_the_lower_limit_applies_and_the_default_cache_follows_it():
         assert storage(node, "cache_limit_bytes") == 128 * MIB
 
 
+@pytest.mark.slow
 def test_a_follower_beyond_its_limit_applies_what_the_leader_accepts():
     with SimulatedReplicatedCluster("--cache-memory", "1gb") as cluster:
         scale_down(cluster)
@@ -160,6 +163,7 @@ def test_a_follower_beyond_its_limit_applies_what_the_leader_accepts():
         assert follower.redis().dbsize() == 2_000
 
 
+@pytest.mark.slow
 def test_a_leader_in_cluster_mode_refuses_and_still_deletes():
     with SimulatedCluster(*LIMITED, "--cluster-partitions", "1") as cluster:
         scale_down(cluster)

@@ -19,6 +19,7 @@ from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.processes.injection.small_volume import small_volume, use_up
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("missing", ["", "cluster.respkv-journal", "rollback-guard"])
 def test_members_start_again_and_again_on_full_disks(missing, monkeypatch):
     monkeypatch.setattr("respkv.simulation.machine.SEGMENT_BYTES", 256 << 10)

@@ -40,6 +40,7 @@ def filled(request):
         yield cluster, node, client
 
 
+@pytest.mark.slow
 def test_other_clients_scripts_do_not_halve_a_transaction(filled):
     cluster, node, client = filled
 
@@ -57,6 +58,7 @@ def test_other_clients_scripts_do_not_halve_a_transaction(filled):
     assert drain.result() == [ROWS, 1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("filled", ["standalone", "leader", "cluster"], indirect=True)
 def test_a_script_in_a_leaders_transaction_does_not_raise_its_estimate(filled):
     _, _, client = filled
@@ -67,6 +69,7 @@ def test_a_script_in_a_leaders_transaction_does_not_raise_its_estimate(filled):
     ]
 
 
+@pytest.mark.slow
 def test_a_script_runs_on_after_an_effect_and_in_a_transaction(filled):
     _, _, client = filled
     client.function_load(
@@ -86,6 +89,7 @@ def test_a_script_runs_on_after_an_effect_and_in_a_transaction(filled):
         assert run(client, line) == expected, line
 
 
+@pytest.mark.slow
 def test_a_refusal_ends_the_script_and_is_not_stored(filled):
     _, _, client = filled
     for line in (
@@ -100,6 +104,7 @@ def test_a_refusal_ends_the_script_and_is_not_stored(filled):
     assert client.llen("{a}jobs") == 9
 
 
+@pytest.mark.slow
 def test_unions_and_geo_searches_do_not_stop_halfway():
     with SimulatedServer(*LIMITED) as server:
         server.use_default_page_limits()

@@ -1,5 +1,6 @@
 """A model-based test of the subscription registry, and tests of the publication queue."""
 
+import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
@@ -151,6 +152,7 @@ Registry.TestCase.settings = settings(max_examples=60, stateful_step_count=40, d
 TestRegistry = Registry.TestCase
 
 
+@pytest.mark.slow
 @given(st.sets(patterns, max_size=8), names, st.sampled_from([1, 12]))
 @example({b"a", b"abba"}, b"a", 1)
 def test_a_pattern_index_finds_what_each_pattern_would(
@@ -166,6 +168,7 @@ def test_a_pattern_index_finds_what_each_pattern_would(
     assert index.matching(channel * times) == []
 
 
+@pytest.mark.slow
 @given(
     st.lists(
         st.tuples(

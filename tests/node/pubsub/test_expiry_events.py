@@ -54,6 +54,7 @@ def leading(cluster: SimulatedCluster) -> list[bool]:
     return [node.machine.node.replicas()[0].leads for node in cluster.nodes]
 
 
+@pytest.mark.slow
 def test_untouched_data_expires_within_a_tick(observer: Observer) -> None:
     for setup, events in [(KEY, "expired"), (FIELD, "hexpired"), (LAST_FIELD, "hexpired del")] * 2:
         observer.begin(setup, sweeps=True)
@@ -61,6 +62,7 @@ def test_untouched_data_expires_within_a_tick(observer: Observer) -> None:
         assert observer.after(1.1) == ("", 0)
 
 
+@pytest.mark.slow
 def test_a_read_expires_what_it_touches(observer: Observer) -> None:
     script = ["EVAL_RO", "return redis.call('EXISTS', KEYS[1])", "1", "k"]
     for setup, reads, events in [
@@ -99,6 +101,7 @@ def test_a_write_expires_what_it_replaces(observer: Observer) -> None:
         assert observer.after(COMMIT_SECONDS)[0] == events, write
 
 
+@pytest.mark.slow
 def test_watch_notices_a_field_deadline_that_passes_after_it(observer: Observer) -> None:
     for sweeps in (False, True):
         observer.begin(FIELD, sweeps)

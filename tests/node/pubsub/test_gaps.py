@@ -125,6 +125,7 @@ def test_a_leader_that_restarts_at_once_has_failed(group: SimulatedReplicatedClu
     assert all(closed(subscribers))
 
 
+@pytest.mark.slow
 def test_an_option_keeps_all_listeners_connected(group: SimulatedReplicatedCluster) -> None:
     leader, follower = group.leader(), group.followers()[0]
     assert leader.call("CONFIG", "SET", "disconnect-on-gap", "no") == b"OK"
@@ -144,6 +145,7 @@ def test_an_option_keeps_all_listeners_connected(group: SimulatedReplicatedClust
     assert None in listeners[2].received  # its whole cache was invalidated
 
 
+@pytest.mark.slow
 def test_requested_failovers_and_stops_disconnect_nobody(group: SimulatedReplicatedCluster) -> None:
     staying, *others = group.nodes
     subscriber, tracker = Listener(staying), Listener(staying, TRACKING)
@@ -220,6 +222,7 @@ def test_a_link_that_loses_a_message_disconnects_the_subscribers_behind_it(
         assert behind.received == [b"0"]
 
 
+@pytest.mark.slow
 def test_a_snapshot_disconnects_the_clients_that_follow_changes() -> None:
     with SimulatedReplicatedCluster(*EVENTS, "--enable-debug-command", "yes") as group:
         leader, follower = group.leader(), group.followers()[0]

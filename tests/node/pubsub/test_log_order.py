@@ -24,6 +24,7 @@ def saying(way: str, verb: str, room: bytes, text: str) -> list[Command]:
     return [call] if way == "script" else ["MULTI", call, "EXEC"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("verb", ["PUBLISH", "SPUBLISH"])
 @pytest.mark.parametrize("ways", [*[[way] for way in WAYS], WAYS], ids=[*WAYS, "mixed"])
 def test_the_messages_of_a_key_arrive_in_log_order(ways: list[str], verb: str) -> None:
@@ -60,6 +61,7 @@ def test_the_messages_of_a_key_arrive_in_log_order(ways: list[str], verb: str) -
             assert listener.poll() == node.call("LRANGE", room, "0", "-1") != []
 
 
+@pytest.mark.slow
 def test_clients_that_share_keys_keep_the_order_of_their_own_messages() -> None:
     rng = random.Random(1)
     with placed("cluster") as place:

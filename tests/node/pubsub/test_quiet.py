@@ -18,6 +18,7 @@ WAYS: dict[str, list[Any]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "count"), [("kill", 3), ("pause", 3), ("cut", 3), ("restart", 3), ("kill", 5)]
 )
@@ -44,6 +45,7 @@ def test_subscribers_stay_if_nobody_was_publishing(fault: str, count: int) -> No
         assert all(each.received == [b"x"] * 4 + [b"later"] for each in subscribers)
 
 
+@pytest.mark.slow
 def test_a_message_that_only_the_other_follower_has_is_a_gap() -> None:
     with SimulatedReplicatedCluster() as group:
         leader, subscribers = group.leader(), [Listener(node) for node in group.followers()]

@@ -1,5 +1,7 @@
 """A replica that was outvoted never serves its state again, and keeps that state aside."""
 
+import pytest
+
 from respkv.keyspace.snapshots.state import load_state
 from respkv.log.snapshot import read_snapshot
 from respkv.simulation.host import DIRECTORY
@@ -25,6 +27,7 @@ def outvote(cluster):
     raise AssertionError("no divergence is detected")
 
 
+@pytest.mark.slow
 def test_a_divergence_survives_a_reboot():
     with SimulatedReplicatedCluster() as cluster:
         wrong = outvote(cluster)

@@ -60,6 +60,7 @@ def test_an_operator_learns_of_a_skip_although_the_next_entry_crashes_too():
         wait_until(lambda: isinstance(node.call("RESPKV.SKIP", "0", index), bytes))
 
 
+@pytest.mark.slow
 def test_a_partition_of_a_cluster_skips_its_entry():
     with faulty(SimulatedCluster) as (cluster, faults):
         faults.short = cluster.nodes
@@ -68,6 +69,7 @@ def test_a_partition_of_a_cluster_skips_its_entry():
         assert cluster.at_leader(b"GET", b"seen") is None
 
 
+@pytest.mark.slow
 @in_both_modes
 @pytest.mark.parametrize("reboots", [0, 1, 3])
 def test_an_acknowledged_entry_waits_for_more_memory(mode, reboots):
@@ -103,6 +105,7 @@ def test_a_restart_from_outside_tries_again_at_once():
         assert balances(cluster) == {b"100"}
 
 
+@pytest.mark.slow
 @in_both_modes
 def test_an_operator_skips_an_entry_at_any_stuck_node(mode):
     with faulty(mode) as (cluster, faults):
@@ -131,6 +134,7 @@ def followers_without_memory(cluster, faults):
     return leader, followers
 
 
+@pytest.mark.slow
 def test_a_leader_that_answered_before_its_own_sync_does_not_consent_after_a_reboot():
     with faulty(SimulatedReplicatedCluster) as (cluster, faults):
         cluster.leader().machine.quick_syncs = 0
@@ -146,6 +150,7 @@ def test_a_leader_that_answered_before_its_own_sync_does_not_consent_after_a_reb
         assert balances(cluster) == {b"100"}
 
 
+@pytest.mark.slow
 def test_a_halt_for_damage_is_no_consent():
     with faulty(SimulatedReplicatedCluster) as (cluster, faults):
         leader, _ = followers_without_memory(cluster, faults)
@@ -162,6 +167,7 @@ def test_a_halt_for_damage_is_no_consent():
         assert balances(cluster) == {b"100"}
 
 
+@pytest.mark.slow
 def test_the_others_apply_the_entry_when_the_node_that_answered_is_lost():
     with faulty(SimulatedReplicatedCluster) as (cluster, faults):
         leader, followers = followers_without_memory(cluster, faults)
@@ -173,6 +179,7 @@ def test_the_others_apply_the_entry_when_the_node_that_answered_is_lost():
         assert balances(cluster) == {b"100"}
 
 
+@pytest.mark.slow
 def test_a_follower_without_memory_gets_a_snapshot_and_crashes_no_more():
     with faulty(SimulatedReplicatedCluster) as (cluster, faults):
         faults.short = cluster.followers()[:1]
@@ -181,6 +188,7 @@ def test_a_follower_without_memory_gets_a_snapshot_and_crashes_no_more():
         assert (balances(cluster), faults.failures) == ({b"100"}, 2)
 
 
+@pytest.mark.slow
 def test_a_node_that_has_consented_does_not_apply_the_entry_after_a_reboot():
     with faulty(SimulatedReplicatedCluster) as (cluster, faults):
         faults.short = cluster.nodes

@@ -65,6 +65,7 @@ def test_no_read_sees_a_part_of_a_paused_entry(load):
         assert slow_writes_in_one_turn(faults, follower) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", MODES.values(), ids=MODES)
 @pytest.mark.parametrize("load", ["entries", "script"])
 def test_checkpoints_bound_the_time_of_a_replay(mode, load):
@@ -80,6 +81,7 @@ def test_checkpoints_bound_the_time_of_a_replay(mode, load):
         assert len(faults.slow_writes) * SLOW_MS <= 1.2 * REPLAY_MS * len(cluster.nodes)
 
 
+@pytest.mark.slow
 def test_a_start_that_is_killed_repeatedly_makes_progress():
     with faulty(SimulatedServer) as (cluster, faults):
         node = cluster.leader()

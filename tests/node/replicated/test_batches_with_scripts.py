@@ -50,6 +50,7 @@ def test_the_commands_of_other_clients_run_once(group, script, follower):
     assert scripted.call("LRANGE", "jobs", "0", "-1") == [b"second"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_at_leader", [True, False])
 def test_a_client_goes_on_if_the_rest_of_its_batch_commits_later(group, is_at_leader):
     node = group.leader() if is_at_leader else group.followers()[0]

@@ -71,6 +71,7 @@ def tracked(
         return at_once, invalidations(group, client, "PING")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("role", ["leader", "follower"])
 def test_tracking_is_the_same_on_every_node(group: SimulatedReplicatedCluster, role: str) -> None:
     node = group.leader() if role == "leader" else group.followers()[0]

@@ -24,6 +24,7 @@ def test_exec_behind_a_long_script_is_aborted(queued, is_at_leader, is_early) ->
         assert client("EXEC") == "ERR EXEC without MULTI"
 
 
+@pytest.mark.slow
 def test_exec_names_the_long_script_that_refused_a_queued_command() -> None:
     with SimulatedReplicatedCluster("--busy-reply-threshold", "300") as group:
         leader = group.leader()

@@ -123,6 +123,7 @@ def test_eviction_does_not_block(tmp_path: Path) -> None:
         wait_until(lambda: client.call("DBSIZE") == 0)
 
 
+@pytest.mark.slow
 def test_replicas_wait_for_the_commands_of_other_nodes(tmp_path: Path) -> None:
     with LocalReplicated(tmp_path, *SMALL_CACHE, program=FAULTY) as group:
         leader, follower = group.leader(), group.followers()[0]

@@ -56,6 +56,7 @@ def test_only_the_default_threshold_follows_the_size_of_rewritten_values(tmp_pat
         assert due_at() == 64 * MIB
 
 
+@pytest.mark.slow
 def test_the_nodes_of_a_group_take_their_routine_checkpoints_in_turn(monkeypatch) -> None:
     monkeypatch.setattr(threshold, "CHECKPOINT_BYTES_MIN", 2 * MIB)
     with SimulatedReplicatedCluster("--snapshot-log-bytes", "auto") as cluster:

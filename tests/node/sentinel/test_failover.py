@@ -22,6 +22,7 @@ def term_of(cluster: SimulatedReplicatedCluster) -> int:
     return int(fields[fields.index(b"config-epoch") + 1])
 
 
+@pytest.mark.slow
 def test_any_node_moves_the_leadership_once_and_for_good(cluster) -> None:
     for number in range(1, 4):
         before, term = cluster.leader(), term_of(cluster)

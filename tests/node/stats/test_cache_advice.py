@@ -76,6 +76,7 @@ class Workload:
         return 1 - self.misses_in(numbers_of(1)) / before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("pattern", "writes"), [("even", False), ("even", True), ("skewed", False), ("cyclic", False)]
 )
@@ -89,12 +90,14 @@ def test_the_advised_size_avoids_most_misses(pattern, writes, caplog):
     assert line.endswith(f"try CONFIG SET cache-memory {size // MIB}mb")
 
 
+@pytest.mark.slow
 def test_a_sample_that_has_halved_its_rate_gives_the_same_size(monkeypatch):
     monkeypatch.setattr(miss_sample, "KEYS_MAX", 150)
     workload = Workload()
     assert 5 * MIB <= max(workload.run(workload.even(8))) <= 6 * MIB
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("uses", [1, 3])
 def test_two_passes_over_the_data_get_no_advice(uses):
     workload = Workload(2 * KEYS)
@@ -102,6 +105,7 @@ def test_two_passes_over_the_data_get_no_advice(uses):
     assert not any(workload.run(one_pass * 2))
 
 
+@pytest.mark.slow
 def test_scans_with_pauses_between_them_get_no_advice():
     workload = Workload()
     for _ in range(4):
@@ -111,18 +115,21 @@ def test_scans_with_pauses_between_them_get_no_advice():
             assert not workload.watch.tick(MIB)
 
 
+@pytest.mark.slow
 def test_a_working_set_that_fits_gets_no_advice_even_after_a_scan():
     workload = Workload()
     fitting = [KEYS - 1 - number for number in workload.even(8, FITTING * 9 // 10)]
     assert not any(workload.run(itertools.chain(range(KEYS), fitting)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("load", [{"window_seconds": 60}, {"other_cpu_seconds": 100}])
 def test_there_is_no_advice_under_light_load_or_if_other_work_takes_the_cpu(load):
     workload = Workload()
     assert not any(workload.run(workload.even(6), **load))
 
 
+@pytest.mark.slow
 def test_the_advice_ends_with_the_load_and_returns_without_a_second_log_line(caplog):
     workload = Workload()
     size = workload.run(workload.even(6))[-1]
@@ -135,12 +142,14 @@ def test_the_advice_ends_with_the_load_and_returns_without_a_second_log_line(cap
     assert len(caplog.messages) == 1
 
 
+@pytest.mark.slow
 def test_a_size_that_the_memory_limits_is_advised_if_it_avoids_many_misses():
     workload = Workload(memory_bytes=3 * MIB + 1_000)
     assert set(workload.run(workload.even(6))) == {0, 3 * MIB}
     assert workload.avoided_share(3 * MIB, workload.even) > 0.5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("memory_bytes", [-5 * MIB, MIB, 2 * MIB])
 def test_there_is_no_advice_if_the_memory_allows_no_size_that_helps(memory_bytes):
     workload = Workload(memory_bytes=memory_bytes)

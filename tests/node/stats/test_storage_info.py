@@ -67,6 +67,7 @@ def test_a_long_string_is_pinned_and_a_large_collection_is_not(client):
     wait_until(lambda: client.info("storage")["cache_pinned_bytes"] > DATA_BYTES)
 
 
+@pytest.mark.slow
 def test_overwrites_are_compacted_and_resetstat_keeps_the_sizes(client):
     client.config_resetstat()
     for _ in range(6):

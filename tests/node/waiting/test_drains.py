@@ -37,6 +37,7 @@ def test_a_busy_counter_does_not_change_during_any_pause(placement, form):
         assert counts == sorted(set(counts))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize("placement", PLACEMENTS)
 def test_a_pause_is_not_confirmed_while_an_earlier_write_may_still_be_applied(placement, form):

@@ -102,6 +102,7 @@ def test_every_reason_has_a_scenario():
     )
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("small_limits")
 @pytest.mark.parametrize(("name", "placement"), CASES)
 def test_a_wait_keeps_its_rules(name, placement):

@@ -143,12 +143,14 @@ def serial_executions(draw: st.DrawFn) -> list[Transaction]:
     return draw(st.permutations(transactions))
 
 
+@pytest.mark.slow
 @settings(max_examples=100, deadline=None)
 @given(serial_executions())
 def test_every_serial_execution_is_accepted(transactions: list[Transaction]):
     assert anomalies(transactions) == []
 
 
+@pytest.mark.slow
 @settings(max_examples=100, deadline=None)
 @given(serial_executions(), st.data())
 def test_an_acknowledged_append_cannot_vanish(transactions: list[Transaction], data: st.DataObject):

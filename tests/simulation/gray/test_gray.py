@@ -6,6 +6,7 @@ from tests.simulation.gray.scenarios import SCENARIOS, SECONDS_MAX, build
 from tests.simulation.runs import run_seed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("scenario", ["killed-consumer", "hung-disk", "clock-restart"])
 def test_nothing_is_violated(scenario: str) -> None:
     result = run_seed(build, 1 + list(SCENARIOS).index(scenario), SECONDS_MAX)
@@ -14,6 +15,7 @@ def test_nothing_is_violated(scenario: str) -> None:
     assert result.counts["ok"] > 50
 
 
+@pytest.mark.slow
 def test_a_script_whose_entry_returns_does_not_run_again() -> None:
     result = run_seed(build, 1 + list(SCENARIOS).index("returning-entry"), SECONDS_MAX)
     assert result.failure == ""
