@@ -89,3 +89,5 @@ HEALTH_SEMANTICS: Final = 8  # nodes report their conditions and applied indexes
 
 # The numbers that a script passes to a command have the digits of Valkey 9.1, not 17 digits.
 SCRIPT_NUMBER_SEMANTICS: Final = 9
+# Nodes copy each other's cached scripts. Nothing is stored, so support on both nodes is enough.
+SCRIPT_EXCHANGE_SEMANTICS: Final = 9

@@ -190,15 +190,18 @@ class Gates:
     def _await_peers(self, segment: Segment) -> Wait | None:
         """Fetch unknown scripts. In a short pipeline, also get the peers' replies to broadcasts."""
         session, node = self._session, self._node
-        is_whole = segment.pipeline is not None and segment.is_short and segment.has_subcommands
-        if isinstance(node.router, ClusterRouter) or not (is_whole or segment.flags & SCRIPT):
+        may_ask = segment.has_subcommands or segment.flags & SCRIPT != 0
+        if isinstance(node.router, ClusterRouter) or not may_ask:
             return None
+        is_whole = segment.pipeline is not None and segment.is_short and segment.has_subcommands
         asked = session.inbox.peer_replies
         calls: list[tuple[Command, Argv, Argv]] = []
         for request in segment.requests():
             command, argv = request.command, request.argv
             if command.flags & SCRIPT:
                 is_due = is_evalsha(command) and not node.scripts.knows(argv[1])
+            elif command.is_subcommand and node.scripts.missing(command, argv):
+                is_due = True
             else:
                 is_sent = (
                     is_whole

@@ -66,7 +66,7 @@ class Segment:
         self.flags = 0  # of all its commands but MULTI and EXEC
         self.size = 0  # bytes of its requests
         self.has_exec = False
-        self.has_subcommands = False  # only if it has a `pipeline`
+        self.has_subcommands = False  # only if it has a `pipeline` or the flag CONNECTION
         self.pipeline: Pipeline | None = None  # None: it is a single command
         self._session = session
 

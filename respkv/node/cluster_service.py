@@ -52,6 +52,9 @@ class Mode(Relay):
         """Fetch the scripts of these calls, and broadcast the others, while the client waits."""
         return None
 
+    def scripts_flushed(self) -> None:
+        """Tell the peers that a client of this node has sent SCRIPT FLUSH."""
+
     def command_progressed(self) -> None:
         """Called from within a command that does not yield, after each part of its work."""
 

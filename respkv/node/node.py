@@ -152,7 +152,7 @@ class Node:
         self.readiness = Readiness(self.alarms, self._indexing_progress)
         self.fault_hook = FaultHook()
         self.pubsub = PubSub(lambda: self.mode)
-        self.scripts = ScriptCache()
+        self.scripts = ScriptCache(runtime.now_ms)
         self.certificates = Certificates(config)
         self.command_stats = CommandStats(
             names_by_handler() | self.scripts.handlers, clock, fast_handlers()

@@ -316,6 +316,8 @@ class LifeCycle:
             while not cluster.partitions.knows_leaders() and now_ms() < deadline_ms:
                 yield LOADING_POLL_SECONDS
             yield from cluster.health.replaying()
+            while cluster.member.scripts.is_copying:
+                yield LOADING_POLL_SECONDS
         if not self.is_stopping:
             self._ready()
 
@@ -494,6 +496,7 @@ class LifeCycle:
             client.close_now()
         yield 0
         if self.coordinator is not None:
+            yield from self.coordinator.member.scripts.before_stop()
             yield from self.coordinator.member.relay.before_stop()
 
     def _close_listeners(self) -> None:

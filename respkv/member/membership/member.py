@@ -22,6 +22,7 @@ from respkv.member.membership.member_options import (
 from respkv.member.membership.rebalancer import Rebalancer
 from respkv.member.membership.rollback_guard import REMOVED
 from respkv.member.multiraft.partitions import Partitions
+from respkv.member.multiraft.script_exchange import ScriptExchange
 from respkv.member.multiraft.witnesses import Witnesses
 from respkv.member.pubsub.peer_relay import PeerRelay
 from respkv.member.replicated.cluster_mode import configure_cluster_mode
@@ -91,6 +92,7 @@ class ClusterMember(ClusterService):
         self.gossip = new_gossip(self)
         self.network = partitions.network = self.gossip.network
         self.counters = self.network.counters
+        self.scripts = ScriptExchange(node, partitions, self.gossip.version_gate.supported_by)
         partitions.initial_databases = initial_cluster.databases
         partitions.use_semantics()
         self.children = Children(node, partitions, membership, lambda: self.topology)

@@ -86,6 +86,10 @@ class MemberMode(Mode):
 
     def peer_reached(self, number: int) -> None:
         self._relay.peer_reached(number)
+        self._member.scripts.peer_reached(number)
+
+    def scripts_flushed(self) -> None:
+        self._member.scripts.flushed()
 
 
 class ReplicatedMode(MemberMode):

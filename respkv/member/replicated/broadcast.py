@@ -10,7 +10,7 @@ from functools import partial
 from typing import Final
 
 from respkv.acl.visibility import stats_shown_to
-from respkv.commands.table import DIVIDES, SCRIPT, Command, resolve
+from respkv.commands.table import DIVIDES, Command, resolve
 from respkv.errors import CommandError
 from respkv.member.multiraft.node_rpc import ANSWER_SECONDS, NodeRpc
 from respkv.member.multiraft.partitions import Partitions
@@ -24,6 +24,7 @@ from respkv.node.waiting import reasons
 from respkv.node.waiting.inbox import Wait
 from respkv.pubsub.remote_subscribers import RemoteSubscribers
 from respkv.replica.apply.transaction import execute
+from respkv.scripts.cache import EVAL_SCRIPTS_MAX
 from respkv.semantics import GAP_SEMANTICS
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
@@ -89,15 +90,6 @@ def _merge_unblock(replies: list[Reply]) -> Reply:
     return 1 if 1 in replies else replies[0]
 
 
-def _merge_script_exists(replies: list[Reply]) -> Reply:
-    known = [reply for reply in replies if isinstance(reply, list)]
-    return [max(column) for column in zip(*known, strict=True)] if known else replies[0]
-
-
-def _merge_script_show(replies: list[Reply]) -> Reply:
-    return next((reply for reply in replies if isinstance(reply, bytes)), replies[0])
-
-
 BROADCAST_COMMANDS: Final[dict[bytes, Combine]] = {
     b"CLIENT|KILL": _merge_client_kill,
     b"CLIENT|LIST": _merge_client_list,
@@ -106,11 +98,9 @@ BROADCAST_COMMANDS: Final[dict[bytes, Combine]] = {
     b"CLIENT|UNPAUSE": _merge_own,
     b"FUNCTION|KILL": _merge_script_kill,
     b"FUNCTION|STATS": _merge_function_stats,
-    b"SCRIPT|EXISTS": _merge_script_exists,
     b"SCRIPT|FLUSH": _merge_own,
     b"SCRIPT|KILL": _merge_script_kill,
     b"SCRIPT|LOAD": _merge_own,
-    b"SCRIPT|SHOW": _merge_script_show,
 }
 
 # Also sent to a frozen node, which runs them when it resumes. The client does not wait for that.
@@ -157,11 +147,12 @@ class Broadcaster:
         requests: dict[bytes | int, Argv] = {}  # by a script's name, or like `known`
         for command, argv, sent in calls:
             known[id(sent)] = []
-            if command.flags & SCRIPT:
-                requests[argv[1].lower()] = [GET_SCRIPT, argv[1].lower(), WITH_PIN]
-            else:
+            if command.name in BROADCAST_COMMANDS:
                 requests[id(sent)] = argv
                 self._notify_silent(command, argv)
+            # More would evict each other.
+            for sha in self._node.scripts.missing(command, argv)[:EVAL_SCRIPTS_MAX]:
+                requests[sha] = [GET_SCRIPT, sha, WITH_PIN]
         wait = client.inbox.begin_wait(reasons.PEERS)
 
         def answered(key: bytes | int, replies: dict[int, Reply]) -> None:
@@ -230,12 +221,13 @@ class Broadcaster:
         self._notify_silent(command, argv)
         if command.name == b"CLIENT|PAUSE":
             self._pause(argv, self._node.runtime.monotonic_ms(), answer)
-        elif command.name == b"CLIENT|LIST":
-            listed = execute(command.handler, client, argv)  # as the client, for SKIPME
+        elif command.name in (b"CLIENT|LIST", b"SCRIPT|FLUSH"):
+            # As the client: for SKIPME, and so that this node dates the flush.
+            own_reply = execute(command.handler, client, argv)
             self._call(
                 self._view.reachable_peers(),
                 argv,
-                lambda replies: answer([listed, *replies.values()]),
+                lambda replies: answer([own_reply, *replies.values()]),
             )
         elif command.name == b"CLIENT|KILL":
             self._call(self._view.reachable_peers(), argv, kill_locally)

@@ -17,6 +17,7 @@ from respkv.commands.table import (
 from respkv.errors import CommandError
 from respkv.frontend.client_session import ClientSession
 from respkv.keyspace.cluster_wide.functions import Function
+from respkv.member.replicated.remote_session import RemoteSession
 from respkv.replica.admission.refusals import busy_error_line
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import OK, Reply
@@ -36,7 +37,8 @@ def script_load(session: ClientSession, argv: Argv) -> Reply:
 @command(name="SCRIPT|EXISTS", arity=-3, flags=_FLAGS, group="scripting",
          tips=("request_policy:all_shards", "response_policy:agg_logical_and"))  # fmt: skip
 def script_exists(session: ClientSession, argv: Argv) -> Reply:
-    return [int(session.node.scripts.knows(sha)) for sha in argv[2:]]
+    """Count as a use, so that the next EVAL does not evict a script that was just confirmed."""
+    return [int(session.node.scripts.source_of(sha) is not None) for sha in argv[2:]]
 
 
 @command(name="SCRIPT|SHOW", arity=3, flags=_FLAGS | STALE, group="scripting",
@@ -54,6 +56,8 @@ def script_flush(session: ClientSession, argv: Argv) -> Reply:
     if len(argv) > 3 or (len(argv) == 3 and argv[2].upper() not in (b"SYNC", b"ASYNC")):
         raise CommandError(b"ERR SCRIPT FLUSH only support SYNC|ASYNC option")
     session.node.scripts.flush()
+    if not isinstance(session, RemoteSession):  # a broadcast may arrive late; its origin dates it
+        session.node.mode.scripts_flushed()
     return OK
 
 
