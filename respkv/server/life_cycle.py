@@ -274,7 +274,7 @@ class LifeCycle:
             raise self._explained(damage) from None
         self._synced_ms = runtime.monotonic_ms()
         self._fit_memory()  # before the replay fills the cache
-        runtime.run_waits(self._ticking())
+        runtime.run_waits(self._sending_after_each(self._ticking()))
         runtime.run_waits(packing(node.replicas, node.memory, runtime))
         runtime.run_waits(self._becoming_ready())
 
@@ -355,6 +355,12 @@ class LifeCycle:
 
     # --- ticking -----------------------------------------------------------------------------
 
+    def _sending_after_each(self, waits: Waits) -> Waits:
+        """Send overdue heartbeats, also beside long work whose steps do not end with a flush."""
+        for seconds in waits:
+            yield seconds
+            self._runtime.send_messages()
+
     def _ticking(self) -> Waits:
         runtime, ticks = self._runtime, 0
         while True:
@@ -368,7 +374,7 @@ class LifeCycle:
             self.node.check_stall()
             runtime.note_latency("stall", (runtime.monotonic_ms() - due_ms) / 1000)
             if self.coordinator is not None and runtime.monotonic_ms() - due_ms > STALLED_MS:
-                yield from self.coordinator.member.network.draining()
+                yield from self.coordinator.member.network.draining(TICK_MS / 1000)
             ticks += 1
             self._tick(ticks)
 

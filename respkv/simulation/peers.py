@@ -112,7 +112,7 @@ class SimulatedPeers:
             if recipient in (0, number):
                 self._wires.publish(number, channel, message)
 
-    def draining(self) -> Waits:
+    def draining(self, seconds_max: float) -> Waits:
         """Wait for nothing: a resumed machine handles its frames in the order of their arrival."""
         return iter(())
 

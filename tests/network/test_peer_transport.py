@@ -703,7 +703,7 @@ async def test_message_with_a_wrong_sender_or_recipient_is_refused(
 
 
 async def drain(node: Node) -> None:
-    for seconds in node.network.draining():
+    for seconds in node.network.draining(0):
         await asyncio.sleep(seconds)
 
 
@@ -720,6 +720,17 @@ async def test_drain_reads_messages_that_arrived_while_the_node_was_paused(
             direct.sendall(b"".join(queue.pop_frames(1 << 20)))  # the loop does not run meanwhile
         await drain(node)
         assert node.delivered == [("heartbeat", number) for number in range(10)]
+
+
+async def test_drain_ends_in_time_although_a_peer_keeps_sending(cluster: Cluster) -> None:
+    node = await knows_node_1(cluster)
+    async with authenticated(node) as raw:
+        queue = PeerQueue(1 << 20)
+        for number, _ in enumerate(node.network.draining(0)):
+            queue.add(0, heartbeat(2, number))
+            raw.writer.write(b"".join(queue.pop_frames(1 << 20)))
+            await cluster.until(lambda number=number: len(node.delivered) > number)
+        assert len(node.delivered) == 2
 
 
 async def test_a_message_cut_off_by_the_end_of_a_connection_is_not_delivered(

@@ -53,6 +53,7 @@ logger = logging.getLogger("respkv")
 BALANCE_TICKS: Final = 5  # interval between two leadership transfers for balancing
 LOWEST_FIRST_TRIES: Final = 3  # see `_balance`
 ANNOUNCE_TICKS: Final = 10
+OVERDUE_MS: Final = TICK_MS * 3 // 2  # after the last heartbeats, the next do not wait for a tick
 
 
 class PartitionsOwner(Protocol):
@@ -122,6 +123,7 @@ class Partitions:
         self._node = node
         self._runtime = node.runtime
         self._ticks = 0
+        self._heartbeats_ms = 0  # when the last were queued
         self._lowest_tries = 0  # since this node last led a partition
         self._voting: list[int] = []  # the partitions in which this node voted at the last tick
 
@@ -270,6 +272,7 @@ class Partitions:
     def tick(self) -> None:
         """Advance all Raft groups and timers by one heartbeat interval."""
         self._ticks += 1
+        self._heartbeats_ms = self._runtime.fast_monotonic_ms()
         timeout_ticks: int = self._node.config["cluster-election-timeout-ms"] // TICK_MS
         self.detector.tick(self._senders, timeout_ticks)
         self.view.tick(max(timeout_ticks, self._node.config["cluster-hold-ms"] // TICK_MS))
@@ -482,12 +485,24 @@ class Partitions:
         )
 
     def flush(self) -> None:
-        """Send the turn's messages and read rounds."""
+        """Send the turn's messages and read rounds, and heartbeats if the tick is overdue."""
+        now_ms = self._runtime.fast_monotonic_ms()
+        if now_ms - self._heartbeats_ms >= OVERDUE_MS:
+            self._heartbeats_ms = now_ms
+            self._queue_heartbeats()
         if self.rounds.unsent:
             for request in self.rounds.requests():
                 self.network.send(0, request)
             self._schedule_resend()
         self.network.flush()
+
+    def _queue_heartbeats(self) -> None:
+        """A tick takes several turns, each of which may run a slow step of some long work."""
+        for partition, replica in self.groups.items():
+            if replica.raft.role == LEADER:
+                for message in replica.raft.heartbeats():
+                    if not self._withholds_from(message.recipient):
+                        self.network.send(partition, message)
 
     def _schedule_resend(self) -> None:
         if not self._awaits_resend and self.rounds.may_resend():

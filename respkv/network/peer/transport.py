@@ -353,13 +353,17 @@ class PeerNetwork:
                 link.flush()
             self._unflushed.clear()
 
-    def draining(self) -> Waits:
-        """Read the backlog that peers sent while this process was paused."""
+    def draining(self, seconds_max: float) -> Waits:
+        """Read the backlog that peers sent while this process was paused.
+
+        No round begins after `seconds_max`: during a slow turn, peers always send something new.
+        """
+        deadline = _monotonic() + seconds_max
         for _ in range(DRAIN_ROUNDS_MAX):
             received = self.counters.bytes_received
             for _ in range(2):  # one turn polls the sockets, and the next one reads them
                 yield 0.0
-            if self.counters.bytes_received == received:
+            if self.counters.bytes_received == received or _monotonic() >= deadline:
                 return
 
     async def close(self) -> None:
