@@ -47,6 +47,7 @@ COMPILED_BYTES_MAX: Final = 8 << 20  # total size of their sources
 LOAD_SECONDS_MAX: Final = 0.5  # time limit for a library to register its functions
 # Checkpoints allowed in a read that cannot be preempted: about 2 ms
 READ_CHECKPOINTS_MAX: Final = 40
+READ_SECONDS_MAX: Final = 0.05  # and its time limit: slow commands take few instructions
 LOG_LEVELS: Final = (logging.DEBUG, logging.INFO, logging.INFO, logging.WARNING)
 
 ARGUMENT_TYPES: Final = b"ERR Lua redis lib command arguments must be strings or integers"
@@ -92,6 +93,7 @@ class LuaState:
         self._is_running = False
         self._must_abort = False  # the script has been asked to abort
         self._is_inline_read = False
+        self._read_until = 0.0  # its deadline, by the clock of `CommandStats`
         self._checkpoints = 0
         self._unchecked_bytes = 0  # of replies, since the machine's memory was checked
         self._added: list[Any] = []  # arguments of a call, received in batches
@@ -234,6 +236,8 @@ class LuaState:
         self._keyspace = keyspace
         self._caller = caller
         self._is_inline_read = keyspace.context.effects is None
+        if self._is_inline_read:
+            self._read_until = keyspace.node.command_stats.clock() + READ_SECONDS_MAX
         self._checkpoints = self.read_bytes = 0
         self.resp = 2
         arguments: list[Any] = argv[1:]
@@ -433,7 +437,8 @@ class LuaState:
             return True
         self._checkpoints += 1
         if self._is_inline_read:
-            if self._checkpoints <= READ_CHECKPOINTS_MAX:
+            is_late = not self._loaded and keyspace.node.command_stats.clock() > self._read_until
+            if self._checkpoints <= READ_CHECKPOINTS_MAX and not is_late:
                 return False
             self.failure = ScriptTooSlow()
             self._must_abort = True

@@ -4,6 +4,7 @@ Endless scripts are killed after a few time checks. A script that never checked 
 """
 
 import logging
+from itertools import count
 from typing import Final
 
 import pytest
@@ -117,6 +118,17 @@ def test_slow_read_only_script_restarts_where_it_can_yield(handlers: Ours) -> No
     command = lookup(b"EVAL_RO")
     assert command is not None
     argv = [b"EVAL_RO", b"for i = 1, 1e6 do end return 'done'", b"0"]
+    with pytest.raises(ScriptTooSlow):
+        command.handler(handlers.keyspace, argv)
+    assert handlers.call(argv) == b"$4\r\ndone\r\n"
+
+
+def test_read_only_script_with_few_but_slow_steps_restarts_too() -> None:
+    handlers, command = Ours(), lookup(b"EVAL_RO")
+    assert command is not None
+    argv = [b"EVAL_RO", b"for i = 1, 50000 do end return 'done'", b"0"]
+    assert command.handler(handlers.keyspace, argv) == b"done"
+    handlers.keyspace.node.command_stats.clock = count(step=0.1).__next__
     with pytest.raises(ScriptTooSlow):
         command.handler(handlers.keyspace, argv)
     assert handlers.call(argv) == b"$4\r\ndone\r\n"
