@@ -107,6 +107,10 @@ class NotReady(Exception):
     """The leader has not yet committed an entry of its own term, so it cannot serve reads."""
 
 
+class ScriptUndone(Exception):
+    """A script has reached a limit after it had an effect. Its batch ends, and runs again later."""
+
+
 class ScriptTooSlow(Exception):
     """A read-only script has exceeded its time slice and must let other clients run.
 
@@ -247,7 +251,7 @@ class NeedsUpgrade(CommandError):
 
 
 class Refused(CommandError):
-    """A refusal that Redis lacks. It ends a script, which has had no effect, even inside `pcall`."""
+    """A refusal that Redis lacks. It ends a script even inside `pcall`, and undoes its effects."""
 
 
 class HugeCommand(Refused):

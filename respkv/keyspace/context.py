@@ -14,9 +14,24 @@ class Effects:
         """Record a command that is about to run in database `db`.
 
         Raises:
-            CommandError: the command does not fit in the log entry, so it must not run.
+            Refused: the command does not fit in the log entry, so it must not run.
         """
         raise NotImplementedError
+
+    def entry_bytes(self) -> int:
+        """Return the memory that making an entry of the effects so far will take."""
+        return 0
+
+    def undo(self, db: int, argv: list[bytes], error_line: bytes) -> None:
+        """Have the effects of this call of EVAL or FCALL undone, and of its transaction.
+
+        Raises:
+            ScriptUndone: always, unless the call has no batch, and so no keys.
+        """
+
+    def refusal_of_retry(self, db: int, argv: list[bytes]) -> bytes:
+        """Return the error line for a call of EVAL or FCALL that was undone lately, or nothing."""
+        return b""
 
 
 class CommandContext:
@@ -35,7 +50,8 @@ class CommandContext:
         self.read_picks: int = 0  # reads that have drawn random numbers
         self.may_block: bool = False  # False in transactions and scripts: no command may block
         self.in_script: bool = False  # the command was called by a script
-        # A transaction is running, or a script that has had an effect. No estimate may stop it.
+        # A transaction is running, or a script that has had an effect. No estimate may stop it,
+        # and whatever else does must undo it.
         self.must_finish: bool = False
         self.logs_replies: bool = False  # a forwarded batch runs, and its entry gets the replies
         self.in_legacy_script: bool = False  # it must reply as in release 0.1.0

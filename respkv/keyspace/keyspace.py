@@ -795,12 +795,31 @@ class Keyspace:
 
         The replaced keyspace must no longer be in use: its data is queued for lazy freeing.
         """
-        replaced.abort_split()
+        replaced._release_data()
         self.node = replaced.node
         self.local, replaced.local = replaced.local, LocalState()
         self.local.seen_expired.clear()
-        replaced.backing.close()  # first, so that no `KeyWalk` holds files it will not read
-        for database in replaced.databases.values():
+
+    def continue_from(self, undone: "Keyspace") -> None:
+        """Like `inherit_from`, if that keyspace had the same history, and then undone changes."""
+        self.inherit_from(undone)
+        self.blocked.answered.clear()  # their clients have those replies
+        for call_id, call in self.blocked.by_id.items():
+            known = undone.blocked.by_id.get(call_id)
+            call.node = 0 if known is None else known.node
+        self.watch_table = undone.watch_table
+        self._use(0)
+
+    def drop_data(self) -> None:
+        """Queue all keys for lazy freeing, before another keyspace is built to replace this one."""
+        self._release_data()
+        backing = self.backing.another()
+        self.use_backing(backing, Database(backing))
+
+    def _release_data(self) -> None:
+        self.abort_split()
+        self.backing.close()  # first, so that no `KeyWalk` holds files it will not read
+        for database in self.databases.values():
             self.local.lazy_free.add_database(database)
 
     def abort_split(self) -> None:

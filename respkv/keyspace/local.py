@@ -12,6 +12,7 @@ from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.keyspace.slots import Layout
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.semantics import SEMANTICS
+from respkv.steps import Steps
 
 # A changed key; None for entire databases; or a callback to run at this point in the sequence.
 Change = bytes | None | Callable[[], None]
@@ -67,6 +68,22 @@ class NoNode:
         """Do nothing: there is no ACL LOG."""
 
 
+class ProcessMemory(Protocol):
+    """What a running script needs of the node's memory limit."""
+
+    def total_bytes(self) -> int:
+        """Return the limit."""
+
+    def small_bytes(self) -> int:
+        """Return the memory that a command may always take."""
+
+    def likely_free_bytes(self) -> int:
+        """Return by how much the process may grow, usually without measuring it again."""
+
+    def making_room(self, wanted_bytes: int) -> Steps[int]:
+        """Evict from the cache until the process may grow by so much; return by how much it may."""
+
+
 class NodeEnvironment:
     """A node's options, command statistics and services; all its keyspaces share one instance."""
 
@@ -84,6 +101,7 @@ class NodeEnvironment:
         self.memory_room: Callable[[int], int] | None = None
         # See `MemoryLimit.check_result`.
         self.check_result: Callable[[int, int, bytes], None] | None = None
+        self.process_memory: ProcessMemory | None = None  # None: no memory limit
         self.semantics: int = SEMANTICS  # those that the node's cluster uses
         self.eviction_tracker: AccessTracker | None = None  # None without an LRU or LFU policy
         # Receives each command that a script calls; None if there is no MONITOR.

@@ -1,7 +1,7 @@
 """Index of a partition's entries in the WAL segments, so that they need not stay in memory."""
 
 from bisect import bisect_right
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Final
 
 from librt.vecs import append, vec
@@ -75,7 +75,13 @@ class EntryIndex:
             del self._segments[:first]
             del self._first_indexes[:first]
 
-    def read(self, first: int, last: int, bytes_max: int = READ_BYTES_MAX) -> list[Entry]:
+    def read(
+        self,
+        first: int,
+        last: int,
+        bytes_max: int = READ_BYTES_MAX,
+        make_room: Callable[[int], None] | None = None,
+    ) -> list[Entry]:
         """Read entries from `first` on: at least one, and none after `last`.
 
         Reading stops at the end of a segment, and once batches of `bytes_max` have been read.
@@ -94,7 +100,7 @@ class EntryIndex:
         segment = self._segments[position - 1]
         entries: list[Entry] = []
         index, size = first, 0
-        reader = BatchReader(segment)
+        reader = BatchReader(segment, make_room)
         try:
             while index <= last and size < bytes_max and len(entries) < READ_ENTRIES_MAX:
                 offset = self._offset_of(index)

@@ -1,7 +1,7 @@
 """Reads WAL segment files: entirely for recovery and salvage, or one batch at a time."""
 
 import struct
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
@@ -214,7 +214,11 @@ class SegmentFile:
 class BatchReader:
     """A buffered segment reader; batches written after it was opened may not be visible."""
 
-    def __init__(self, segment: SegmentFile) -> None:
+    def __init__(
+        self, segment: SegmentFile, make_room: Callable[[int], None] | None = None
+    ) -> None:
+        """`make_room` gets the memory that a large batch needs, before that is read."""
+        self._make_room = make_room
         self._path = segment.path
         self._salt: int = segment.salt
         self._file = segment.fs.open(segment.path)
@@ -227,6 +231,8 @@ class BatchReader:
         if not self._load(offset, BATCH_HEADER.size):
             return None
         _, _, salt, _, _, size, _ = BATCH_HEADER.unpack_from(self._window, offset - self._window_at)
+        if salt == self._salt and size > _READ_AHEAD_BYTES and self._make_room is not None:
+            self._make_room(2 * size)  # the buffer, and the batch's own copy
         if salt != self._salt or not self._load(offset, BATCH_HEADER.size + size):
             return None
         batch = unpack_batch(self._window, offset, salt, self._window_at)

@@ -74,6 +74,7 @@ class Wal:
         self.when_full: Callable[[], None] = lambda: None
         self.sync_file: File
         self.cache_bytes = CACHE_BYTES
+        self.make_room: Callable[[int], None] | None = None  # in memory, before a large `read`
         self._fs = fs
         self._directory = directory
         self.segment_bytes = segment_bytes
@@ -418,7 +419,7 @@ class Wal:
         index = self._partitions[partition].entry_index
         if first <= index.base_index:
             return []
-        return index.read(first, last, min(READ_BYTES_MAX, self.cache_bytes))
+        return index.read(first, last, min(READ_BYTES_MAX, self.cache_bytes), self.make_room)
 
     def cache_share(self) -> int:
         """Return how many bytes of committed entries each partition may keep in memory."""

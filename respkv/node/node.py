@@ -542,6 +542,7 @@ class Node:
         limit = self.memory_limit
         self.environment.memory_room = limit.command_room_bytes if limit.limit_bytes else None
         self.environment.check_result = limit.check_result if limit.limit_bytes else None
+        self.environment.process_memory = limit if limit.limit_bytes else None
         config, name, memory = self.config, "maxmemory-clients", self.client_memory
         is_set = config[name] != "0" or name in config.given or name in config.set_at_run_time
         option = config[name] if is_set or name.encode() in self.settings.state.values else None

@@ -31,7 +31,7 @@ from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from respkv.log.apply_marks import DIVERGED, PartitionMarks
 from respkv.log.damage import LogDamaged
 from respkv.replica.admission.refusals import refusal_of
-from respkv.replica.apply.replay import EntryReplay, parse_entry
+from respkv.replica.apply.replay import EntryReplay, is_parsed_in_parts, parse_entry
 from respkv.replica.apply.transaction import Transaction, execute
 from respkv.replica.batch import (
     COMPOSED,
@@ -549,9 +549,20 @@ class Replica(ProposalPath):
     def script_has_written(self) -> bool:
         """Whether a paused script has changed the keyspace."""
         speculation = self.state.speculation
-        return (
+        return self.state.is_undoing or (
             speculation is not None and not speculation.is_logged and speculation.script_has_written
         )
+
+    def end_undo(self, keyspace: Keyspace | None) -> None:
+        """Go on with a keyspace that lacks the undone batch; None: it could not be rebuilt."""
+        if keyspace is not None:
+            keyspace.continue_from(self.keyspace)
+            self.keyspace = keyspace
+        self.keyspaces_replaced += 1
+        self._executor.end_undo(self)
+        if keyspace is None:
+            self.state.mark_lost()
+        self.log_writer.touch(self)
 
     def end_script(self) -> None:
         """Ask the paused script, if there is one, to abort."""
@@ -662,6 +673,7 @@ class Replica(ProposalPath):
             or self._entry_wait.is_waiting
             or entry.index == self.poison.halted_before
             or entry.index in self.raft.skips.voids
+            or is_parsed_in_parts(entry)
         )
 
     def _probe(self, entry: Entry) -> list[Run] | None:

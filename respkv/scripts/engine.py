@@ -2,7 +2,6 @@
 
 from typing import Any, Final
 
-from respkv.commands.memory.needs import LOGGED_COPIES, check_room
 from respkv.errors import CommandError, Refused, quoted
 from respkv.keyspace.cluster_wide.functions import Code, Function, Libraries
 from respkv.keyspace.keyspace import Keyspace
@@ -19,6 +18,7 @@ CACHED_MAX: Final = 1_000  # scripts whose SHA1 and flags are cached
 CACHED_BYTES_MAX: Final = 16 << 20  # total size of their sources
 IDLE_STATES_MAX: Final = 4  # more are needed only while many long scripts run at once
 GROWTH_BYTES_MIN: Final = 1 << 20  # less is left to Lua's own collector
+LOGGED_RESULT_COPIES: Final = 3  # for a follower: encoded, in the batch's results, in the entry
 
 
 class Script:
@@ -79,6 +79,7 @@ class Engine:
         `argv[3:]` are the script's arguments, of which the first `count` are keys.
 
         Raises:
+            ScriptUndone: the script, or its transaction, has had an effect, and was refused.
             Exception: a command raised something other than an error reply, which aborted the
                 script.
         """
@@ -93,6 +94,7 @@ class Engine:
         state = self._idle.pop() if self._idle else self._acquire_state()
         preemption.begin(program, argv, keyspace.node.command_stats.clock())
         reply: Reply
+        undo_cause = b""
         try:
             result = state.run(program, keyspace, caller, count, argv)
             kind = type(result)
@@ -104,11 +106,12 @@ class Engine:
                 reply = _reply_of(program, state, result)
             else:
                 reply = integer(result)
-            if state.read_bytes > LARGE_BYTES and keyspace.node.memory_room is not None:
-                state.has_grown = True  # its garbage would take the room of later commands
-                reply = _within_memory(keyspace, reply)
+            if state.memory.was_measured:
+                reply = _within_memory(keyspace, state, reply)
         except Refused as refusal:
             reply = refusal.without_frames()
+            state.has_grown = state.has_grown or state.memory.was_measured
+            undo_cause = refusal.text if keyspace.context.must_finish else b""
         except CommandError as error:
             reply = CommandError(b"%b script: %b" % (error.text, program.name))
         except BaseException:
@@ -125,6 +128,8 @@ class Engine:
             self._release_state(state)
         else:
             self._idle.append(state)
+        if undo_cause and keyspace.context.effects is not None:
+            keyspace.context.effects.undo(db, argv, undo_cause)
         return reply
 
     def load(self, source: bytes, keyspace: Keyspace) -> list[Function]:
@@ -207,13 +212,17 @@ class Engine:
                 break
 
 
-def _within_memory(keyspace: Keyspace, reply: Reply) -> Reply:
-    """Have a large array sent in parts. A result that is copied whole may raise DoesNotFit."""
+def _within_memory(keyspace: Keyspace, state: LuaState, reply: Reply) -> Reply:
+    """Have a large array sent in parts. A result that is copied whole may raise Refused."""
     size, is_logged = bytes_in(reply), keyspace.context.logs_replies
+    if max(size, state.read_bytes) <= LARGE_BYTES:
+        return reply
+    state.has_grown = True  # its garbage would take the room of later commands
     if size > LARGE_BYTES and isinstance(reply, list) and not is_logged:
         return SteppedReply(_returning(reply), [])
-    copies = LOGGED_COPIES - 1 if is_logged else 1
-    check_room(keyspace, b"the reply", copies * size, b"Return less from the script")
+    copies = LOGGED_RESULT_COPIES if is_logged else 1
+    for _ in state.memory.reserving(copies * size, keyspace.context.effects):
+        preemption.checkpoint()
     return reply
 
 

@@ -4,8 +4,8 @@ Python gives the sandbox a few host functions, which scripts cannot reach. They 
 return a plain value, or False followed by a kind and its values; `redis.lua` decodes both.
 
 When Lua runs out of memory it aborts the script with a longjmp, which must not cross a Python
-frame. The memory limit therefore leaves headroom for small replies, and is lifted while a large
-reply is passed to Lua. For the same reason, the machine's memory is checked before it runs out.
+frame. So a script is ended before it reaches a limit (`memory.py`), and the machine's memory is
+checked before it runs out.
 """
 
 import logging
@@ -24,6 +24,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts import preemption, shebang
 from respkv.scripts.lua_values import PORTION, append_plain, argument, is_exact_integer, words_of
 from respkv.scripts.machine_memory import require_memory
+from respkv.scripts.memory import MEMORY_MAX, NO_MEMORY, STEP_BYTES, ScriptMemory
 from respkv.scripts.native_json import NativeDecoder
 from respkv.scripts.redis_call import Caller, find
 from respkv.scripts.shebang import Program
@@ -34,9 +35,7 @@ from respkv.wire.reply import OK, Reply, SteppedReply, format_double, frozen
 
 logger = logging.getLogger(__name__)
 
-MEMORY_MAX: Final = 512 << 20  # memory limit of a script: filling it takes half a second
-HEADROOM_BYTES: Final = 64 << 20  # headroom above the limit, for small replies
-SMALL_BYTES: Final = 16 << 20  # a reply of fewer bytes is small
+ARGUMENT_BYTES: Final = 48  # that an argument takes beside its text
 CHECKED_BYTES: Final = 32 << 10  # the machine's memory is checked after so many bytes of replies
 CHECKPOINTS_PER_CHECK: Final = 16  # and regularly, for what the script allocates
 SPARE_BYTES: Final = 4 << 20  # which such a check leaves
@@ -52,13 +51,17 @@ LOG_LEVELS: Final = (logging.DEBUG, logging.INFO, logging.INFO, logging.WARNING)
 
 ARGUMENT_TYPES: Final = b"ERR Lua redis lib command arguments must be strings or integers"
 NO_ARGUMENT: Final = b"ERR Please specify at least one argument for this redis lib call"
-NO_MEMORY: Final = b"ERR not enough memory: a script may use at most 512 MiB"
+RESULT_TOO_LARGE: Final = b"ERR the result is too large"
 KILLED: Final = b"ERR Script killed by user with SCRIPT KILL..."
 _CHUNKS: Final = (
     *("sandbox", "guard", "base", "bounded", "replies", "redis", "binary", "json", "json_decode"),
     *("message_pack", "struct", "bit", "pattern_items", "pattern_search", "patterns", "library"),
     *("buffers", "pattern_matcher"),
 )
+
+
+class _Aborted(Exception):
+    """The script was aborted while a call waited for memory."""
 
 
 class LuaState:
@@ -76,6 +79,7 @@ class LuaState:
             attribute_filter=_no_attribute,
             max_memory=MEMORY_MAX,
         )
+        self.memory = ScriptMemory(self._runtime)
         self.resp = 2
         self.read_bytes = 0  # of the strings and long replies that the script has received
         self.has_grown = False  # needs garbage collection, as when it exceeds `IDLE_MAX`
@@ -106,13 +110,14 @@ class LuaState:
             *(self._compile, self._run, self._add, self._collect, self._take, self.seed),
             self._load_library,
         ) = sandbox(table(self._host()), table(chunks))
-        self._restrict()
+        self.memory.restrict()
         self.collected_bytes = self.memory_bytes()  # its size when it last had no garbage
 
     def close(self) -> None:
         """Free the state. Lua refers to the host functions, so they must not refer to Lua."""
         self._compile = self._run = self._add = self._collect = self._take = self.seed = None
         self._runtime = self._load_library = self._decoder = None
+        self.memory.close()
         self._functions.clear()
         self._added.clear()
 
@@ -122,9 +127,15 @@ class LuaState:
             b"add": self._add_arguments,
             b"call_added": self._call_added,
             b"more": self._more,
-            b"restrict": self._restrict,
+            b"restrict": self.memory.restrict,
             b"look": self._checkpoint,
-            b"lacks_memory": self._lacks_memory,
+            b"reserve": self._reserve,
+            b"exceeded": self._exceeded,
+            b"allocation_failed": self._allocation_failed,
+            b"limits": self.memory.limits,
+            b"step_bytes": STEP_BYTES,
+            b"no_memory": NO_MEMORY,
+            b"result_too_large": RESULT_TOO_LARGE,
             b"grown": self._grown,
             b"registered": self._register,
             b"is_known": _is_known,
@@ -154,6 +165,7 @@ class LuaState:
             check_source_size(source, is_library=False)
             if body.startswith((b"\x1b", b"#")):
                 raise _not_compiled(b"user_script:1: unexpected symbol near '%b'" % body[:1])
+            self.memory.begin(None)  # the last script may have left a low limit
             function, problem = self._compile(body), b""
             if isinstance(function, tuple):
                 function, problem = function
@@ -186,6 +198,7 @@ class LuaState:
         self._keyspace = keyspace
         self._is_inline_read = keyspace.context.effects is None
         self._checkpoints = 0
+        self.memory.begin(keyspace.node.process_memory)
         self._registered = []
         self._loaded = code
         self._load_until = keyspace.node.command_stats.clock() + LOAD_SECONDS_MAX
@@ -240,9 +253,12 @@ class LuaState:
             self._read_until = keyspace.node.command_stats.clock() + READ_SECONDS_MAX
         self._checkpoints = self.read_bytes = 0
         self.resp = 2
+        self.memory.begin(keyspace.node.process_memory)
+        if self.memory.process is not None:
+            caller.reserve = self._require
         arguments: list[Any] = argv[1:]
-        if len(argv) > PORTION + 3 or sum(len(each) for each in argv) > SMALL_BYTES:
-            self._runtime.set_max_memory(0)
+        if len(argv) > PORTION + 3 or sum(len(each) for each in argv) > STEP_BYTES:
+            self.memory.lift()
             for first in range(3, len(argv), PORTION):
                 self._add(*argv[first : first + PORTION])
             del arguments[2:]
@@ -256,14 +272,17 @@ class LuaState:
         except Exception as error:  # a failure of Lua itself: script errors are in the result
             self.is_broken = True
             if isinstance(error, MemoryError):
-                self._lacks_memory()
-            raise CommandError(KILLED if self._must_abort else NO_MEMORY) from error
+                self._allocation_failed()
+            if self._must_abort:
+                raise CommandError(KILLED) from error
+            raise self.memory.refusal() from error
         finally:
             self._is_running = False
             self._keyspace = self._caller = None
             if self._must_abort or self.failure is not None:
                 self._must_abort = False
                 self._added, self._pending = [], iter(())
+                self.memory.restrict()
                 failure, self.failure = self.failure, None
                 if failure is not None:
                     try:
@@ -286,7 +305,7 @@ class LuaState:
 
     def memory_bytes(self) -> int:
         """Return the memory that this state uses."""
-        return int(self._runtime.get_memory_used(total=True))
+        return self.memory.used_bytes()
 
     # --- host functions, called by the sandbox -----------------------------------------------
 
@@ -300,6 +319,8 @@ class LuaState:
                 if converted is None:
                     return False, b"error", ARGUMENT_TYPES
                 argv[position] = converted
+        if self.memory.process is not None and self.memory.count_call(_size_of(argv)):
+            self._reserve(0)
         return self._answer(argv)
 
     def _is_allowed(self, *words: Any) -> bool:
@@ -327,7 +348,7 @@ class LuaState:
             return False, b"ended"
         try:
             reply = caller.call(argv)
-            if isinstance(reply, bytes) and len(reply) < SMALL_BYTES:
+            if isinstance(reply, bytes) and len(reply) < STEP_BYTES:
                 self._make_sure_of(len(reply))
                 return reply
             if is_exact_integer(reply):
@@ -340,9 +361,11 @@ class LuaState:
                 if isinstance(reply, float):
                     return format_double(reply)
                 values: list[Any] = [False, True]
-                if append_plain(reply, values):
+                if append_plain(reply, values) and self._takes_at_once(values):
                     return tuple(values)
             return self._long_answer(reply)
+        except _Aborted:
+            return False, b"ended"
         except CommandError as error:
             caller.count_error(argv)
             if isinstance(error, Refused):
@@ -356,16 +379,24 @@ class LuaState:
             self.failure = error
             return False, b"ended"
 
+    def _takes_at_once(self, values: list[Any]) -> bool:
+        """Return whether a short list fits into the headroom, which is less under a memory limit."""
+        if self.memory.process is None:
+            return True
+        size = _size_of(values)
+        self.memory.count_reply(size)
+        return size < STEP_BYTES
+
     def _long_answer(self, reply: Reply) -> Any:
         reply = self._finished(reply) if isinstance(reply, SteppedReply) else frozen(reply)
         if isinstance(reply, CommandError):  # raised while the reply was computed
             raise copy_of(reply)
-        if type(reply) is bytes and len(reply) >= SMALL_BYTES:
+        if type(reply) is bytes and len(reply) >= STEP_BYTES:
             self._lift(len(reply))
             return False, b"large", reply
         if type(reply) is list and set(map(type, reply)) <= {bytes}:
             size = sum(map(len, reply))
-            if len(reply) <= PORTION and size < SMALL_BYTES:
+            if len(reply) <= PORTION and size < STEP_BYTES:
                 self._make_sure_of(size)
                 return False, True, *reply
             self._lift(size)
@@ -375,7 +406,7 @@ class LuaState:
         if len(words) > PORTION:
             self._checkpoint()  # an abort may have been requested meanwhile
         size = sum([len(word) for word in words if type(word) is bytes])
-        if len(words) <= PORTION and size < SMALL_BYTES:
+        if len(words) <= PORTION and size < STEP_BYTES:
             self._make_sure_of(size)
             return False, b"words", *words
         self._lift(size)
@@ -396,29 +427,55 @@ class LuaState:
     def _lift(self, size: int) -> None:
         """Lift the memory limit for a reply of `size` bytes, until Lua calls `restrict`."""
         if self.memory_bytes() + size > MEMORY_MAX:
-            raise CommandError(NO_MEMORY)
+            raise Refused(NO_MEMORY)
+        self._require(size)
         self._make_sure_of(size)
-        self._runtime.set_max_memory(0)
+        self.memory.lift()
 
     def _make_sure_of(self, size: int) -> None:
         """Raise MemoryError if Lua could not copy a reply of this size, or the next small ones."""
         self.read_bytes += size
+        self.memory.count_reply(size)
         self._unchecked_bytes += size
         if self._unchecked_bytes >= CHECKED_BYTES:
             self._unchecked_bytes = 0
             require_memory(size + SPARE_BYTES)
 
-    def _lacks_memory(self) -> bool:
-        """After a failed allocation, return whether the machine is to blame; that stops the node."""
-        try:
-            require_memory(max(MEMORY_MAX - self.memory_bytes(), SPARE_BYTES))
-        except MemoryError as error:
-            self.failure, self._must_abort = error, True
-            return True
-        return False
+    def _require(self, size: int) -> None:
+        """Like `_reserve` within a call, which it ends by an exception."""
+        if size >= STEP_BYTES and self._reserve(size):
+            raise _Aborted
 
-    def _restrict(self) -> None:
-        self._runtime.set_max_memory(MEMORY_MAX + HEADROOM_BYTES, total=True)
+    def _reserve(self, size: int) -> bool:
+        """Make room for the process to grow by `size` bytes; return whether the script must abort."""
+        keyspace = self._keyspace
+        if self._must_abort or keyspace is None:
+            return self._must_abort
+        try:
+            for _ in self.memory.reserving(size, keyspace.context.effects):
+                if self._pause(keyspace):
+                    return True
+            if self.memory_bytes() > self.memory.bytes_max:
+                self._abort(self.memory.refusal())
+        except BaseException as error:
+            self._abort(error)
+        return self._must_abort
+
+    def _exceeded(self, error_line: bytes) -> None:
+        self._abort(Refused(error_line))
+
+    def _allocation_failed(self) -> None:
+        """End the script. If the machine is to blame and not a limit, that stops the node."""
+        try:
+            require_memory(max(self.memory.bytes_max - self.memory_bytes(), SPARE_BYTES))
+        except MemoryError as error:
+            self._abort(error)
+        self._abort(self.memory.refusal())
+
+    def _abort(self, failure: BaseException) -> None:
+        if self.failure is None:
+            self.failure = failure
+        self._must_abort = True
 
     def _more(self) -> tuple[Any, ...]:
         self._checkpoint()
@@ -432,6 +489,9 @@ class LuaState:
         keyspace = self._keyspace
         if self._must_abort or not self._is_running or keyspace is None:
             return self._must_abort
+        return (self.memory.is_due() and self._reserve(0)) or self._pause(keyspace)
+
+    def _pause(self, keyspace: Keyspace) -> bool:
         if self._loaded and keyspace.node.command_stats.clock() > self._load_until:
             self._must_abort = True
             return True
@@ -440,8 +500,7 @@ class LuaState:
             is_late = not self._loaded and keyspace.node.command_stats.clock() > self._read_until
             if self._checkpoints <= READ_CHECKPOINTS_MAX and not is_late:
                 return False
-            self.failure = ScriptTooSlow()
-            self._must_abort = True
+            self._abort(ScriptTooSlow())
             return True
         db, applying = keyspace.db_index, keyspace.context.applying
         try:
@@ -449,8 +508,7 @@ class LuaState:
                 require_memory(SPARE_BYTES)
             self._must_abort = preemption.checkpoint()
         except BaseException as error:
-            self.failure = error
-            self._must_abort = True
+            self._abort(error)
         if keyspace.db_index != db:
             keyspace.select(db)
         keyspace.context.applying = applying
@@ -483,6 +541,14 @@ def sandbox_chunks() -> tuple[bytes, ...]:
     return tuple(
         compiled(folder.joinpath(f"{name}.lua").read_bytes(), name.encode()) for name in _CHUNKS
     )
+
+
+def _size_of(values: list[Any]) -> int:
+    size = ARGUMENT_BYTES * len(values)
+    for value in values:
+        if isinstance(value, bytes):
+            size += len(value)
+    return size
 
 
 def _has_function(libraries: Libraries, key: tuple[bytes, bytes]) -> bool:

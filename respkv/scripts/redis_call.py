@@ -126,6 +126,8 @@ class Caller:
         self._effects = keyspace.context.effects
         self._slot = slot
         self.counted_as = ""  # replicated mode: a key outside `slot` is allowed, and counted once
+        # Under a memory limit: makes room for so many bytes, or ends the script.
+        self.reserve: Callable[[int], None] | None = None
         self._read_only = read_only
         self._growth_refusal = growth_refusal
         self._checked = (WRITE if read_only else 0) | (DENYOOM if growth_refusal else 0)
@@ -157,8 +159,8 @@ class Caller:
             self._check_semantics(command, argv)
         if self._slot is not None:
             self._check_slot(command, argv)
-        if self._keyspace.node.memory_room is not None:
-            check_fits(self._keyspace, command, argv)
+        if self.reserve is not None:
+            self.reserve(check_fits(self._keyspace, command, argv))
         if self._on_read is not None and command.flags & READONLY:
             self._on_read(keys_of(command, argv))
         self._keyspace.node.command_stats.call(command.stats_number)
@@ -201,8 +203,8 @@ class Caller:
             raise CommandError(READ_ONLY)
         if self._growth_refusal and flags & DENYOOM and not self._wrote:
             raise CommandError(self._growth_refusal)
-        if keyspace.node.memory_room is not None:
-            check_fits(keyspace, command, argv)
+        if self.reserve is not None:
+            self.reserve(check_fits(keyspace, command, argv))
         refuses_huge = keyspace.node.refuses_huge and not keyspace.context.must_finish
         if (
             refuses_huge

@@ -14,8 +14,11 @@ class Room:
 
     def __init__(self, keyspace: Keyspace | None = None) -> None:
         self._check, self._copies, self._checked_bytes = None, 0, 0
-        if keyspace is not None and not (keyspace.context.applying or keyspace.context.must_finish):
-            self._check, context = keyspace.node.check_result, keyspace.context
+        if keyspace is None:
+            return
+        context = keyspace.context
+        if not context.applying and (context.in_script or not context.must_finish):
+            self._check = keyspace.node.check_result
             self._copies = 1 if context.in_script else (LOGGED_COPIES - 1) * context.logs_replies
 
     def check(self, held_bytes: int, reply_bytes: int = 0) -> None:

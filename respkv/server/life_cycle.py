@@ -135,7 +135,7 @@ class LifeCycle:
 
     def _install_wal(self, wal: Wal) -> None:
         runtime, always = self._runtime, self._config["appendfsync"] == "always"
-        runtime.wal = wal
+        runtime.wal, wal.make_room = wal, self.node.memory_limit.make_room
         runtime.log_writer = LogWriter(wal, runtime, always, self._disk_space.update_refusal)
 
     def _install_replica(self, replica: Replica) -> None:

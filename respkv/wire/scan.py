@@ -33,11 +33,17 @@ def intern_name(name: bytes) -> None:
 
 
 def parse_by_scanning(
-    data: bytes, runs: list[Run], is_lenient: bool = False, offset: int = 0, keeps_raw: bool = True
+    data: bytes,
+    runs: list[Run],
+    is_lenient: bool = False,
+    offset: int = 0,
+    keeps_raw: bool = True,
+    until: int = 0,
 ) -> int:
     """Parse commands up to the first incomplete or unusual one; return where that begins.
 
-    It starts at `offset`. Without `keeps_raw`, the runs get no copy of their bytes.
+    It starts at `offset`, and begins no command from `until` on, if that is given. Without
+    `keeps_raw`, the runs get no copy of their bytes.
 
     With `is_lenient`, any byte from "0" up may start a length, so that "$:" means 10. Compiled
     builds before 0.3.0 accepted such requests, and logged them.
@@ -45,11 +51,12 @@ def parse_by_scanning(
     start: i64 = offset
     run_start: i64 = offset
     end: i64 = len(data)
+    last: i64 = until if 0 < until < len(data) else len(data)
     run = _NO_RUN
     name = key = b""  # of the last command
     count = 0
     try:
-        while start < end and data[start] == 0x2A:  # "*"
+        while start < last and data[start] == 0x2A:  # "*"
             arguments, at = _read_length(data, start + 1, is_lenient)
             if arguments <= 0 or ARGUMENT_BYTES_MIN * arguments > end - at:
                 break

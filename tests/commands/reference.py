@@ -12,6 +12,7 @@ from pathlib import Path
 from respkv.commands.table import READONLY, SPECULATIVE, WRITE, Command, resolve
 from respkv.entry import Entry
 from respkv.errors import CommandError, NeedsUpgrade, ScriptTooSlow
+from respkv.keyspace.context import Effects
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest_chunks
@@ -130,7 +131,7 @@ class Served(Server):
         self._process.close()
 
 
-class EffectRecorder:
+class EffectRecorder(Effects):
     """Records a script's writes as the commands that a follower would apply."""
 
     growth_refusal = b""

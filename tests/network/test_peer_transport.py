@@ -18,7 +18,7 @@ from respkv.network.peer.protocol import CHALLENGE, HELLO, PROOF, REFUSAL, SLICE
 from respkv.network.peer.send_queue import CHUNK, COMPRESSED, MESSAGES, PeerQueue, message_bounds
 from respkv.network.peer.transport import UNAUTHENTICATED_MAX
 from respkv.replica.protocol.codec import PeerMessage, decode_message, encode_message
-from respkv.replica.protocol.forward import with_origin
+from respkv.replica.protocol.forward import Forward, origin_parts
 from respkv.replica.protocol.snapshot_transfer import SnapshotChunk
 from respkv.semantics import SEMANTICS, WORD_TABLE_SEMANTICS
 from respkv.wire.frames import MORE, Frame, FrameSplitter, pack_frame
@@ -752,7 +752,7 @@ async def test_script_effects_are_compressed_after_the_upgrade_and_across_reconn
 ) -> None:
     a, b = await cluster.pair()
     effects = encode_command([b"DEL", *(b"bull:mail:%d:dependencies" % at for at in range(50))])
-    payload = with_origin(2, 1, 1, effects, results=b":0")
+    payload = b"".join([*origin_parts(Forward(2, 1, 1, 1, 1, True, b""), b":0", False), effects])
     entry = Entry(1, 1, 0, payload, kind=FORWARDED, semantics=semantics)
     counters = a.network.counters
     for reconnects in 1, 2:

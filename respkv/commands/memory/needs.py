@@ -305,22 +305,25 @@ def _copy_bytes(size: Size) -> int:
     return _stored_bytes(size)
 
 
-def check_fits(keyspace: Keyspace, command: Command, argv: Argv) -> None:
-    """Raise DoesNotFit for a call that a script is about to make, unless the script must finish."""
+def check_fits(keyspace: Keyspace, command: Command, argv: Argv) -> int:
+    """Raise DoesNotFit for a call that a script is about to make, unless the script must finish.
+
+    In that case, return the memory for the call, without Lua's copy of its reply.
+    """
     rule = rule_for(command, argv)
-    if rule is not None and not keyspace.context.must_finish:
-        # After a write it is too late to refuse the script's result, which may be this reply.
-        is_logged = keyspace.context.logs_replies and command.flags & WRITE != 0
-        copies = LOGGED_COPIES if is_logged else SCRIPT_COPIES
-        need = Need(Sizes(keyspace, keyspace.db_index, {}), copies)
-        need.add(rule, command, argv)
-        check_room(keyspace, need.name, need.total_bytes(), need.advice)
-
-
-def check_room(keyspace: Keyspace, name: bytes, need_bytes: int, advice: bytes) -> None:
-    """Raise DoesNotFit if the node lacks this much memory. A logged command must not call it."""
-    room_for = keyspace.node.memory_room
-    if room_for is not None and need_bytes > ALWAYS_FITS_BYTES and not keyspace.context.must_finish:
+    if rule is None:
+        return 0
+    must_finish = keyspace.context.must_finish
+    # After a write it takes an undo to refuse the script's result, which may be this reply.
+    is_logged = keyspace.context.logs_replies and command.flags & WRITE != 0
+    copies = 1 if must_finish else LOGGED_COPIES if is_logged else SCRIPT_COPIES
+    need = Need(Sizes(keyspace, keyspace.db_index, {}), copies)
+    need.add(rule, command, argv)
+    need_bytes, room_for = need.total_bytes(), keyspace.node.memory_room
+    if must_finish:
+        return need_bytes
+    if room_for is not None and need_bytes > ALWAYS_FITS_BYTES:
         room_bytes = room_for(need_bytes)
         if need_bytes > room_bytes:
-            raise DoesNotFit(name, need_bytes, room_bytes, advice)
+            raise DoesNotFit(need.name, need_bytes, room_bytes, need.advice)
+    return 0

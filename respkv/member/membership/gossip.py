@@ -137,6 +137,7 @@ class Gossip:
             on_publication=self._owner.relay.receive,
             fault_hook=self._node.fault_hook,
             on_reopened=self._owner.relay.peer_reached,
+            on_chunk=self._node.runtime.storage.budget.note_pinned,  # the cache gives way in time
         )
 
     def listen(self) -> None:

@@ -130,6 +130,7 @@ class AcceptedProtocol(PeerProtocol):
             body = body[len(head) :]
         joined = self._joiner.add(flags, body)
         if joined is None:
+            self._network.on_chunk(len(body))
             return []
         self._head = None
         return [self._decode(joined, 0, len(joined), head)]
@@ -171,6 +172,7 @@ class PeerNetwork:
     is never logged. `resolve` resolves host names. `grace_seconds` returns how long a lost link may
     take to reopen before `on_state` reports it down. `older_secrets` are accepted besides `secret`.
     `on_reopened(number)` is called when a link reopens within that time; it may have lost messages.
+    `on_chunk(size)` is called for each part of a large message that is kept until the rest arrives.
     `on_removal(node_id)` is called when that peer proves that this node is no longer a member.
     `on_introduction` gets a node id, its introduction, that of a process with the same id that is
     connected already (empty: none), and the host that it connects from. It may raise `Refused`.
@@ -197,6 +199,7 @@ class PeerNetwork:
         on_publication: Callable[[bytes, bytes], object],
         fault_hook: FaultHook,
         on_reopened: Callable[[int], None] = lambda _: None,
+        on_chunk: Callable[[int], None] = lambda _: None,
     ) -> None:
         self.node_number = node_number
         self.identity = Identity(
@@ -212,6 +215,7 @@ class PeerNetwork:
         self._names = NameResolver(resolve)
         self._tls = PeerTls() if tls is None else tls
         self.on_message = on_message
+        self.on_chunk = on_chunk
         self.counters = PeerCounters()
         self.refusals = RefusalLog(self.counters)
         self.links: dict[int, PeerLink] = {}  # by the peer's number

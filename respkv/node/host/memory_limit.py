@@ -24,7 +24,7 @@ from respkv.replica.maxmemory import MemoryGuard
 from respkv.replica.node_storage import SHRUNK_BYTES_MAX
 from respkv.replica.replica import Replica
 from respkv.runtime.node_runtime import NodeRuntime
-from respkv.steps import Waits
+from respkv.steps import Steps, Waits, finish
 
 logger = logging.getLogger("respkv")
 
@@ -163,7 +163,7 @@ class ResidentMemory:
 
     def free_bytes(self, wanted_bytes: int, now_ms: int) -> int | None:
         """Return by how much the process may grow; None if its size is unknown or says nothing."""
-        size, highest = self._host.resident_bytes(), self._limit_bytes - 4 * self._gap_bytes
+        size, highest = self._host.resident_bytes(), self.command_mark_bytes()
         if not size or self._was_beyond:
             return None
         if size + wanted_bytes > highest and now_ms - self._released_ms >= FULL_RELEASE_INTERVAL_MS:
@@ -171,6 +171,15 @@ class ResidentMemory:
             self._host.release()
             size = self._host.resident_bytes()
         return highest - size
+
+    def free_bytes_now(self, wanted_bytes: int) -> int | None:
+        """Like `free_bytes`, for a caller that gives up its work if too little is free."""
+        if not (size := self._host.resident_bytes()) or self._was_beyond:
+            return None
+        if size + wanted_bytes > self.command_mark_bytes():
+            self._host.release()
+            size = self._host.resident_bytes()
+        return self.command_mark_bytes() - size
 
     def is_measured(self) -> bool:
         """Return whether the size of the process is known, and says something."""
@@ -187,6 +196,10 @@ class ResidentMemory:
     def build_mark_bytes(self) -> int:
         """Return the size up to which work that can be abandoned may grow the process."""
         return self._refuse_above - BUILD_GAPS * self._gap_bytes
+
+    def command_mark_bytes(self) -> int:
+        """Return the size that one command may reach. A container counts other processes too."""
+        return self._limit_bytes - 4 * self._gap_bytes
 
     def last_mark_bytes(self) -> int:
         """Return the size above which a kill is imminent."""
@@ -342,7 +355,7 @@ class MemoryLimit:
         free = self._resident.free_bytes(wanted_bytes + unused, self._runtime.monotonic_ms())
         if free is None:
             free = (self._usable_bytes - self._unevictable_bytes - used) * self._host.scale
-        return max(free - unused, self.share_bytes() // COMMAND_SHARE_MIN)
+        return max(free - unused, self.small_bytes())
 
     def check_result(self, held_bytes: int, more_bytes: int, advice: bytes) -> None:
         """Raise `Refused` if the measured process has no room for a read to go on, and take more.
@@ -351,7 +364,7 @@ class MemoryLimit:
         """
         resident, storage = self._resident, self._runtime.storage
         last = resident.last_mark_bytes() - self.gap_bytes()
-        is_small = held_bytes <= self.share_bytes() // COMMAND_SHARE_MIN
+        is_small = held_bytes <= self.small_bytes()
         mark = last if is_small else resident.build_mark_bytes()
         while resident.exceeds(mark - more_bytes):
             cache = storage.budget.used_bytes
@@ -359,6 +372,41 @@ class MemoryLimit:
             if storage.budget.used_bytes >= cache or resident.exceeds(last + cache - more_bytes):
                 raise Refused(_RESULT_TOO_LARGE % (self.limit_bytes // MIB, advice))
             mark = last
+
+    def total_bytes(self) -> int:
+        """See `ProcessMemory`, as for the next three methods."""
+        return self.limit_bytes
+
+    def small_bytes(self) -> int:
+        return self.share_bytes() // COMMAND_SHARE_MIN
+
+    def likely_free_bytes(self) -> int:
+        """It measures only if the last measurement exceeds the estimate, as with a free heap."""
+        resident = self._resident
+        if not resident.is_measured():
+            return UNLIMITED
+        used = self._unevictable_bytes + self._runtime.storage.budget.used_bytes
+        free = resident.command_mark_bytes() - resident.size_bytes
+        if free < (expected := self._usable_bytes - used):
+            free = resident.free_bytes(expected, self._runtime.monotonic_ms()) or 0
+        return max(free, self.small_bytes())
+
+    def making_room(self, wanted_bytes: int) -> Steps[int]:
+        storage = self._runtime.storage
+        while (free := self._resident.free_bytes_now(wanted_bytes)) is not None:
+            cache = storage.budget.used_bytes
+            if not free < wanted_bytes <= free + cache:
+                return free
+            storage.trim_cache(0, GROWTH_FACTOR * MIB)
+            if storage.budget.used_bytes >= cache:
+                return free
+            yield 0
+        return UNLIMITED
+
+    def make_room(self, wanted_bytes: int) -> None:
+        """Like `making_room`, at once, for a large entry that cannot be refused."""
+        if self.limit_bytes:
+            finish(self.making_room(wanted_bytes))
 
     def has_free(self, wanted_bytes: int) -> bool:
         """Return whether the process is measured to have room to grow by so much."""

@@ -9,12 +9,14 @@ from typing import Final
 
 from respkv.commands.generic.once import REPLY_COMMAND
 from respkv.commands.table import BLOCKING, Argv, lookup
-from respkv.errors import CommandError, Refused
+from respkv.errors import Refused, ScriptUndone
 from respkv.keyspace.context import Effects
 from respkv.keyspace.keyspace import Keyspace, Watched
+from respkv.replica.apply.undone_scripts import UndoneScripts
 from respkv.wire.run import EXEC, MULTI, encode_command
 
 COMMANDS_MAX: Final = 1_000_000  # calls of one script; applying this many takes several seconds
+JOINED_BYTES: Final = 80  # that joining takes for each command, beside its bytes
 TOO_LONG: Final = b"ERR a script may not write more than %d bytes at once"
 TOO_MANY: Final = b"ERR a script may not call more than %d commands that write"
 ENTRY_FULL: Final = b"ERR the scripts before this one in its pipeline have written too much at once"
@@ -23,13 +25,20 @@ ENTRY_FULL: Final = b"ERR the scripts before this one in its pipeline have writt
 class EntryEffects(Effects):
     """Implements `respkv.keyspace.effects.Effects` for the items of one batch."""
 
-    def __init__(self, keyspace: Keyspace, bytes_max: int, growth_refusal: bytes) -> None:
+    def __init__(
+        self,
+        keyspace: Keyspace,
+        bytes_max: int,
+        growth_refusal: bytes,
+        undone: UndoneScripts | None = None,
+    ) -> None:
         self.growth_refusal = growth_refusal
         self.is_logged = False  # whether the running item is logged; otherwise it only reads
         self.payload: list[bytes] = []
         self.bytes = 0
         self._keyspace = keyspace
         self._bytes_max = bytes_max
+        self._undone = undone
         self._earlier_bytes = 0  # of the entry, before the running script or transaction
         self._db = 0  # the database that the payload's next command runs in
         self._called: list[bytes] = []  # by the running script or transaction
@@ -72,11 +81,38 @@ class EntryEffects(Effects):
             if self._earlier_bytes > self._bytes_max and not self._keyspace.context.must_finish:
                 raise Refused(ENTRY_FULL)  # only a forwarded run cannot be divided among entries
             if self.bytes - self._earlier_bytes + len(raw) > self._bytes_max:
-                raise CommandError(TOO_LONG % self._bytes_max)
+                raise Refused(TOO_LONG % self._bytes_max)
             if len(self._called) >= COMMANDS_MAX:
-                raise CommandError(TOO_MANY % COMMANDS_MAX)
+                raise Refused(TOO_MANY % COMMANDS_MAX)
         self._keyspace.context.must_finish = True
         self._add(db, argv, raw)
+
+    def entry_bytes(self) -> int:
+        """See `Effects`."""
+        return self.bytes + JOINED_BYTES * (len(self.payload) + len(self._called))
+
+    def undo(self, db: int, argv: Argv, error_line: bytes) -> None:
+        """See `Effects`."""
+        if self._undone is not None:
+            self._undone.add(self._keyspace, db, argv, error_line)
+            self.payload, self._called = [], []
+            raise ScriptUndone
+
+    def refusal_of_retry(self, db: int, argv: Argv) -> bytes:
+        """See `Effects`."""
+        if self._undone is None or not self._undone.refusals:
+            return b""
+        return self._undone.error_line(self._keyspace, db, argv)
+
+    @property
+    def refuses_retries(self) -> bool:
+        """Whether `refusal_of_retry` may return an error."""
+        return self._undone is not None and len(self._undone.refusals) > 0
+
+    def pop_payload(self, head: list[bytes]) -> bytes:
+        """Return the entry's payload, which begins with `head`, and free its parts."""
+        parts, self.payload = self.payload, []
+        return b"".join(head + parts if head else parts)
 
     def add_queued(self, db: int, argv: Argv) -> None:
         """Log a command that a client has queued. EXEC has checked the size of all of them."""

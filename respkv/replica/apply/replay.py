@@ -24,12 +24,14 @@ from respkv.replica.principal import NODE, PRINCIPAL_COMMAND, read_principal
 from respkv.replica.protocol.forward import commands_of, commands_offset
 from respkv.scripts import commands as _scripts  # noqa: F401 - declares EVAL
 from respkv.search import commands as _search  # noqa: F401 - declares FT.*
-from respkv.semantics import SEMANTICS
+from respkv.semantics import DEFAULT_SEMANTICS, SEMANTICS
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Argv, Run
 from respkv.wire.scan import parse_by_scanning
 
 COPIED_BYTES_MAX: Final = 4 << 20  # `RequestParser` makes two more copies of a payload
+PART_BYTES: Final = 256 << 10  # of a larger payload, which are parsed at a time
+_END_OF_PART: Final[Run] = ([[b""]], b"")
 
 # cache, keyed by the command name as spelled in the log
 _handlers: Final[dict[bytes, Handler]] = {}
@@ -46,11 +48,40 @@ def parse_entry(entry: Entry) -> list[Run] | None:
         payload
     ):
         return runs
-    payload = commands_of(entry)
+    return _parse(commands_of(entry))
+
+
+def _parse(payload: bytes) -> list[Run] | None:
     # The current request size limit does not apply: the entry may predate a lower limit.
     parser = RequestParser(len(payload))
     runs = parser.feed_logged(payload)
     return None if parser.error is not None or parser.buffered_bytes else runs
+
+
+def is_parsed_in_parts(entry: Entry) -> bool:
+    """Return whether a replay avoids `parse_entry`, whose result has ten times the size of small calls.
+
+    The entries of release 0.1.0 may hold scripts, whose marks need all commands.
+    """
+    return len(entry.payload) > COPIED_BYTES_MAX and entry.semantics > DEFAULT_SEMANTICS
+
+
+def _runs_in_parts(entry: Entry) -> Iterator[Run]:
+    payload, at = entry.payload, commands_offset(entry)
+    while at < len(payload):
+        runs: list[Run] = []
+        end = parse_by_scanning(payload, runs, False, at, False, at + PART_BYTES)
+        if end == at:
+            runs, end = _checked(entry, _parse(payload[at:])), len(payload)
+        yield from runs
+        yield _END_OF_PART
+        at = end
+
+
+def _checked(entry: Entry, runs: list[Run] | None) -> list[Run]:
+    if runs is None:
+        raise InvariantViolation(f"an entry's payload is not RESP: {commands_of(entry)[:64]!r}")
+    return runs
 
 
 def apply_entry(
@@ -86,19 +117,21 @@ class EntryReplay:
         if entry.semantics > SEMANTICS:
             raise InvariantViolation(f"{entry} was written by a newer version")
         keyspace.begin_entry(entry.term, entry.index, entry.time_ms, entry.semantics)
-        runs = runs or parse_entry(entry)
-        if runs is None:
-            raise InvariantViolation(f"an entry's payload is not RESP: {commands_of(entry)[:64]!r}")
+        self._runs: Iterator[Run]
+        if runs is None and is_parsed_in_parts(entry) and entry.kind in (COMMANDS, FORWARDED):
+            self._all_runs, self._runs, marks = [_END_OF_PART], _runs_in_parts(entry), None
+        else:
+            self._all_runs = _checked(entry, runs or parse_entry(entry))
+            self._runs = iter(self._all_runs)
         self.entry = entry
         self.transactions: list[Transaction] | None = None  # a caller's list for those of the entry
         self._keyspace = keyspace
         self._marks = marks
         self._time_slice = time_slice
-        self._all_runs = runs
-        self._runs = iter(runs)
         self._db, self._principal = 0, NODE  # as the payload has last named them
         self._handler: Handler = select_in_transaction  # of the current run
         self._transaction: Transaction | None = None  # the handler, if it is one
+        self._has_more_commands = False  # of that transaction, in later parts
         self._argvs: list[Argv] = []
         self._next = 0  # in `_argvs`
         self._paused_db = 0
@@ -122,8 +155,12 @@ class EntryReplay:
                 self._handler(keyspace, argv)
             except Exception as error:
                 error_reply(error, argv, keyspace)
-            if self._transaction is not None and self._transaction.is_paused:
-                break
+            if self._transaction is not None:
+                if self._transaction.is_paused:
+                    break
+                if self._has_more_commands:
+                    self._read_commands(self._transaction)
+                    continue
             if ready:
                 serve_ready(keyspace)
             context.position += 1
@@ -142,6 +179,8 @@ class EntryReplay:
             name = argvs[0][0]
             handler = _handlers.get(name)
             if handler is None:
+                if not name:  # `_END_OF_PART`
+                    continue
                 if name == PRINCIPAL_COMMAND:
                     self._principal = read_principal(argvs[-1][1:])
                     continue
@@ -153,7 +192,8 @@ class EntryReplay:
                         keyspace.resize_databases(self._db + 1)
                     continue
                 if upper == b"MULTI":
-                    transaction = _read_transaction(runs, self.entry, self._all_runs, self._marks)
+                    transaction = Transaction()
+                    self._read_commands(transaction)
                     transaction.time_slice = self._time_slice
                     handler = self._transaction = transaction
                     if self.transactions is not None:
@@ -167,31 +207,36 @@ class EntryReplay:
             return True
         return False
 
+    def _read_commands(self, transaction: Transaction) -> None:
+        """Give a transaction its next commands: those up to EXEC, or to the end of a part.
 
-def _read_transaction(
-    runs: Iterator[Run], entry: Entry, all_runs: list[Run], marks: ScriptMarks | None
-) -> Transaction:
-    """Consume the commands up to EXEC and return them as a transaction."""
-    transaction = Transaction()
-    for argvs, _ in runs:
-        name = argvs[0][0]
-        handler = _handlers.get(name)
-        if handler is None:
-            if name == b"EXEC":
-                return transaction
-            if name == TICKET_COMMAND:
-                transaction.ticket = argvs[0]
-                continue
-            if name == b"RESPKV.WATCHED":
-                transaction.watches += map(read_watched, argvs)
-                continue
-            if name.upper() == b"SELECT":
-                handler = select_in_transaction
-            else:
-                handler = _handler(name, runs, entry, all_runs, marks)
-        for argv in argvs:
-            transaction.commands.append((handler, argv, False))
-    raise InvariantViolation("an entry ends inside a transaction")
+        One with a ticket or with watched keys is decided as a whole, so it gets all at once.
+        """
+        runs, transaction.commands = self._runs, []
+        for argvs, _ in runs:
+            name = argvs[0][0]
+            handler = _handlers.get(name)
+            if handler is None:
+                self._has_more_commands = not name
+                if name == b"EXEC":
+                    return
+                if not name:  # `_END_OF_PART`
+                    if transaction.commands and not (transaction.ticket or transaction.watches):
+                        return
+                    continue
+                if name == TICKET_COMMAND:
+                    transaction.ticket = argvs[0]
+                    continue
+                if name == b"RESPKV.WATCHED":
+                    transaction.watches += map(read_watched, argvs)
+                    continue
+                if name.upper() == b"SELECT":
+                    handler = select_in_transaction
+                else:
+                    handler = _handler(name, runs, self.entry, self._all_runs, self._marks)
+            for argv in argvs:
+                transaction.commands.append((handler, argv, False))
+        raise InvariantViolation("an entry ends inside a transaction")
 
 
 def _handler(

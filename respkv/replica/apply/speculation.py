@@ -3,8 +3,8 @@
 A script's behavior may depend on the machine, its memory and earlier scripts, and a script may
 crash the process. So only the leader runs it, and the entry contains the commands that it called.
 Those commands have already changed the leader's keyspace, which is then ahead of the log. Clients
-do not see that state until the entry is committed. If the entry is overwritten, the keyspace is
-rebuilt.
+do not see that state until the entry is committed. If the entry is overwritten, or a script reaches
+a limit, the keyspace is rebuilt.
 """
 
 from collections.abc import Callable
@@ -18,6 +18,7 @@ from respkv.keyspace.local import Change
 from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.apply.transaction import Transaction, checked, error_reply
 from respkv.replica.apply.unblock import serve_ready
+from respkv.replica.apply.undone_scripts import UndoneScripts
 from respkv.replica.batch import COMPOSED, LOCAL, LOGGED, Argv, Batch
 from respkv.replica.client import Item
 from respkv.replica.pipeline import COMMANDS_MAX
@@ -55,6 +56,7 @@ class Speculation:
         bytes_max: tuple[int, int],
         growth_refusal: bytes,
         is_time_up: Callable[[], bool],
+        undone: UndoneScripts,
     ) -> None:
         """`bytes_max` is (entry size at which the batch is split, write limit for a script)."""
         self.batch = batch
@@ -63,7 +65,7 @@ class Speculation:
         self.outcomes: list[Outcome] = []
         self.is_logged = False
         self.task = Task(self._run_items, is_time_up)
-        self.effects = EntryEffects(keyspace, bytes_max[1], growth_refusal)
+        self.effects = EntryEffects(keyspace, bytes_max[1], growth_refusal, undone)
         self._keyspace = keyspace
         self._entry_bytes_max = bytes_max[0]
         self._reply_bytes = 0  # that the entry carries to a follower
@@ -88,9 +90,11 @@ class Speculation:
         if self.batch.origin is not None:
             keyspace.blocked.set_node(self.index, self.batch.origin.sender)
 
-    def release(self) -> None:
-        """Put back what `withhold` has taken, now that the entry is being applied."""
-        keyspace = self._keyspace
+    def release(self, keyspace: Keyspace) -> None:
+        """Put back what `withhold` has taken, now that the entry is being applied.
+
+        The undo of a later batch may have replaced the keyspace.
+        """
         keyspace.blocked.answered.extend(self._unblocked)
         if keyspace.local.changed is not None:
             keyspace.local.changed.extend(self._changed)

@@ -2,6 +2,7 @@
 
 import logging
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
@@ -28,6 +29,7 @@ from respkv.errors import (
     InvariantViolation,
     LogTimeBehind,
     ScriptTooSlow,
+    ScriptUndone,
     drop_frames,
 )
 from respkv.keyspace.command_stats import CommandStats
@@ -35,7 +37,7 @@ from respkv.keyspace.keyspace import Keyspace, Watched
 from respkv.keyspace.positions.requests import MISMATCH
 from respkv.replica.apply.client_handlers import KnownReply, Publication, track_in_order
 from respkv.replica.apply.effects_log import EntryEffects
-from respkv.replica.batch import select_in_transaction
+from respkv.replica.batch import database_number, is_script, select_in_transaction
 from respkv.replica.client import Client
 from respkv.replica.principal import NODE, NOT_CURRENT, Principal
 from respkv.scripts.queued import CachingScript
@@ -48,7 +50,7 @@ logger = logging.getLogger(__name__)
 
 _RERAISED: Final = (
     *(MemoryError, RecursionError, OSError, ImportError, SystemError, InvariantViolation),
-    *(LogTimeBehind, ScriptTooSlow),
+    *(LogTimeBehind, ScriptTooSlow, ScriptUndone),
 )
 
 # In a logged transaction that runs at most once. Arguments: client, ticket, checksum.
@@ -75,6 +77,7 @@ def error_reply(
         MemoryError, RecursionError, OSError, ImportError, SystemError, InvariantViolation: the
             failure may not occur on other replicas, so this replica must stop.
         LogTimeBehind, ScriptTooSlow: the read must be retried as part of a batch.
+        ScriptUndone: the batch must run again.
     """
     global internal_errors, last_failed_command
     if isinstance(error, CommandError):
@@ -271,6 +274,8 @@ class Transaction:
         if effects.is_logged:
             if keyspace.database.has_lost_keys():
                 self._check_script_keys(keyspace)
+            if effects.refuses_retries:
+                self._check_retries(keyspace, effects)
             effects.begin(keyspace.db_index, self.watches)
         keyspace.context.applying = keyspace.context.must_finish = effects.is_logged
         self.replies = []
@@ -317,6 +322,16 @@ class Transaction:
                 refusal_for_loss(database, command, argv, replaced)  # fills `replaced`
             elif loss := first_loss(database, keys_of(command, argv), replaced):
                 raise Discarded(loss.text)
+
+    def _check_retries(self, keyspace: Keyspace, effects: EntryEffects) -> None:
+        """Discard the transaction if one of its scripts was undone lately."""
+        db = keyspace.db_index
+        for handler, argv, _ in self.commands:
+            if handler is select_in_transaction:
+                with suppress(CommandError):
+                    db = database_number(argv, len(keyspace.databases))
+            elif is_script([argv]) and (error_line := effects.refusal_of_retry(db, argv)):
+                raise Discarded(error_line)
 
     def _run(self, keyspace: Keyspace, handler: Handler, argv: list[bytes]) -> Reply:
         return frozen(execute(checked(handler, self.principal, keyspace), keyspace, argv))

@@ -7,7 +7,7 @@ from typing import Final
 
 from respkv.commands.common.blocking import BlockedReply
 from respkv.entry import COMMANDS, FORWARDED, Entry
-from respkv.errors import InvariantViolation
+from respkv.errors import InvariantViolation, ScriptUndone
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.settings import Settings
 from respkv.keyspace.cluster_wide.users import Users
@@ -23,6 +23,7 @@ from respkv.replica.apply.transaction import (
     execute,
 )
 from respkv.replica.apply.unblock import serve_ready
+from respkv.replica.apply.undone_scripts import UndoneScripts
 from respkv.replica.batch import (
     COMPOSED,
     LOCAL,
@@ -40,7 +41,7 @@ from respkv.replica.core.forwarding import announce_end, announce_run
 from respkv.replica.core.message_forwarding import add_to_outcomes, drop_aborted, track_transactions
 from respkv.replica.core.reads import ENTRY_BYTES_MAX
 from respkv.replica.core.wake_notices import await_served
-from respkv.replica.protocol.forward import Origin, with_origin
+from respkv.replica.protocol.forward import Origin, origin_parts
 from respkv.replica.runtime import Runtime
 from respkv.steps import Steps
 from respkv.storage.damage import RecordDamaged
@@ -67,6 +68,7 @@ class Executor:
         self._runtime = runtime
         self._publish: Callable[[bytes, bytes, bool], None] = partial(_publish, runtime)
         self._blocked = blocked
+        self._undone = UndoneScripts()
         self._running_since_ms = 0  # when the current script of the speculation began
         self._resumed_ms = 0  # when the speculation was last resumed
 
@@ -191,6 +193,7 @@ class Executor:
             (ENTRY_BYTES_MAX, SCRIPT_BYTES_MAX if replica.is_sole_voter else SCRIPT_BYTES_MAX // 2),
             replica.refusals.growth,
             self._is_time_up,
+            self._undone,
         )
         replica.state.begin_speculation(speculation)
         return speculation
@@ -228,6 +231,9 @@ class Executor:
             return speculation.task.resume()
         except RecordDamaged:
             return True
+        except ScriptUndone:
+            self._begin_undo(replica, speculation)
+            return True
         finally:
             self._count_work(replica, speculation.batch, began_ms)
 
@@ -236,16 +242,39 @@ class Executor:
         replica.replay_ms += work_ms
         replica.count_work(batch, work_ms)
 
-    def _propose_effects(self, replica: ReplicaBase, speculation: Speculation) -> bool:
-        """Propose the effects of a speculation; return whether the whole batch has run."""
-        batch, effects = speculation.batch, speculation.effects
+    def _begin_undo(self, replica: ReplicaBase, speculation: Speculation) -> None:
+        """Drop the data and the batch's results. `snapshots/undo.py` rebuilds the keyspace."""
+        speculation.outcomes.clear()
+        if replica.keyspace.local.changed:
+            replica.keyspace.local.changed = []
+        if replica.refusals.busy:
+            replica.refusals.refuse_all(b"")
+        replica.state.begin_undo()
+        replica.keyspace.drop_data()
+
+    def end_undo(self, replica: ReplicaBase) -> None:
+        """Queue the batch again, now that the keyspace is rebuilt or lost."""
+        speculation = replica.state.wave.speculations[-1]
+        self._end_run(replica, speculation)
+        speculation.batch.state = QUEUED
+        replica.proposals.has_unproposed = True
+        replica.state.end_undo()
+
+    def _end_run(self, replica: ReplicaBase, speculation: Speculation) -> None:
         replica.raft.is_held = False
         speculation.is_logged = True
-        announce_end(replica, batch)
-        if batch.reports_changes:
+        announce_end(replica, speculation.batch)
+        if speculation.batch.reports_changes:
             replica.watch_changes(replica.watches_changes)
         if replica.refusals.busy:
             replica.refusals.refuse_all(b"")
+
+    def _propose_effects(self, replica: ReplicaBase, speculation: Speculation) -> bool:
+        """Propose the effects of a speculation; return whether the whole batch has run."""
+        batch, effects = speculation.batch, speculation.effects
+        if replica.state.is_undoing:
+            return False
+        self._end_run(replica, speculation)
         if replica.state.is_lost:  # to damage: the wave is discarded with the keyspace
             replica.state.mark_lost()
             batch.state = QUEUED
@@ -253,19 +282,19 @@ class Executor:
         speculation.withhold()
         if replica.routing.forwards_writes:  # only that mode pauses between waves
             replica.state.wave.mark_proposed()
-        payload, kind, node = b"".join(effects.payload), COMMANDS, 0
+        head: list[bytes] = []
+        kind, node = COMMANDS, 0
         origin = batch.origin
         messages = None if batch.messages is None else add_to_outcomes(batch, speculation.outcomes)
         if origin is not None:
             node, kind = origin.sender, FORWARDED
             stats = replica.keyspace.node.command_stats
             results = encode_results(speculation.outcomes, batch, replica.raft.semantics, stats)
-            has_rest = len(speculation.outcomes) < len(batch.items)
-            payload = with_origin(node, origin.start, origin.number, payload, results, has_rest)
+            head = origin_parts(origin, results, len(speculation.outcomes) < len(batch.items))
             # What the client publishes after its reply must follow its scripts' messages.
             if any([len(outcome.messages) > 0 for outcome in speculation.outcomes]):
                 replica.raft.withhold_notices(speculation.index)
-        entry = replica.raft.propose(replica.keyspace.now_ms, payload, kind, node)
+        entry = replica.raft.propose(replica.keyspace.now_ms, effects.pop_payload(head), kind, node)
         if (entry.term, entry.index) != (speculation.term, speculation.index):
             raise InvariantViolation(
                 f"a batch that ran as {speculation.term}.{speculation.index} became {entry}"
@@ -288,7 +317,7 @@ class Executor:
     def becomes_busy(self, replica: ReplicaBase, busy_after_ms: int) -> bool:
         """Refuse new commands once a script has run for `busy_after_ms`; return True at that time."""
         waited_ms = self._runtime.monotonic_ms() - self._running_since_ms
-        if replica.refusals.busy or not 0 < busy_after_ms <= waited_ms:
+        if replica.refusals.busy or replica.state.is_undoing or not 0 < busy_after_ms <= waited_ms:
             return False
         speculation = replica.state.speculation
         program = None if speculation is None else speculation.task.program
@@ -335,7 +364,7 @@ class Executor:
     def deliver(self, replica: ReplicaBase, speculation: Speculation) -> None:
         """Send the messages, replies and invalidations of a speculation that is now committed."""
         notifier = self._runtime.notifier
-        speculation.release()
+        speculation.release(replica.keyspace)
         for outcome in speculation.outcomes:
             client = outcome.item.client
             for channel, message, to_shard in outcome.messages:

@@ -30,6 +30,7 @@ class KeyspaceState:
         self.value = COMMITTED
         self.wave = Wave(runtime)  # its batches outlast SPECULATIVE if the state is lost
         self.replay: EntryReplay | None = None  # exactly while PARTIAL
+        self.is_undoing = False  # the keyspace is being rebuilt without the wave's last batch
         self.damage: LogDamaged | None = None  # until the local files are known to avoid it
         # Caches that the state is COMMITTED on a serving sole voter, whose reads need no quorum.
         self.reads_without_quorum = False
@@ -74,6 +75,17 @@ class KeyspaceState:
         if self.value == SPECULATIVE and not self.wave:
             self._enter(COMMITTED)
         return speculation
+
+    def begin_undo(self) -> None:
+        """The state stays SPECULATIVE, and the last batch counts as running, until `end_undo`."""
+        self.is_undoing = True
+
+    def end_undo(self) -> None:
+        """Remove the wave's last batch. Without another, SPECULATIVE becomes COMMITTED."""
+        self.is_undoing = False
+        self.wave.pop_newest()
+        if self.value == SPECULATIVE and not self.wave:
+            self._enter(COMMITTED)
 
     def pause_replay(self, replay: EntryReplay) -> None:
         """COMMITTED becomes PARTIAL."""
@@ -122,6 +134,7 @@ class KeyspaceState:
         if self.has_withheld_messages:
             self._runtime.notifier.messages_lost()
         self.wave.discard()
+        self.is_undoing = False
 
     def _lose(self, value: int) -> None:
         self._raft.release_notices(UNLIMITED)

@@ -42,6 +42,9 @@ class Wave:
     def pop_oldest(self) -> Speculation:
         return self.speculations.pop(0)
 
+    def pop_newest(self) -> None:
+        self.speculations.pop()
+
     def discard(self) -> None:
         self.speculations = []
 

@@ -208,16 +208,15 @@ class Origin:
         self.results = payload[_ORIGIN.size : _ORIGIN.size + size]
 
 
-def with_origin(
-    node: int,
-    start: int,
-    number: int,
-    commands: bytes,
-    results: bytes = b"",
-    has_rest: bool = False,
-) -> bytes:
-    """Return the payload of a FORWARDED entry."""
-    return _ORIGIN.pack(node, start, number, has_rest, len(results)) + results + commands
+def with_origin(node: int, start: int, number: int, commands: bytes) -> bytes:
+    """Return the payload of a FORWARDED entry without scripts."""
+    return _ORIGIN.pack(node, start, number, False, 0) + commands
+
+
+def origin_parts(message: Forward, results: bytes, has_rest: bool) -> list[bytes]:
+    """Return what precedes the commands in the payload of a FORWARDED entry with scripts."""
+    head = _ORIGIN.pack(message.sender, message.start, message.number, has_rest, len(results))
+    return [head, results]
 
 
 def has_results(entry: Entry) -> bool:

@@ -98,6 +98,8 @@ class DamageRecovery:
         replica, context = self._replica, self._replica.keyspace.context
         if replica.state.is_lost or context.applying or not self._is_standalone():
             return False
+        if replica.state.is_undoing:  # the read may be that of a replay
+            return False
         if context.effects is not None and (replica.script_has_written or not context.in_script):
             return False
         if replica.raft.semantics < PAGES_SEMANTICS:  # its checkpoints read records

@@ -8,6 +8,7 @@ from typing import Final
 
 from respkv.consensus.configuration import Configuration, decode_configuration
 from respkv.consensus.raft import LEADER
+from respkv.errors import InvariantViolation
 from respkv.groups import group_name
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.keyspace import Keyspace
@@ -39,6 +40,7 @@ from respkv.replica.snapshots.saved_states import (
 )
 from respkv.replica.snapshots.scrubber import Scrubber
 from respkv.replica.snapshots.transfer_files import IncomingSnapshot, OutgoingSnapshot
+from respkv.replica.snapshots.undo import FREED_PER_STEP, rebuilding_to_end
 from respkv.steps import Steps, Work
 from respkv.storage.damage import damage_in, is_shortage
 
@@ -47,7 +49,10 @@ logger = logging.getLogger("respkv")
 EXPORT_RETRY_MS: Final = 5_000
 RECEIVE_RETRY_MS: Final = 5_000  # after the disk was full
 SILENT_TICKS_MAX: Final = 100  # then a transfer gives up its file, and the log after it
-FREED_PER_STEP: Final = 1_000
+UNDO_NEEDS_RESTART: Final = (
+    "a script must be undone in a partition that has no checkpoint since its split. Start the server "
+    "again, which loses no acknowledged write"
+)
 
 
 class SnapshotManager:
@@ -177,6 +182,7 @@ class SnapshotManager:
         replica = self.replica
         if replica.state.is_lost and not (
             replica.state.needs_snapshot
+            or replica.state.is_undoing
             or self.saved.is_inherited
             or self._loading.is_running
             or self.checkpointer.job.is_running
@@ -193,6 +199,32 @@ class SnapshotManager:
             return
         if not replica.state.needs_snapshot:
             replica.state_rebuilt(keyspace, state.index, state.term)
+
+    def _undo_if_due(self) -> None:
+        """A checkpoint that is being written ends first, since it may replace the saved state."""
+        replica, state = self.replica, self.saved.base
+        if not replica.state.is_undoing or self._loading.is_running:
+            return
+        if replica.state.is_lost:
+            replica.end_undo(None)
+        elif not self.saved.is_inherited:
+            if not self.checkpointer.job.is_running:
+                self._load(state, partial(self._undoing, state))
+        elif self.recovery.has_peers:  # only the parent's log has the state of a new child
+            replica.end_undo(None)
+            replica.give_up_proposals()
+        else:
+            replica.runtime.fail(InvariantViolation(UNDO_NEEDS_RESTART))
+
+    def _undoing(self, state: SnapshotName, backing: Backing) -> Work[None]:
+        replica = self.replica
+        try:
+            keyspace = yield from rebuilding_to_end(replica, state, backing)
+        except (LogDamaged, OSError) as error:
+            self.recovery.begin(damage_in(error, self._directory))
+            return
+        if replica.state.is_undoing and not replica.state.is_lost:
+            replica.end_undo(keyspace)
 
     # --- sending -----------------------------------------------------------------------------
 
@@ -214,6 +246,7 @@ class SnapshotManager:
         self.reclaimer.tick()
         self.recovery.tick()
         self.scrubber.tick()
+        self._undo_if_due()
         self._rebuild_if_lost()
         if self._receiver is not None or self._loading.is_running:
             replica.poison.postpone_retry()

@@ -25,9 +25,6 @@ local function end_pcall(ok, problem, ...)
     return ok, problem, ...
   end
   check(problem)
-  if problem == "not enough memory" then
-    charge(5000)
-  end
   if type(problem) == "table" then
     local text = rawget(problem, "err")
     if type(text) == "string" then
@@ -82,16 +79,28 @@ function coroutines.resume(...)
   return end_checked(resume(...))
 end
 
+-- Like Lua's own, it adds the position of the call to an error, unless an allocation has failed.
+local function end_wrapped(ok, ...)
+  if ok then
+    return ...
+  end
+  check((...))
+  error((...), 3)
+end
+
 function coroutines.wrap(...)
   local body = ...
   if type(body) ~= "function" then
     refuse(wrap, ...)
   end
   charge(50)
-  return wrap(function(...)
+  local thread = create(function(...)
     watch()
     return body(...)
   end)
+  return function(...)
+    return end_wrapped(resume(thread, ...))
+  end
 end
 
 -- --- tables -----------------------------------------------------------------------------------------

@@ -66,9 +66,9 @@ function strings.rep(...)
   if #text * number <= PIECE then
     return rep(text, number)
   elseif #text * number > guard.memory_max then
-    guard.is_at_limit = true
-    complain("not enough memory")
+    guard.exceed()
   end
+  guard.reserve(2 * #text * number) -- the pieces, and the result
   local out, left = {}, number
   local power = text
   while true do -- joins long pieces; the native function copies byte by byte

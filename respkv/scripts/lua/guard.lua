@@ -6,9 +6,9 @@
 
 local host, items = ...
 
-local clock, floor, newproxy, sub = os.clock, math.floor, newproxy, string.sub
-local error, getinfo, gcinfo, getmetatable, rawget, setmetatable, sethook, type
-  = error, debug.getinfo, gcinfo, getmetatable, rawget, setmetatable, debug.sethook, type
+local clock, floor, newproxy = os.clock, math.floor, newproxy
+local error, getinfo, gcinfo, getmetatable, rawget, select, setmetatable, sethook, type
+  = error, debug.getinfo, gcinfo, getmetatable, rawget, select, setmetatable, debug.sethook, type
 
 local guard = {}
 
@@ -24,7 +24,7 @@ local due = 0 -- instructions charged for C functions since the last checkpoint
 local steps, began = STEPS, nil -- checkpoint interval; its start time, if much memory is in use
 local is_hurried = false -- the next instruction runs a checkpoint
 local STOP = {}
-local NO_MEMORY = "not enough memory"
+local NO_MEMORY = items.NO_MEMORY
 
 local function stop()
   if not stopped then
@@ -98,27 +98,16 @@ function guard.charge(amount)
   end
 end
 
--- Re-raises a pending abort, and aborts if the machine has failed an allocation. Every function that
--- catches errors calls this.
+-- Re-raises a pending abort, and aborts after a failed allocation. Every function that catches errors
+-- calls this, or `complain`.
 function guard.check(problem)
-  if type(problem) == "string" and sub(problem, -#NO_MEMORY) == NO_MEMORY then
-    local is_at_limit = guard.is_at_limit -- the sandbox has refused, without allocating
-    guard.is_at_limit = false
-    if not is_at_limit and host.lacks_memory() then
-      stopped = true
-    end
+  if problem == NO_MEMORY and not stopped then
+    host.allocation_failed()
+    stopped = true
   end
   if stopped then
     error(STOP, 0)
   end
-end
-
--- Returns the text of an error that ends a script. That of a failed allocation gets the limit.
-function guard.with_limit(text)
-  if sub(text, -#NO_MEMORY) == NO_MEMORY then
-    return text .. ": a script may use at most " .. host.memory_max / 2 ^ 20 .. " MiB"
-  end
-  return text
 end
 
 function guard.is_stopped()
@@ -142,16 +131,47 @@ guard.stop = stop
 
 -- --- memory -----------------------------------------------------------------------------------------
 
-local FULL_KIB = host.memory_max / 1024
+local limits, STEP_BYTES = host.limits, host.step_bytes
+local CALL_COPIES = 3 -- of an argument: for Python, among the effects, and in their entry
+
+guard.limits = limits
+
+-- Ends the script at a limit, which by default is that of Lua's memory.
+function guard.exceed(error_line)
+  host.exceeded(error_line or host.no_memory)
+  stop()
+end
+
+-- Ends the script unless the process may grow by this much.
+local function reserve(bytes)
+  if bytes >= STEP_BYTES and host.reserve(bytes) then
+    stop()
+  end
+end
+
+guard.reserve = reserve
 
 -- Ensures headroom before Python creates Lua values: Lua cannot unwind Python's frames.
-function guard.check_memory()
-  if gcinfo() > FULL_KIB then
+local function check_memory()
+  if gcinfo() > limits.full_kib then
     collectgarbage("step", 10000)
-    if gcinfo() > FULL_KIB then
-      error(NO_MEMORY, 0)
+    if gcinfo() > limits.full_kib and host.reserve(0) then
+      stop()
     end
   end
+end
+
+guard.check_memory = check_memory
+
+-- Ensures room for a call's arguments too. Below `limits.careful_kib`, a few of them always fit.
+function guard.check_call(...)
+  check_memory()
+  local arguments, bytes = {...}, 0
+  for position = 1, select("#", ...) do
+    local argument = arguments[position]
+    bytes = type(argument) == "string" and bytes + #argument or bytes
+  end
+  reserve(CALL_COPIES * bytes)
 end
 
 -- --- read-only tables -------------------------------------------------------------------------------

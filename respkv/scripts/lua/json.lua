@@ -17,7 +17,7 @@ local PIECE = 32768 -- bytes of a string that are escaped at once
 local CACHED_BELOW = 10000 -- the texts of smaller positive integers are kept once they are used
 local NATIVE_MIN = 64 -- bytes of a document; a shorter one is decoded faster than Python is called
 local NATIVE_MAX = 32768 -- the native decoder reaches no checkpoint, and its tables must fit in the memory headroom
-local FULL_KIB = guard.memory_max / 1024
+local limits = guard.limits
 
 local null = newproxy(true)
 getmetatable(null).__tostring = function()
@@ -339,7 +339,7 @@ local function new()
     elseif type(text) ~= "string" then
       wrong_type(1, "decode", "string", text)
     end
-    if #text >= NATIVE_MIN and #text <= NATIVE_MAX and gcinfo() <= FULL_KIB then
+    if #text >= NATIVE_MIN and #text <= NATIVE_MAX and gcinfo() <= limits.full_kib then
       charge(100 + #text)
       local decoded = decode_natively(text, settings.decode_depth)
       if decoded then

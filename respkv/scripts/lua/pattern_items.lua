@@ -15,7 +15,12 @@ local OWN = { -- chunks
 
 -- --- errors ------------------------------------------------------------------------------------------
 
+local NO_MEMORY = "not enough memory" -- Lua's error for a failed allocation, which has no position
+
 local function complain(text)
+  if text == NO_MEMORY then
+    error(text, 0)
+  end
   local level = 2
   local info
   repeat
@@ -332,5 +337,5 @@ end
 return {
   entry_of = entry_of, quoted = quoted, complain = complain, refuse = refuse, forget = forget, OWN = OWN,
   bytes_of = bytes_of, class_of = class_of, followers_of = followers_of, source_of = source_of, without = without,
-  measure = measure, ALL_BYTES = ALL_BYTES, CLASS_BYTES_MAX = CLASS_BYTES_MAX,
+  measure = measure, ALL_BYTES = ALL_BYTES, CLASS_BYTES_MAX = CLASS_BYTES_MAX, NO_MEMORY = NO_MEMORY,
 }

@@ -2,7 +2,7 @@
 --
 -- `charge` is that of pattern_search.lua, which returns `searching`; pattern_items.lua returns `items`.
 
-local charge, items, searching, memory_max = ...
+local charge, items, searching, memory_max, exceed = ...
 
 local find, gmatch, gsub, match, sub = string.find, string.gmatch, string.gsub, string.match, string.sub
 local concat, error, tonumber, tostring, type, unpack = table.concat, error, tonumber, tostring, type, unpack
@@ -434,7 +434,7 @@ local function replace(entry, text, replacement, kind, most, cost)
     end
     out[#out + 1], bytes, count, from = result, bytes + #result, count + replaced, at + offset
     if 2 * bytes > memory_max then -- `join` would fail; equal parts take no memory until then
-      error("not enough memory", 0)
+      exceed()
     end
   until from > #text + 1 or count >= most or entry.anchored
   out[#out + 1] = sub(text, from)

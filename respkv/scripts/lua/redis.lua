@@ -5,10 +5,10 @@ local host, guard, replies = ...
 local error, gcinfo, rawget, select, tonumber, tostring, type, unpack
   = error, gcinfo, rawget, select, tonumber, tostring, type, unpack
 local concat, find, format, sub = table.concat, string.find, string.format, string.sub
-local call, check_memory, line_of_script = host.call, guard.check_memory, guard.line_of_script
+local call, check_call, limits, line_of_script
+  = host.call, guard.check_call, guard.limits, guard.line_of_script
 
 local AT_ONCE = 50 -- arguments per call into Python, whose cost grows quadratically
-local FULL_KIB = guard.memory_max / 1024
 local LOGGED_MAX = 8192 -- bytes of a line that redis.log writes
 local NOT_ONE_TEXT = "ERR wrong number or type of arguments"
 
@@ -60,6 +60,7 @@ local function reply_of_pcall(value, kind, ...)
 end
 
 local function call_with_many(...)
+  check_call(...)
   local arguments, count = {...}, select("#", ...)
   for first = 1, count, AT_ONCE do
     host.add(unpack(arguments, first, first + AT_ONCE - 1 < count and first + AT_ONCE - 1 or count))
@@ -68,21 +69,19 @@ local function call_with_many(...)
 end
 
 function redis.call(...)
-  if gcinfo() > FULL_KIB then
-    check_memory()
-  end
   if select("#", ...) > AT_ONCE then
     return reply_of_call(call_with_many(...))
+  elseif gcinfo() > limits.careful_kib then
+    check_call(...)
   end
   return reply_of_call(call(...))
 end
 
 function redis.pcall(...)
-  if gcinfo() > FULL_KIB then
-    check_memory()
-  end
   if select("#", ...) > AT_ONCE then
     return reply_of_pcall(call_with_many(...))
+  elseif gcinfo() > limits.careful_kib then
+    check_call(...)
   end
   return reply_of_pcall(call(...))
 end
@@ -123,7 +122,7 @@ function redis.sha1hex(...)
     complain("wrong number of arguments")
   end
   local text = ...
-  check_memory()
+  check_call(text)
   return host.sha1hex(type(text) == "string" and text or type(text) == "number" and tostring(text) or "")
 end
 

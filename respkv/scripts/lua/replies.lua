@@ -8,21 +8,20 @@ local host, guard = ...
 
 local error, getmetatable, gcinfo, next, rawget, type, unpack
   = error, getmetatable, gcinfo, next, rawget, type, unpack
-local check_memory = guard.check_memory
+local check_memory, limits, reserve = guard.check_memory, guard.limits, guard.reserve
 
 local PORTION = 2000 -- words that go to Python at once
-local FULL_KIB = guard.memory_max / 1024
 local DEPTH_MAX = 128
+local STEP_BYTES = host.step_bytes
 local WEIGHT_MAX = guard.memory_max -- size limit of a result: its strings, plus overhead per item
 
 -- --- replies of commands ------------------------------------------------------------------------------
 
 local words, at = {}, 0
 
--- The memory limit is lifted while long replies arrive: see lua_state.py.
+-- The memory limit is lifted while long replies arrive: see memory.py.
 local function make_room()
-  if gcinfo() > FULL_KIB then
-    host.restrict()
+  if gcinfo() > limits.full_kib then
     check_memory()
   end
 end
@@ -140,7 +139,7 @@ local function weigh(amount)
     next_look = weight + 64000 -- some 2,000 items
     guard.look()
     if weight > WEIGHT_MAX then
-      error("the result is too large", 0)
+      guard.exceed(host.result_too_large)
     end
   end
 end
@@ -248,7 +247,7 @@ function describe(value, depth)
   weigh(size)
 end
 
--- Returns a table's length if it is a list of strings within the size limit of a result.
+-- Returns a table's length and size if it is a list of strings within the size limit of a result.
 local function count_texts(value)
   if not is_plain(value) then
     return nil
@@ -259,12 +258,15 @@ local function count_texts(value)
     count, size = count + 1, size + #item + 32
     item = value[count + 1]
   end
-  return item == nil and size <= WEIGHT_MAX and count or nil
+  return item == nil and size <= WEIGHT_MAX and count or nil, size
 end
 
 -- Returns a table's words, or their count if they must be fetched with `replies.take`.
 function replies.result(value)
-  local count = count_texts(value)
+  local count, size = count_texts(value)
+  if count and size >= STEP_BYTES then
+    reserve(size)
+  end
   if count and count <= PORTION then
     return "texts", count, unpack(value, 1, count)
   elseif count then
@@ -273,6 +275,7 @@ function replies.result(value)
   end
   weight, next_look, length = 0, 64000, 0
   describe(value, 0)
+  reserve(weight)
   if length <= PORTION then
     return "words", unpack(out, 1, length)
   end

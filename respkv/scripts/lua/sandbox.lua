@@ -22,7 +22,7 @@ local items = chunks.pattern_items()
 local guard = chunks.guard(host, items)
 guard.memory_max = host.memory_max
 local searching = chunks.pattern_search(guard.charge, items, chunks.pattern_matcher(guard.charge, items))
-local patterns = chunks.patterns(guard.charge, items, searching, host.memory_max)
+local patterns = chunks.patterns(guard.charge, items, searching, host.memory_max, guard.exceed)
 local base, coroutines, put_environment, tidy = chunks.base(guard, items.refuse)
 local strings, tables, numbers, seed = chunks.bounded(guard, items.refuse, patterns)
 local replies = chunks.replies(host, guard)
@@ -30,7 +30,7 @@ local redis, failure = chunks.redis(host, guard, replies)
 
 local binary, buffers = chunks.binary(), chunks.buffers(guard)
 
-local IDLE_KIB = host.idle_max / 1024
+local IDLE_KIB, STEP_BYTES = host.idle_max / 1024, host.step_bytes
 
 -- --- the environment of scripts -----------------------------------------------------------------------
 
@@ -60,7 +60,7 @@ put_environment(environment)
 -- --- running ------------------------------------------------------------------------------------------
 
 local function explain(problem)
-  if guard.is_stopped() then
+  if guard.is_stopped() or problem == items.NO_MEMORY then
     return problem
   end
   local source, line = guard.line_of_script()
@@ -95,7 +95,7 @@ local function load_library(text)
   problem = load_code(code, function(body)
     return xpcall(body, explain)
   end)
-  return problem and "ERR Error registering functions: " .. guard.with_limit(problem)
+  return problem and "ERR Error registering functions: " .. problem
 end
 
 local many -- keys and arguments, if they arrive in batches
@@ -125,15 +125,18 @@ end
 
 -- Describes a result that is not a plain value to Python: its kind, then its data.
 local function finish(ok, result)
-  if ok then
+  if ok and type(result) == "string" then
+    guard.reserve(#result)
+    return result
+  elseif ok then
     return replies.result(result)
   elseif type(result) ~= "table" then
     guard.check(result)
-    return "failed", "ERR " .. guard.with_limit(tostring(result)), "", ""
+    return "failed", "ERR " .. tostring(result), "", ""
   end
   local text = rawget(result, "err")
-  guard.check(text)
-  return "failed", type(text) == "string" and guard.with_limit(text) or "ERR unknown error",
+  guard.check()
+  return "failed", type(text) == "string" and text or "ERR unknown error",
     rawget(result, "source") or "", rawget(result, "line") or ""
 end
 
@@ -146,7 +149,7 @@ local function end_finish(ok, ...)
   end
   pcall(guard.check, (...)) -- Python raises what this finds
   guard.begin()
-  return "words", true, "err", "ERR " .. guard.with_limit(tostring((...)))
+  return "words", true, "err", "ERR " .. tostring((...))
 end
 
 local function run(script, count, ...)
@@ -172,14 +175,15 @@ local function run(script, count, ...)
   end
   if ok then
     local kind = type(result)
-    if kind == "string" or kind == "number" or kind == "boolean" then
+    if kind == "string" and #result < STEP_BYTES or kind == "number" or kind == "boolean" then
       return result
-    elseif kind ~= "table" then
+    elseif kind == "table" then
+      local status = rawget(result, "ok")
+      if type(status) == "string" and rawget(result, "err") == nil then
+        return "status", status
+      end
+    elseif kind ~= "string" then
       return nil
-    end
-    local status = rawget(result, "ok")
-    if type(status) == "string" and rawget(result, "err") == nil then
-      return "status", status
     end
   end
   return end_finish(pcall(finish, ok, result))

@@ -53,7 +53,7 @@ TERMINATING: Final = {
     "local s, t = ('x'):rep(6e7), {} for i = 1, 100 do t[i] = s end return t": b"-ERR the result is too large",
     "local s = 'x' while true do s = s .. s end": b"-ERR not enough memory: a script may use at most 512 MiB",
     "return #('x'):rep(1e9)": b"not enough memory: a script may use at most 512 MiB",
-    "local s = 'x' pcall(function() while true do s = s .. s end end) return 'went on'": b"$7\r\nwent on",
+    "local s = 'x' pcall(function() while true do s = s .. s end end) return 'went on'": b"-ERR not enough memory",
     "redis.call('setrange', KEYS[1], 7e7, 'x') return #redis.call('get', KEYS[1])": b":70000001\r\n",
     "return loadstring('return {' .. ('1,'):rep(1e6) .. '}') and 'yes'": b"$3\r\nyes",
     "return string.format('%2000000000d', 1)": b"invalid format",
