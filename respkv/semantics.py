@@ -91,3 +91,6 @@ HEALTH_SEMANTICS: Final = 8  # nodes report their conditions and applied indexes
 SCRIPT_NUMBER_SEMANTICS: Final = 9
 # Nodes copy each other's cached scripts. Nothing is stored, so support on both nodes is enough.
 SCRIPT_EXCHANGE_SEMANTICS: Final = 9
+# A busy leader returns a follower's batches, instead of refusing all their commands.
+BUSY_RETURN_SEMANTICS: Final = 9
+DIVIDED_RUN_SEMANTICS: Final = 9  # the scripts of a forwarded run may be in several entries

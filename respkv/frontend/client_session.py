@@ -27,7 +27,7 @@ from respkv.node.waiting.inbox import PARSED_COMMAND_BYTES, Wait
 from respkv.node.waiting.query_buffer import CHUNK_BYTES
 from respkv.replica.batch import database_number
 from respkv.replica.client import BlockedCallHandle
-from respkv.replica.principal import Principal
+from respkv.replica.principal import NOT_CURRENT, Principal
 from respkv.runtime.loop import Timer
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv
@@ -60,6 +60,8 @@ class ClientSession(Session):
 
     def count_error(self, error: CommandError) -> None:
         self.node.stats.count_error(error)
+        if error.text.endswith(NOT_CURRENT):  # its later commands in flight get this error too
+            self.refuse_rest()
 
     def push(self, message: bytes) -> None:
         if self.multi.holds_push(message):

@@ -51,7 +51,6 @@ from respkv.node.waiting.reasons import Reason
 from respkv.replica.apply.transaction import PUBLISHES, execute
 from respkv.replica.batch import time_in_pipeline
 from respkv.replica.core.late_writes import is_late_anywhere
-from respkv.replica.outages import TOO_LATE
 from respkv.replica.pipeline import COMMANDS_MAX
 from respkv.scripts.cache import is_evalsha
 from respkv.semantics import LOG_TIME_SEMANTICS
@@ -262,7 +261,7 @@ class Dispatcher:
         """Run one command on the checked path: lookup, AUTH, ACL and loading."""
         session, node = self._session, self._node
         if session.is_late:
-            node.router.answer(session, CommandError(TOO_LATE))
+            node.router.answer(session, CommandError(session.late_error))
             return
         command = lookup(argv[0])
         if command is None and argv[0].upper() in FROM_BROWSERS:
@@ -436,7 +435,7 @@ class Dispatcher:
             node.router.answer(session, OK)
             session.quit()
         elif name in INDIRECT_WRITES and is_late_anywhere(node.runtime, node.replicas(), session):
-            node.router.answer(session, CommandError(TOO_LATE))
+            node.router.answer(session, CommandError(session.late_error))
         elif name == b"WATCH":
             session.multi.watch(session, argv)
         elif name == b"CLIENT|TRACKING":

@@ -43,6 +43,7 @@ from respkv.wire.run import Argv, Run
 PARSED: Final = 0
 ADMITTED: Final = 1
 PREPARED: Final = 2
+READ_BY_REPLICA: Final = (b"EXEC", b"TIME", b"WATCH")  # connection commands that can get BUSY
 
 
 class Gates:
@@ -115,6 +116,8 @@ class Gates:
         session, router = self._session, self._node.router
         if segment.has_exec and session.multi.has_watched and router.has_watch_in_flight(session):
             return True
+        if self._node.runtime.may_be_busy and self._is_behind_script(segment):
+            return True
         if session.multi.assumed is None and not session.has_held_message:
             return False
         if router.is_idle(session):
@@ -124,6 +127,21 @@ class Gates:
         # An earlier EXEC decides the database, or a script's messages could overtake a held one.
         may_publish = segment.flags & (SCRIPT | WRITE) == SCRIPT | WRITE
         return session.multi.assumed is not None or may_publish
+
+    def _is_behind_script(self, segment: Segment) -> bool:
+        """Return whether BUSY would leave a hole: the client has commands that may still run.
+
+        One of them may be the long script itself. SCRIPT KILL and other connection commands pass.
+        """
+        session, node = self._session, self._node
+        if node.router.is_idle(session) or node.script_control.busy_error() is None:
+            return False
+        return any(
+            [
+                not each.command.flags & CONNECTION or each.command.name in READ_BY_REPLICA
+                for each in segment.requests()
+            ]
+        )
 
     def _await_pauses(self, segment: Segment) -> Wait | None:
         session = self._session

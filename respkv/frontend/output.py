@@ -132,7 +132,7 @@ class Output:
         if is_error(reply):
             if isinstance(reply, StillIndexing) and self._node.search.retries(session, reply.argv):
                 return
-            self._node.stats.count_error(reply)
+            session.count_error(reply)
         if self.muted or self.mute_next:
             self.mute_next = max(0, self.mute_next - 1)
             session.keep_replies()

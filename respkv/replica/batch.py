@@ -7,14 +7,16 @@ from typing import Any, Final
 from mypy_extensions import mypyc_attr
 
 from respkv.commands.arguments import INT32_MAX, INT32_MIN, parse_int64
+from respkv.commands.common.blocking import caller
 from respkv.commands.table import INDEXED, MAY_STORE, READONLY, SCRIPT, lookup
 from respkv.errors import CommandError, InvalidDatabase
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.client import Client, Item, SubmittedCall
-from respkv.replica.principal import NODE, Principal
+from respkv.replica.principal import NODE, PRINCIPAL_COMMAND, Principal
 from respkv.replica.protocol.forward import Forward, Origin
 from respkv.replica.protocol.forwarded_messages import ForwardedMessage, SentMessages
 from respkv.wire.reply import OK, Reply
+from respkv.wire.run import EXEC, MULTI
 
 # Item kinds. Only logged items are in the payload, so only they may change the keyspace.
 READ: Final = 0
@@ -81,7 +83,7 @@ class Batch:
         # Write forwarding; see core/forwarding.py.
         self.number = 0  # on a follower: its sequence number at the leader of `term`
         self.may_have_crashed_leader = False  # the leader began its scripts, and did not finish
-        self.has_lost_leader = False  # that has happened before, and its scripts were refused
+        self.lost_leaders = 0  # how often that has happened before
         self.results: Origin | None = None  # on a follower: the header of its committed entry
         self.origin: Forward | None = None  # on the leader: the follower's message that carried it
         self.sent_messages: SentMessages | None = None  # on a follower, while it is SENT
@@ -111,7 +113,50 @@ class Batch:
         part = Batch(self.serial, QUEUED)
         part.began_ms, part.arrivals = self.began_ms, self.arrivals
         part.since, part.began_work_ms = self.since, self.began_work_ms
+        part.lost_leaders = self.lost_leaders
         return part
+
+    def take_items(self, is_taken: Callable[[Item], bool]) -> "Batch":
+        """Move some items of a batch that no leader has accepted to a new part, and return that."""
+        part, kept = self.new_part(), list[Item]()
+        are_kept: list[bool] = []
+        items = kept
+        for item in self.items:
+            # RESPKV.CALLER stays with the blocking command before it.
+            if item.handler is not caller:
+                items = part.items if is_taken(item) else kept
+            items.append(item)
+            if item.kind in (LOGGED, COMPOSED):
+                are_kept.append(items is kept)
+        self.items = kept
+        self.keep_writes(are_kept)
+        return part
+
+    def divide_item(self, position: int, count: int) -> None:
+        """Make two items of one, the first with `count` of its calls."""
+        item = self.items[position]
+        parts = [item.with_calls(item.argvs[:count]), item.with_calls(item.argvs[count:])]
+        self.items[position : position + 1] = parts
+
+    def keep_writes(self, are_kept: list[bool]) -> None:
+        """Remove some writes from the payload, unless the entry is made from the items.
+
+        A write is one part of the payload, or those from MULTI to EXEC. Context always stays.
+        """
+        if self.is_speculative:
+            return
+        parts: list[bytes] = []
+        write, in_transaction = 0, False
+        for part in self.payload:
+            if not in_transaction and part[:32].split(b"\r\n")[2] in (b"SELECT", PRINCIPAL_COMMAND):
+                parts.append(part)
+                continue
+            if are_kept[write]:
+                parts.append(part)
+            in_transaction = part == MULTI or (in_transaction and part != EXEC)
+            if not in_transaction:
+                write += 1
+        self.payload = parts
 
     def mark_proposed(self, term: int, index: int) -> None:
         """Record that the batch is in this node's log."""

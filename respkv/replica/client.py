@@ -6,6 +6,7 @@ from typing import Any, Final, Protocol
 from mypy_extensions import mypyc_attr
 
 from respkv.errors import CommandError
+from respkv.replica.outages import TOO_LATE, WITH_REFUSED
 from respkv.replica.pipeline import Pipeline
 from respkv.replica.principal import NODE, Principal
 from respkv.wire.reply import Reply, encode
@@ -69,6 +70,10 @@ class Item:
         self.pipeline: Pipeline | None = None
         self.next_read: Item | None = None
 
+    def with_calls(self, argvs: list[Argv]) -> "Item":
+        """Return a copy with a part of the run."""
+        return Item(self.client, self.handler, argvs, self.db, self.kind, self.principal)
+
     def without_client(self) -> "Item":
         """Return a copy for which no reply is due."""
         return Item(None, self.handler, self.argvs, self.db, self.kind, self.principal)
@@ -105,7 +110,8 @@ class Client:
         self.has_forwarded_message: bool = False  # one may have yet to come back from the leader
         self.written_index: int = 0  # the last applied entry with a write of this client
         self.arrived_ms: int = UNDATED  # when the current command reached the node, at the earliest
-        self.is_late: bool = False  # a write was refused as late, so no later command may run
+        self.is_late: bool = False  # a command was refused for now, so no later one may run
+        self.late_error: bytes = TOO_LATE  # for those
 
     @property
     def is_tracking(self) -> bool:
@@ -135,11 +141,17 @@ class Client:
         return self.has_closed
 
     def mark_late(self) -> None:
-        """Handle the refusal of a late write. A connection sets `is_late`, and then closes."""
+        """Let no further command run. A connection sets `is_late`, and then closes."""
 
     def has_more_input(self) -> bool:
         """Return whether requests have arrived that are not submitted yet."""
         return False
+
+    def refuse_rest(self, has_submitted_more: bool = False) -> None:
+        """Handle a refusal whose cause may pass: what is pipelined behind it must not run either."""
+        if has_submitted_more or self.has_more_input():
+            self.late_error = WITH_REFUSED
+            self.mark_late()
 
     def keep_replies(self) -> None:
         """Make the replies so far final, so that no read of the current pipeline runs again."""

@@ -15,6 +15,7 @@ STALL_MS: Final = 250  # the process checks its clock so often that a shorter ga
 BYTES_PER_MS: Final = 4 << 10  # large writes get time to be transferred at this rate
 
 TOO_LATE: Final = b"TRYAGAIN this write has waited too long in the server; " + NOTHING_CHANGED
+WITH_REFUSED: Final = b"TRYAGAIN another command of this pipeline was refused; " + NOTHING_CHANGED
 
 
 class Intervals:

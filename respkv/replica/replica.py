@@ -34,9 +34,7 @@ from respkv.replica.admission.refusals import refusal_of
 from respkv.replica.apply.replay import EntryReplay, is_parsed_in_parts, parse_entry
 from respkv.replica.apply.transaction import Transaction, execute
 from respkv.replica.batch import (
-    COMPOSED,
     LOCAL,
-    LOGGED,
     REFUSED,
     SENT,
     WATCH,
@@ -46,8 +44,9 @@ from respkv.replica.batch import (
 )
 from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaParts
-from respkv.replica.core.forwarding import Forwarder, may_forward, refuse_lost_scripts
+from respkv.replica.core.forwarding import Forwarder, may_forward
 from respkv.replica.core.late_writes import drop_late_writes
+from respkv.replica.core.lost_scripts import count_lost_leader
 from respkv.replica.core.message_forwarding import (
     discard_messages,
     drop_aborted,
@@ -847,7 +846,7 @@ class Replica(ProposalPath):
         """Requeue the in-flight batches of terms before `term`, now that `term` has been applied.
 
         They can no longer commit, so they are proposed again, here or through the new leader. A
-        script that may have crashed the previous leader is refused instead.
+        script that may have crashed two leaders is refused instead.
         """
         for batch in self.proposals.sealed.copy():
             if not batch.is_in_flight or batch.term >= term:
@@ -859,11 +858,11 @@ class Replica(ProposalPath):
                 self.outages.add(batch.began_ms, self.runtime.monotonic_ms())
             self._blocked.withdraw_cancelled(self, batch)
             if batch.may_have_crashed_leader:
-                refuse_lost_scripts(self.proposals, batch)
+                count_lost_leader(self.proposals, batch)
             self.proposals.has_unproposed = True
         self._note_leader()
-        if self.proposals.has_older_term:  # a follower does this when it forwards
-            drop_late_writes(self, self.proposals.unproposed())
+        if self.proposals.has_older_term or self._forwarder is not None:  # otherwise it redirects
+            drop_late_writes(self, [*self.proposals.unproposed(), self.proposals.current])
         self.proposals.recheck_older_term(self.leading_term)
         if self._forwarder is not None:
             self._forwarder.window.begin_term(term)
@@ -878,8 +877,8 @@ class Replica(ProposalPath):
             kind = item.kind
             if client is None:
                 continue
-            if lacks_leader and kind in (LOGGED, COMPOSED) and client.has_more_input():
-                client.mark_late()  # the rest of its pipeline might find a leader
+            if lacks_leader and kind != LOCAL:  # the rest of its pipeline might find a leader
+                client.refuse_rest(client.batch_serial == self.proposals.current.serial)
             for argv in argvs:
                 if kind == LOCAL:
                     reply = execute(handler, client, argv)

@@ -64,7 +64,7 @@ BUGS = [
     ),
     PlantedBug(
         "late: a refused write stays in its entry",
-        "replica/core/late_writes.py",
+        "replica/batch.py",
         [("if are_kept[write]:", "if True:")],
         simulation=_DELAYS,
     ),

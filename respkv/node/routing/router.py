@@ -46,7 +46,6 @@ from respkv.replica.apply.transaction import Transaction, execute
 from respkv.replica.apply.watch import WatchList
 from respkv.replica.client import Client
 from respkv.replica.core.late_writes import exceeds_limits, is_late, is_late_anywhere
-from respkv.replica.outages import TOO_LATE
 from respkv.replica.pipeline import Pipeline
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Runtime
@@ -411,7 +410,7 @@ class ClusterRouter:
                 and is_late(replica, connection, connection.arrived_ms)
             ):
                 for _ in argvs[position:]:  # those of other partitions too
-                    self._reject(connection, CommandError(TOO_LATE))
+                    self._reject(connection, CommandError(connection.late_error))
                 break
             if replica is not None:
                 source = self._expecting(connection, reply_order, replica)
@@ -718,7 +717,7 @@ class ClusterRouter:
         writer = connection if command.flags & WRITE else None
         if writer is not None and is_late_anywhere(self._runtime, self.replicas.values(), writer):
             for _ in argvs:
-                self._reject(connection, CommandError(TOO_LATE))
+                self._reject(connection, CommandError(connection.late_error))
             return
         self.shares.note_losses()
         wanted = self._partitions_for(command)

@@ -79,7 +79,7 @@ class EntryEffects(Effects):
         # The reply of a script that has reached a limit must be stored, or it would run again.
         if argv[0] != REPLY_COMMAND:
             if self._earlier_bytes > self._bytes_max and not self._keyspace.context.must_finish:
-                raise Refused(ENTRY_FULL)  # only a forwarded run cannot be divided among entries
+                raise Refused(ENTRY_FULL)  # only before `DIVIDED_RUN_SEMANTICS`
             if self.bytes - self._earlier_bytes + len(raw) > self._bytes_max:
                 raise Refused(TOO_LONG % self._bytes_max)
             if len(self._called) >= COMMANDS_MAX:

@@ -19,11 +19,11 @@ from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.apply.transaction import Transaction, checked, error_reply
 from respkv.replica.apply.unblock import serve_ready
 from respkv.replica.apply.undone_scripts import UndoneScripts
-from respkv.replica.batch import COMPOSED, LOCAL, LOGGED, Argv, Batch
+from respkv.replica.batch import COMPOSED, LOCAL, LOGGED, Batch
 from respkv.replica.client import Item
 from respkv.replica.pipeline import COMMANDS_MAX
 from respkv.scripts.preemption import Task
-from respkv.semantics import LOG_TIME_SEMANTICS
+from respkv.semantics import DIVIDED_RUN_SEMANTICS, LOG_TIME_SEMANTICS
 from respkv.wire.reply import EncodedReply, Reply, encode, frozen, is_error, note_call
 
 Message = tuple[bytes, bytes, bool]  # channel, message, whether it is a shard channel
@@ -160,10 +160,14 @@ class Speculation:
     def _divide_run(self, count: int) -> None:
         """Leave all but the first `count` calls of the running item to the next entry."""
         at = len(self.outcomes) - 1
-        item, outcome = self.batch.items[at], self._outcome
-        self.batch.items[at] = _with_calls(item, item.argvs[:count])
-        self.batch.items.insert(at + 1, _with_calls(item, item.argvs[count:]))
-        outcome.item = _with_calls(outcome.item, item.argvs[:count])
+        batch, outcome = self.batch, self._outcome
+        batch.divide_item(at, count)
+        outcome.item = outcome.item.with_calls(outcome.item.argvs[:count])
+        if batch.origin is not None:
+            batch.versions.insert(at, batch.versions[at])
+            batch.continues.insert(at + 1, True)
+            for message in batch.messages or []:
+                message.position += int(message.position > at)
 
     def _has_room(self) -> bool:
         return self.effects.bytes < self._entry_bytes_max + OVERFLOW_BYTES_MAX
@@ -190,7 +194,9 @@ class Speculation:
         if self.batch.origin is not None and isinstance(handler, Transaction):
             outcome.ends = handler.ends = []
         call = handler if is_plain else checked(handler, principal, keyspace)
-        may_divide = kind == COMPOSED and not self.is_logged and self.batch.origin is None
+        may_divide = kind == COMPOSED and not self.is_logged
+        if self.batch.origin is not None and keyspace.context.semantics < DIVIDED_RUN_SEMANTICS:
+            may_divide = False
         for count, argv in enumerate(item.argvs):
             if count and may_divide and not self._has_room():
                 self._divide_run(count)
@@ -249,7 +255,3 @@ class Speculation:
 
     def _publish(self, channel: bytes, message: bytes, to_shard: bool) -> None:
         self._outcome.messages.append((channel, message, to_shard))
-
-
-def _with_calls(item: Item, argvs: list[Argv]) -> Item:
-    return Item(item.client, item.handler, argvs, item.db, item.kind, item.principal)

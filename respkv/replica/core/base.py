@@ -10,7 +10,7 @@ from typing import NamedTuple
 from respkv.commands.table import Command, lookup
 from respkv.consensus.messages import Message
 from respkv.consensus.raft import Raft
-from respkv.errors import CommandError, InvariantViolation
+from respkv.errors import CommandError, DataUnreadable, InvariantViolation
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.admission.refusals import Refusals
 from respkv.replica.batch import (
@@ -174,6 +174,13 @@ class ReplicaBase(LogClient):
         if not client.replies:
             self.runtime.replies_ready(client)
         client.reply_all(replies)
+
+    def _note_refusal(self, client: Client, error_line: bytes) -> None:
+        """Refuse the rest of the client's pipeline too, if this node's disk may soon work again."""
+        if error_line == DataUnreadable.default_text:  # the next command may have another key
+            client.refuse_rest(client.pipeline is not None)
+        elif error_line.startswith(b"MASTERDOWN "):
+            client.refuse_rest()
 
     def _redirection(self, client: Client, argv: Argv) -> CommandError:
         return CommandError(self.peers.redirection(client, self.raft.leader_id, argv))

@@ -421,6 +421,8 @@ class Executor:
             elif results:
                 changes = results.pop_changes(item) if results.has_changes else None
                 replies, blocked = results.pop(item)
+                if blocked is None and len(replies) < len(item.argvs):
+                    batch.divide_item(done, len(replies))  # the rest is in a later entry
                 ran.append((item, replies))
                 if client is not None:
                     client.written_index = index

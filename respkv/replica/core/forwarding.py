@@ -5,15 +5,13 @@ The messages and their sequence numbers are in `protocol/forward.py`.
 
 from typing import Final
 
-from respkv.commands.common.blocking import caller
 from respkv.commands.table import FREES, WRITE
 from respkv.consensus.raft import FOLLOWER
 from respkv.entry import FORWARDED, Entry
 from respkv.replica.admission.refusals import only_frees
 from respkv.replica.apply.forwarded_results import encode_items, read_items
-from respkv.replica.apply.transaction import Transaction
-from respkv.replica.batch import COMPOSED, LOCAL, QUEUED, SENT, Batch, is_script
-from respkv.replica.client import Client, Item
+from respkv.replica.batch import QUEUED, SENT, Batch
+from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaBase
 from respkv.replica.core.blocking import BlockedClients
 from respkv.replica.core.late_writes import drop_late_writes
@@ -23,10 +21,10 @@ from respkv.replica.log_writer import PACE_US
 from respkv.replica.outages import BYTES_PER_MS, DELAYED_MS
 from respkv.replica.protocol.forward import (
     BEGUN,
+    BUSY,
     ENDED,
     LATE,
     LOST_REFUSAL,
-    LOST_WITH_SCRIPT,
     MISSING,
     PROBE,
     REFUSED,
@@ -35,9 +33,11 @@ from respkv.replica.protocol.forward import (
     ForwardAnswer,
     ForwardingState,
     Origin,
+    Sender,
 )
 from respkv.replica.protocol.forwarded_messages import decode_messages
 from respkv.semantics import (
+    BUSY_RETURN_SEMANTICS,
     DEADLINE_SEMANTICS,
     MESSAGE_ORDER_SEMANTICS,
     SCRIPT_DIGEST_SEMANTICS,
@@ -143,8 +143,11 @@ class Forwarder:
         if answer.status == LATE:  # a leader that is always slow must still get batches
             self._slack_ms = min(2 * self._slack_ms + DELAYED_MS // 2, SLACK_MAX_MS)
         replica.runtime.notice_stall()
-        began_ms = min([batch.began_ms for batch in batches if batch.items], default=now_ms)
-        replica.outages.add(began_ms, now_ms)
+        if answer.status == BUSY:  # they have reached the leader, so that was no outage
+            batches = self._refuse_as_busy(replica, answer)
+        else:
+            began_ms = min([batch.began_ms for batch in batches if batch.items], default=now_ms)
+            replica.outages.add(began_ms, now_ms)
         drop_late_writes(replica, batches)
         for batch in batches:
             self._blocked.withdraw_cancelled(replica, batch)
@@ -153,7 +156,31 @@ class Forwarder:
                 batch.items, batch.payload, batch.is_speculative = [], [], False
             if batch.sent_messages is not None:
                 batch.sent_messages = collect_messages(batch)
-            self._send(replica, batch, self._deadline(replica, now_ms))
+            self._send(replica, batch, self._deadline(replica, now_ms), answer.status == BUSY)
+
+    def _refuse_as_busy(self, replica: ReplicaBase, answer: ForwardAnswer) -> list[Batch]:
+        """Refuse the commands of the batches that a busy leader has returned; return what is left.
+
+        A client with a command in an earlier batch keeps all of them. That command may be the long
+        script, and in any case it may still run, so a refusal would leave a hole in the pipeline.
+        """
+        sent = [each for each in self._proposals.sealed if each.state == SENT]
+        waiting = {
+            item.client for each in sent if each.number < answer.number for item in each.items
+        } - {None}
+        left: list[Batch] = []
+        for batch in [each for each in sent if each.number >= answer.number]:
+            if not any([item.client in waiting for item in batch.items]):
+                self.refuse(batch, answer.error)
+                continue
+            refused = batch.take_items(lambda item: item.client not in waiting)
+            refused.refuse(answer.error)
+            self._proposals.insert_part(batch, refused)
+            batch.number = answer.number + len(left)
+            left.append(batch)
+        self.window.continue_after(answer.number - 1 + len(left))
+        replica.log_writer.touch(replica)
+        return left
 
     def _deadline(self, replica: ReplicaBase, now_ms: int) -> int:
         """`now_ms` precedes the check for late writes, since the process may freeze after that."""
@@ -163,7 +190,9 @@ class Forwarder:
         delay_ms += self._slack_ms + self._proposals.pending_bytes // BYTES_PER_MS
         return replica.runtime.peer_clocks.deadline(replica.raft.leader_id, now_ms + delay_ms)
 
-    def _send(self, replica: ReplicaBase, batch: Batch, deadline_ms: int) -> None:
+    def _send(
+        self, replica: ReplicaBase, batch: Batch, deadline_ms: int, waits: bool = False
+    ) -> None:
         scripts = b""
         if batch.is_speculative:
             payload, scripts = self._encode_with_scripts(batch, replica.raft.semantics)
@@ -180,7 +209,7 @@ class Forwarder:
             b"" if batch.sent_messages is None else b"".join(batch.sent_messages.parts),
         )
         message.epoch, message.deadline_ms = self.window.epoch, deadline_ms
-        message.scripts = scripts
+        message.scripts, message.waits = scripts, waits
         replica.peers.send(message)
 
     def _encode_with_scripts(self, batch: Batch, semantics: int) -> tuple[bytes, bytes]:
@@ -241,8 +270,9 @@ class Forwarder:
         """Accept or refuse a batch that a follower has forwarded; duplicates are ignored."""
         if message.term != replica.leading_term:
             return
-        if self._accepts(replica, message):
-            if replica.refusals.flags & WRITE and not _is_exempt(replica, message):
+        is_busy = _returns_batches(replica)
+        if self._accepts(replica, message, is_busy):
+            if replica.refusals.flags & WRITE and not (is_busy or _is_exempt(replica, message)):
                 self.window.refuse(message, replica.refusals.error_line_for(WRITE))
             else:
                 self.arrived.append(message)
@@ -252,12 +282,17 @@ class Forwarder:
         if refusal:
             answer_forward(replica, message, REFUSED, refusal)
 
-    def _accepts(self, replica: ReplicaBase, message: Forward) -> bool:
+    def _accepts(self, replica: ReplicaBase, message: Forward, is_busy: bool) -> bool:
         """Return whether a batch is the next of its sender, and in time. If so, it is counted."""
         sender = self.window.sender_of(message)
         if sender is None or message.number != sender.number:
             return False
         status = MISSING
+        if is_busy and not (message.waits and message.epoch == sender.epoch):
+            if message.epoch == sender.epoch:
+                sender.end_epoch()
+            answer_forward(replica, message, BUSY, replica.refusals.busy, sender.epoch)
+            return False
         if message.epoch == sender.epoch:
             if not message.deadline_ms or _is_in_time(replica, message.deadline_ms):
                 if not message.scripts or sender.resolve_scripts(message):
@@ -298,22 +333,37 @@ class Forwarder:
             replica.propose_in_order(batch)
 
     def refuse_queued(self, replica: ReplicaBase) -> None:
-        """Refuse the batches of all nodes that wait behind a script, now that it counts as busy."""
+        """Refuse or return the batches that wait behind a script, now that it counts as busy."""
         busy = replica.refusals.busy
-        waiting, self.arrived = self.arrived, []
         self._proposals.postpone_behind_running()
-        for batch in self._proposals.sealed:
-            if batch.state != QUEUED:
-                continue
-            if batch.origin is not None:
-                waiting.append(batch.origin)
-                batch.items, batch.origin = [], None
-            elif batch.needs_entry():
+        queued = [batch for batch in self._proposals.sealed if batch.state == QUEUED]
+        for batch in queued:
+            if batch.origin is None and batch.needs_entry():
                 batch.refuse(busy)
-        for message in waiting:
-            if message.term == replica.leading_term:
+        if _returns_batches(replica):
+            self._return_queued(replica, queued)
+            return
+        for batch in queued:
+            message = batch.origin
+            if message is not None:
+                batch.items, batch.origin = [], None
                 self.window.refuse(message, busy)
                 answer_forward(replica, message, REFUSED, busy)
+
+    def _return_queued(self, replica: ReplicaBase, queued: list[Batch]) -> None:
+        """Take back the acceptance of each follower's last batches, up to one that is to wait."""
+        firsts: dict[Sender, Forward] = {}
+        for batch in reversed(queued):
+            message = batch.origin
+            if message is None or message.waits:
+                continue
+            sender = self.window.sender_of(message)
+            if sender is not None and message.number == sender.number - 1:
+                sender.number, firsts[sender] = message.number, message
+                batch.items, batch.origin = [], None
+        for sender, message in firsts.items():
+            sender.end_epoch()
+            answer_forward(replica, message, BUSY, replica.refusals.busy, sender.epoch)
 
     def drop_arrived(self) -> None:
         """Drop the followers' batches that are not proposed yet: this replica no longer leads."""
@@ -332,6 +382,15 @@ def may_forward(replica: ReplicaBase) -> bool:
         and raft.leader_id != 0
         and replica.applied_term == raft.term
         and not replica.state.is_lost
+    )
+
+
+def _returns_batches(replica: ReplicaBase) -> bool:
+    """Return whether a long script holds this leader, whose followers then decide who gets BUSY."""
+    return (
+        len(replica.refusals.busy) > 0
+        and replica.is_script_running()
+        and replica.raft.semantics >= BUSY_RETURN_SEMANTICS
     )
 
 
@@ -377,43 +436,6 @@ def announce_end(replica: ReplicaBase, batch: Batch) -> None:
     if batch.origin is not None and batch in replica.state.wave.announced:
         answer_forward(replica, batch.origin, ENDED)
         replica.state.wave.mark_ended(batch)
-
-
-def refuse_lost_scripts(proposals: ProposalQueue, batch: Batch) -> None:
-    """Refuse the clients that have scripts in a requeued batch, which a failed leader had begun.
-
-    The commands of the other clients go to the next leader: a client for a single server does not
-    retry an error. If that leader fails in them too, they are refused.
-    """
-    if batch.has_lost_leader:
-        batch.refuse(LOST_WITH_SCRIPT)
-        return
-    batch.may_have_crashed_leader, batch.has_lost_leader = False, True
-    if not batch.is_speculative:
-        return
-    clients = {
-        item.client for item in batch.items if item.client is not None and _is_speculative(item)
-    }
-    refused = batch.new_part()
-    kept: list[Item] = []
-    items = kept
-    for item in batch.items:
-        if item.handler is not caller:  # RESPKV.CALLER stays with the blocking command before it
-            items = refused.items if item.client in clients or _is_speculative(item) else kept
-        items.append(item)
-    batch.items = kept  # a speculative batch's entry is made from its items
-    refused.refuse(LOST_WITH_SCRIPT)
-    proposals.insert_part(batch, refused)
-
-
-def _is_speculative(item: Item) -> bool:
-    """Return whether an item has a script, or another command that only the leader runs."""
-    handler, argvs, kind = item.handler, item.argvs, item.kind
-    if kind == LOCAL:
-        return False
-    if isinstance(handler, Transaction):
-        return handler.has_scripts or handler.is_speculative
-    return kind == COMPOSED or is_script(argvs)
 
 
 def _is_exempt(replica: ReplicaBase, message: Forward) -> bool:

@@ -7,10 +7,8 @@ from respkv.replica.apply.transaction import PUBLISHES
 from respkv.replica.batch import COLLECTING, COMPOSED, LOCAL, LOGGED, QUEUED, READ, Batch, replying
 from respkv.replica.client import Client, Item
 from respkv.replica.core.base import ReplicaBase
-from respkv.replica.outages import BYTES_PER_MS, TOO_LATE
-from respkv.replica.principal import PRINCIPAL_COMMAND
+from respkv.replica.outages import BYTES_PER_MS
 from respkv.replica.runtime import Runtime
-from respkv.wire.run import EXEC, MULTI
 
 
 def is_late(replica: ReplicaBase, client: Client, arrived_ms: int) -> bool:
@@ -68,8 +66,10 @@ def _drop_from(replica: ReplicaBase, batch: Batch) -> bool:
             refused.add(client)
         # A read may rely on the SELECT of a refused transaction.
         is_message = kind == LOCAL and len(argvs[0]) > 0 and argvs[0][0].upper() in PUBLISHES
-        if client in refused and (is_message or kind in (LOGGED, COMPOSED, READ)):
-            error = replying(CommandError(TOO_LATE))
+        if client is None or client not in refused:
+            continue
+        if is_message or kind in (LOGGED, COMPOSED, READ):
+            error = replying(CommandError(client.late_error))
             batch.items[position] = Item(
                 client, error, [[] for _ in argvs], item.db, LOCAL, item.principal
             )
@@ -77,22 +77,6 @@ def _drop_from(replica: ReplicaBase, batch: Batch) -> bool:
         return False
     if batch.state != COLLECTING and not batch.needs_entry():
         batch.payload, batch.is_speculative = [], False
-    elif not batch.is_speculative:  # otherwise the entry is made from the items
-        batch.payload = _kept_parts(batch.payload, are_kept)
+    else:
+        batch.keep_writes(are_kept)
     return True
-
-
-def _kept_parts(payload: list[bytes], are_kept: list[bool]) -> list[bytes]:
-    """A write is one part of the payload, or those from MULTI to EXEC. Context always stays."""
-    parts: list[bytes] = []
-    write, in_transaction = 0, False
-    for part in payload:
-        if not in_transaction and part[:32].split(b"\r\n")[2] in (b"SELECT", PRINCIPAL_COMMAND):
-            parts.append(part)
-            continue
-        if are_kept[write]:
-            parts.append(part)
-        in_transaction = part == MULTI or (in_transaction and part != EXEC)
-        if not in_transaction:
-            write += 1
-    return parts

@@ -1,6 +1,6 @@
 """The proposal queue: a replica's batches, from the one being collected to the oldest unanswered."""
 
-from respkv.replica.batch import COLLECTING, QUEUED, REFUSED, RUNNING, Batch
+from respkv.replica.batch import COLLECTING, PROPOSED, QUEUED, REFUSED, RUNNING, Batch
 from respkv.replica.client import Item
 
 
@@ -119,8 +119,8 @@ class ProposalQueue:
                 self._insert(position, part)
 
     def postpone_behind_running(self) -> None:
-        """Move the queued items of the running batch's clients back to the current batch."""
-        running = [batch for batch in self.sealed if batch.state == RUNNING]
+        """Move queued items back to the current batch, if their client has an item that may run."""
+        running = [batch for batch in self.sealed if batch.state in (PROPOSED, RUNNING)]
         clients = {
             item.client for batch in running for item in batch.items if item.client is not None
         }

@@ -46,7 +46,6 @@ from respkv.replica.core.blocking import BlockedClients
 from respkv.replica.core.late_writes import is_late
 from respkv.replica.core.reads import ReadPath
 from respkv.replica.node_storage import AMPLE
-from respkv.replica.outages import TOO_LATE
 from respkv.replica.room import Claim, calls_of, loss_in, memory_room
 from respkv.wire.run import EXEC, MULTI, encode_command
 from respkv.wire.streamed_reply import LONG_ITEMS
@@ -145,6 +144,7 @@ class WritePath(ReadPath):
             if refusal := refusal or self._memory_refusal(need):
                 is_huge = refusal == HugeCommand.default_text
                 self.answer(client, Discarded(refusal) if is_huge else refusal_of(argv, refusal))
+                self._note_refusal(client, refusal)
                 return
         self._enter_batch(client, size)
         batch = self._batch_for_write(client, transaction.is_speculative, need)
@@ -208,6 +208,7 @@ class WritePath(ReadPath):
                 return True
         if refusal:
             self.answer(client, CommandError(refusal))
+            self._note_refusal(client, refusal)
         return bool(refusal)
 
     def _is_exempt(self, client: Client, command: Command, argv: Argv) -> bool:
@@ -219,7 +220,7 @@ class WritePath(ReadPath):
         """Return the error line for a write or a transaction, or take its disk space."""
         keyspace, storage = self.keyspace, self._storage
         if is_late(self, client, client.arrived_ms):
-            return TOO_LATE
+            return client.late_error
         if flags & self.refusals.flags:
             return self.refusals.error_line_for(flags)
         if size > BATCH_BYTES_MAX:

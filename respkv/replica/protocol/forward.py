@@ -8,6 +8,7 @@ never accepts a batch twice, nor one that was sent to another leader.
 
 The leader ignores a batch that misses its deadline, and begins a new *epoch* for its sender. It then
 accepts nothing of the earlier epochs, so the follower may drop late writes before it sends again.
+A leader that is busy with a long script returns the batches behind it in the same way.
 """
 
 import struct
@@ -28,6 +29,7 @@ ENDED: Final = 2  # its scripts have finished
 REFUSED: Final = 3  # nothing was executed; the answer carries the error
 MISSING: Final = 4  # this batch and all later ones must be sent again, in the answer's epoch
 LATE: Final = 5  # likewise, because it has missed its deadline
+BUSY: Final = 6  # likewise, without the commands that get the answer's error
 
 PROBE: Final = -1  # the deadline of a message that only asks whether its batch has arrived
 
@@ -48,6 +50,7 @@ _SPECULATIVE: Final = 1  # flags in the last field of a batch's head
 _HAS_MESSAGES: Final = 2  # their length and the messages precede the payload
 _HAS_DEADLINE: Final = 4  # the epoch and the deadline follow the head
 _HAS_SCRIPTS: Final = 8  # their length and their list follow the messages
+_WAITS: Final = 16
 _DEADLINE: Final = struct.Struct("<Iq")
 _LENGTH: Final = struct.Struct("<I")
 # An entry's origin: node, start count, number, whether the batch continues, length of the results.
@@ -71,6 +74,7 @@ class Forward:
         "sources",
         "start",
         "term",
+        "waits",
     )
 
     def __init__(
@@ -94,6 +98,7 @@ class Forward:
         self.messages = messages  # see `forwarded_messages.py`
         self.scripts = b""  # see `script_sources.py`
         self.sources: list[bytes] | None = None  # of those, once the leader has accepted the batch
+        self.waits = False  # for a long script: it has only what is left after a BUSY answer
         self.epoch = 0
         self.deadline_ms = 0  # by the recipient's monotonic clock; 0: none
 
@@ -120,7 +125,7 @@ class ForwardAnswer:
         self.number = number
         self.status = status
         self.error = error
-        self.epoch = 0  # of MISSING and LATE
+        self.epoch = 0  # of MISSING, LATE and BUSY
 
 
 def encode_forward(partition: int, message: Forward | ForwardAnswer) -> list[bytes]:
@@ -135,11 +140,15 @@ def encode_forward(partition: int, message: Forward | ForwardAnswer) -> list[byt
         if message.scripts:
             last |= _HAS_SCRIPTS
             parts += (_LENGTH.pack(len(message.scripts)), message.scripts)
+        if message.waits:
+            last |= _WAITS
         if message.epoch or message.deadline_ms:
             last |= _HAS_DEADLINE
             deadline = _DEADLINE.pack(message.epoch, message.deadline_ms)
     elif message.epoch:
         kind, last, body = FORWARD_ANSWER, message.status, b"%d" % message.epoch
+        if message.error:
+            body += b" " + message.error
     else:
         kind, last, body = FORWARD_ANSWER, message.status, message.error
     head: bytes = _HEAD.pack(
@@ -183,10 +192,12 @@ def decode_forward(data: bytes, start: int, end: int) -> tuple[int, Forward | Fo
         is_speculative = last & _SPECULATIVE != 0
         message = Forward(sender, recipient, term, starts, number, is_speculative, body, messages)
         message.epoch, message.deadline_ms, message.scripts = epoch, deadline_ms, scripts
+        message.waits = last & _WAITS != 0
         return partition, message
     answer = ForwardAnswer(sender, recipient, term, starts, number, last, body)
-    if last in (MISSING, LATE):
-        answer.epoch, answer.error = int(body), b""
+    if last in (MISSING, LATE, BUSY):
+        epoch_text, _, answer.error = body.partition(b" ")
+        answer.epoch = int(epoch_text)
     return partition, answer
 
 
@@ -313,6 +324,11 @@ class ForwardingState:
         self.sent += 1
         self.unanswered += 1
         return self.sent
+
+    def continue_after(self, number: int) -> None:
+        """Take back the numbers above this one, of which the leader has accepted none."""
+        self.sent = number
+        self.given_up = []
 
     def answered(self) -> None:
         """Record that one of this node's batches has been applied or refused."""

@@ -110,7 +110,7 @@ def test_a_leader_survives_a_read_error_in_a_peers_scan(cluster):
     assert leader.is_running
 
 
-def test_a_write_to_an_unreadable_key_does_not_divide_its_pipeline(cluster):
+def test_a_write_to_an_unreadable_key_leaves_no_hole_in_its_pipeline(cluster):
     leader = cluster.leader()
     first, second = InlineClient(leader), InlineClient(leader)
     fail_reads([leader], errno.EIO)
@@ -121,5 +121,6 @@ def test_a_write_to_an_unreadable_key_does_not_divide_its_pipeline(cluster):
     second.send_all("INCR count")
     fail_reads([leader], 0)
     before, refusal, after = [first.reply() for _ in range(3)]
-    assert (before, after, second.reply()) == (1, 2, 3)
     assert refusal.startswith("TRYAGAIN ")
+    assert after.startswith("TRYAGAIN another command of this pipeline was refused")
+    assert second.reply() == (2 if before == 1 else 1)

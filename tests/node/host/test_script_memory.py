@@ -44,7 +44,9 @@ def peak_mib(server):
 
 def schedule(client, megabytes):
     for _ in range(megabytes):
-        client.call("ZADD", "due", *[w for _ in range(100) for w in ("1", random.randbytes(10_000))])
+        client.call(
+            "ZADD", "due", *[w for _ in range(100) for w in ("1", random.randbytes(10_000))]
+        )
     return 100 * megabytes
 
 

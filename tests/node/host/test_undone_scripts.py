@@ -118,7 +118,9 @@ def test_the_earlier_batches_of_the_wave_get_their_replies():
         consumer.send("BRPOP", "work", "0")
         clients = [node.raw_client() for node in (leader, one, other)]
         assert {client.call("PING") for client in clients} == {b"PONG"}
-        script = "redis.call('PUBLISH', 'news', ARGV[1]) return redis.call('RPUSH', 'work', ARGV[1])"
+        script = (
+            "redis.call('PUBLISH', 'news', ARGV[1]) return redis.call('RPUSH', 'work', ARGV[1])"
+        )
         leader.pause()
         clients[0].send("EVAL", script, "0", "first")
         clients[1].send("EVAL", script, "0", "second")

@@ -1,8 +1,10 @@
-"""A script does not harm the other clients of its batch, even if the leader dies in it."""
+"""A script does not harm the other clients of its batch, even if leaders die in it."""
 
 import pytest
 
 from respkv.replica.core.wave import WAVE_BYTES_MAX
+from tests.harness.simulated import SimulatedReplicatedCluster
+from tests.harness.wait import wait_until
 
 ENDLESS = "while true do end"
 LOST = "TRYAGAIN the leader was lost while running this script"
@@ -28,10 +30,20 @@ def send_together(group, node, *requests):
     return clients
 
 
+def runs_script(node):
+    return node.machine.node.replica.is_script_running()
+
+
 @pytest.mark.parametrize("script", SCRIPTS)
-@pytest.mark.parametrize("follower", [0, 1])  # one of them becomes the leader
-def test_the_commands_of_other_clients_run_once(group, script, follower):
-    leader, node = group.leader(), group.followers()[follower]
+@pytest.mark.slow
+def test_the_commands_of_other_clients_run_once(script):
+    with SimulatedReplicatedCluster(count=5) as group:
+        check_two_lost_leaders(group, script)
+
+
+def check_two_lost_leaders(group, script):
+    node = group.followers()[0]
+    node.machine.node.replica.raft.may_campaign = False
     before, scripted, recorder, consumer = send_together(
         group,
         node,
@@ -40,7 +52,9 @@ def test_the_commands_of_other_clients_run_once(group, script, follower):
         ["MULTI", "ZADD unacked_index 1 tag", "HSET unacked tag job", "EXEC"],  # as Celery does
         ["BRPOP jobs 0"],
     )
-    leader.kill()
+    for _ in range(2):
+        wait_until(lambda: any(map(runs_script, group.running())))
+        next(filter(runs_script, group.running())).kill()
     assert LOST in [str(scripted.reply()) for _ in SCRIPTS[script]][-1]
     assert before.reply() == 1
     assert [recorder.reply() for _ in range(4)][-1] == [1, 1]

@@ -140,10 +140,7 @@ def test_clients_of_every_node_hear_busy(role: str) -> None:
                 assert replies == ["b'x'" if each == "ECHO x" else "BUSY" for each in commands]
         assert group.followers()[1].call("SCRIPT", "KILL") == b"OK"
         killed, own = runner.replies(2)
-        assert ("killed" in str(killed), str(own)[:4]) == (
-            True,
-            "BUSY" if role != "leader" else "1",
-        )
+        assert ("killed" in str(killed), own) == (True, 1)
         for client, _ in waiting:
             assert client.pipeline("INCR after", "MGET n k")[1] == [None, None]
         wait_until(lambda: all(node.machine.node.replica.is_settled for node in group.nodes))

@@ -64,7 +64,7 @@ def test_a_source_arrives_although_its_first_call_is_dropped(group, fault) -> No
     assert patient.call(CALL) == 2
 
 
-def test_a_refused_batch_delivers_its_source(group) -> None:
+def test_a_source_arrives_although_its_first_call_gets_busy(group) -> None:
     leader, follower = group.leader(), group.followers()[0]
     client, sent = follower.raw_client(), forwarded_by(follower)
     leader.call("CONFIG", "SET", "busy-reply-threshold", "100")
@@ -73,8 +73,8 @@ def test_a_refused_batch_delivers_its_source(group) -> None:
     assert "BUSY" in str(client.call(CALL))
     leader.call("SCRIPT", "KILL")
     group.advance(0.2)
-    assert client.call(CALL) == 1
-    assert sent.count(SOURCE) == 1
+    assert [client.call(CALL) for _ in range(3)] == [1, 2, 3]
+    assert sent.count(SOURCE) == 2
 
 
 def test_calls_succeed_whichever_side_loses_its_sources(group) -> None:
