@@ -92,11 +92,12 @@ class Engine:
         keyspace.context.in_script = True
         must_finish = keyspace.context.must_finish
         state = self._idle.pop() if self._idle else self._acquire_state()
-        preemption.begin(program, argv, keyspace.node.command_stats.clock())
+        now = keyspace.node.command_stats.clock()
+        preemption.begin(program, argv, now)
         reply: Reply
         undo_cause = b""
         try:
-            result = state.run(program, keyspace, caller, count, argv)
+            result = state.run(program, keyspace, caller, count, argv, now)
             kind = type(result)
             if kind is bytes or result is None:
                 reply = result

@@ -46,7 +46,8 @@ COMPILED_BYTES_MAX: Final = 8 << 20  # total size of their sources
 LOAD_SECONDS_MAX: Final = 0.5  # time limit for a library to register its functions
 # Checkpoints allowed in a read that cannot be preempted: about 2 ms
 READ_CHECKPOINTS_MAX: Final = 40
-READ_SECONDS_MAX: Final = 0.05  # and its time limit: slow commands take few instructions
+READ_SECONDS_MAX: Final = 0.05  # and its time limit
+CHECK_SECONDS: Final = 0.005  # between the checkpoints of calls: slow ones take few instructions
 LOG_LEVELS: Final = (logging.DEBUG, logging.INFO, logging.INFO, logging.WARNING)
 
 ARGUMENT_TYPES: Final = b"ERR Lua redis lib command arguments must be strings or integers"
@@ -98,6 +99,7 @@ class LuaState:
         self._must_abort = False  # the script has been asked to abort
         self._is_inline_read = False
         self._read_until = 0.0  # its deadline, by the clock of `CommandStats`
+        self._check_at = 0.0  # from this time on, a call begins with a checkpoint
         self._checkpoints = 0
         self._unchecked_bytes = 0  # of replies, since the machine's memory was checked
         self._added: list[Any] = []  # arguments of a call, received in batches
@@ -236,7 +238,13 @@ class LuaState:
         return self._functions[key]
 
     def run(
-        self, program: Program, keyspace: Keyspace, caller: Caller, count: int, argv: list[bytes]
+        self,
+        program: Program,
+        keyspace: Keyspace,
+        caller: Caller,
+        count: int,
+        argv: list[bytes],
+        now: float,
     ) -> Any:
         """Run a program with `argv[3:]`, of which `count` are keys; return the sandbox's result.
 
@@ -249,8 +257,7 @@ class LuaState:
         self._keyspace = keyspace
         self._caller = caller
         self._is_inline_read = keyspace.context.effects is None
-        if self._is_inline_read:
-            self._read_until = keyspace.node.command_stats.clock() + READ_SECONDS_MAX
+        self._read_until, self._check_at = now + READ_SECONDS_MAX, now + CHECK_SECONDS
         self._checkpoints = self.read_bytes = 0
         self.resp = 2
         self.memory.begin(keyspace.node.process_memory)
@@ -321,6 +328,10 @@ class LuaState:
                 argv[position] = converted
         if self.memory.process is not None and self.memory.count_call(_size_of(argv)):
             self._reserve(0)
+        keyspace = self._keyspace
+        if keyspace is not None and (now := keyspace.node.command_stats.clock()) > self._check_at:
+            self._check_at = now + CHECK_SECONDS
+            self._checkpoint()
         return self._answer(argv)
 
     def _is_allowed(self, *words: Any) -> bool:

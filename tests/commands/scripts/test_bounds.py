@@ -134,6 +134,15 @@ def test_read_only_script_with_few_but_slow_steps_restarts_too() -> None:
     assert handlers.call(argv) == b"$4\r\ndone\r\n"
 
 
+def test_a_script_can_pause_between_any_two_slow_commands() -> None:
+    script = b"for _ = 1, 10 do redis.call('GET', 'k') end return 'done'"
+    handlers = Ours()
+    handlers.keyspace.node.command_stats.clock = count(step=0.1).__next__
+    assert handlers.call_for([b"EVAL", script, b"0"], 5).startswith(KILLED)
+    with pytest.raises(ScriptTooSlow):
+        lookup(b"EVAL_RO").handler(handlers.keyspace, [b"EVAL_RO", script, b"0"])
+
+
 def test_scripts_run_while_another_script_is_paused(handlers: Ours) -> None:
     """Each script has its own Lua state."""
     other = Ours()
