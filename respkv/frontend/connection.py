@@ -49,6 +49,7 @@ class Connection:
         self._dispatcher = Dispatcher(session)
         self._unanswered_bytes = 0  # at most
         self._had_left = False  # before it was accepted
+        self._is_counted = False  # as having left
 
     # --- the socket's events -----------------------------------------------------------------
 
@@ -141,10 +142,9 @@ class Connection:
 
     def _note_leaving(self) -> None:
         session = self.session
-        if not self._had_left:
-            is_answered = session.is_answered and not self._inbox.has_requests
-            self._node.connection_growth.note_left(session.socket.fd(), is_answered)
-        self._had_left = True
+        if not self._is_counted:
+            self._is_counted = True
+            self._node.connection_growth.note_left(session, self._had_left)
         session.socket.advance(PEER_CLOSED)
 
     # --- running requests --------------------------------------------------------------------

@@ -75,7 +75,7 @@ class ClientLibrary:
 
 
 class Activity:
-    """When and how much a client has been active, for CLIENT LIST and the idle timeout."""
+    """When and how much a client has been active, as for CLIENT LIST and the idle timeout."""
 
     def __init__(self, now: float) -> None:
         self.created = now
@@ -83,6 +83,7 @@ class Activity:
         self.last_waited = now  # for a reply, or read a long one; only for `timeout`
         self.commands = 0
         self.input_bytes = 0
+        self.has_sought_admission = False  # it has sent a write while the node was behind
 
 
 class Session(Client):

@@ -1,20 +1,25 @@
 """A busy server accepts connections slowly, but serves them. `bench/overload` has the rates."""
 
+import re
 import signal
+import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 
 import pytest
 
 from bench.overload.retry_storm import measure_capacity, timely_share
 from respkv.cli.probe import probe
+from respkv.wire.run import encode_command
 from tests.harness.client import Client
 from tests.harness.local_cluster import reset
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
+
+SLOW_SCRIPT = [b"EVAL", b"for i = 1, 2e6 do end return redis.call('INCR', KEYS[1])", b"1", b"count"]
 
 
 @pytest.mark.parametrize("logs_in", [False, True])
@@ -25,25 +30,85 @@ def test_a_patient_client_is_served_after_a_retry_storm(tmp_path, logs_in):
         assert patient.call("SET", "after", "1") == b"OK"
 
 
-def test_a_pool_connects_quickly_while_writers_wait_if_nobody_gives_up(tmp_path):
-    script = "for i = 1, 2e6 do end return redis.call('INCR', KEYS[1])"
-    with ServerProcess(tmp_path) as server, ExitStack() as stack:
-        operator, *writers = [stack.enter_context(Client(server.port)) for _ in range(17)]
+@contextmanager
+def repeating(server, request, pipeline=1):
+    """Keep 16 clients repeating a request."""
+    with ExitStack() as stack:
+        clients = [stack.enter_context(Client(server.port)) for _ in range(16)]
         is_done = threading.Event()
 
-        def write(client):
+        def repeat(client):
             while not is_done.is_set():
-                client.call("EVAL", script, "1", "scripts")
+                client.socket.sendall(encode_command(request) * pipeline)
+                for _ in range(pipeline):
+                    client.reply()
 
-        threads = stack.enter_context(ThreadPoolExecutor(len(writers)))
+        threads = stack.enter_context(ThreadPoolExecutor(len(clients)))
         stack.callback(is_done.set)
-        threads.map(write, writers)
+        threads.map(repeat, clients)
+        yield
+
+
+@contextmanager
+def writers_waiting(server, request, pipeline=1):
+    with Client(server.port) as operator, repeating(server, request, pipeline):
         wait_until(lambda: b"admission_waiting_clients:0" not in operator.call("INFO", "respkv"))
+        yield operator
+
+
+def counts_seen(server, clients, half_close=False):
+    """Fill the listen queue with readers of the writers' count. Those accepted together see one."""
+    with ExitStack() as stack:
+        server.process.send_signal(signal.SIGSTOP)
+        try:
+            readers = [stack.enter_context(Client(server.port)) for _ in range(clients)]
+            for reader in readers:
+                reader.send("GET", "count")
+                if half_close:
+                    reader.socket.shutdown(socket.SHUT_WR)
+        finally:
+            server.process.send_signal(signal.SIGCONT)
+        return {int(reader.reply() or 0) for reader in readers}
+
+
+def test_a_pool_connects_quickly_while_writers_wait_if_nobody_gives_up(tmp_path):
+    with ServerProcess(tmp_path) as server, writers_waiting(server, SLOW_SCRIPT):
+        seen = counts_seen(server, 200)
+        assert max(seen) - min(seen) < 2 * 200
+
+
+def test_a_pool_connects_in_large_groups_during_a_bulk_load(tmp_path):
+    with ServerProcess(tmp_path) as server, writers_waiting(server, [b"INCR", b"count"], 5_000):
+        assert len(counts_seen(server, 500)) < 500 / 10
+
+
+def test_a_pool_connects_in_large_groups_while_slow_reads_make_the_turns_long(tmp_path):
+    with ServerProcess(tmp_path) as server, ExitStack() as stack:
+        with Client(server.port) as writer:
+            writer.call("RPUSH", "list", *["item"] * 100_000)
+        stack.enter_context(repeating(server, [b"LPOS", b"list", b"absent"], 4))
         pool = [stack.enter_context(Client(server.port)) for _ in range(200)]
         for client in pool:
-            client.send("GET", "scripts")
-        seen = [int(client.reply() or 0) for client in pool]
-        assert max(seen) - min(seen) < 2 * len(pool)
+            client.send("INFO", "commandstats")
+        seen = {tuple(re.findall(rb"lpos:calls=\d+", client.reply())) for client in pool}
+        assert len(seen) < 200 / 10
+
+
+def test_readers_that_closed_in_the_listen_queue_make_room_for_those_behind_them(tmp_path):
+    with ServerProcess(tmp_path) as server, writers_waiting(server, SLOW_SCRIPT):
+        assert len(counts_seen(server, 500, half_close=True)) < 500 / 25
+
+
+def test_idle_workers_that_close_make_room_for_their_successors(tmp_path):
+    with ServerProcess(tmp_path) as server, ExitStack() as stack:
+        workers = [stack.enter_context(Client(server.port)) for _ in range(120)]
+        for worker in workers:
+            worker.send("BRPOP", "jobs", "0")
+        with writers_waiting(server, SLOW_SCRIPT) as operator:
+            wait_until(lambda: b"\nblocked_clients:120" in operator.call("INFO", "clients"))
+            stack.close()
+            wait_until(lambda: b"\nblocked_clients:0" in operator.call("INFO", "clients"))
+            assert len(counts_seen(server, 120)) < 120 / 10
 
 
 def test_a_busy_server_passes_its_probe_and_runs_the_writes_in_its_listen_queue(tmp_path, capsys):
