@@ -27,6 +27,7 @@ GROUPS = {
         "overload": "tests.simulation.resending.overload",
         "listings": "tests.cluster.routing.listings",
         "waves": "tests.latency.waves",
+        "pipelines": "tests.simulation.whole_pipelines",
         "data": "tests.simulation.data",
         "upgrades": "tests.simulation.upgrades",
         "planted-bugs": "tests.planted_bugs.__main__",

@@ -21,6 +21,8 @@ SHOWN = (
     *("increments", "speculative batches", "batches with another in their wave"),
     *("plain batches run ahead", "own entries run ahead", "commits by a follower"),
     *("reads after an increment", "states lost", "leaders", "seeds with five voters"),
+    *("pipelines checked for holes", "passing refusals in pipelines"),
+    *("commands behind a busy script", "scripts undone"),
 )
 SHAPES = ((3, 1, 2), (3, 1, 2), (5, 1, 2))
 COMMANDS = "EVAL return(redis.call('INCR',KEYS[1])) 1 waves", "INCR waves"

@@ -7,6 +7,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 GROWTH = "tests growth"
 GRAY = "tests.simulation.gray"
+PIPELINES = "tests pipelines"
 REVOKING = "tests.simulation --with users"
 
 # Exceptions that point to a replacement text that no longer fits the source around it.

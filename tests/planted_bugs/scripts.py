@@ -1,6 +1,6 @@
 """Planted bugs in scripts, functions and their speculative execution."""
 
-from tests.planted_bugs.bug import PlantedBug
+from tests.planted_bugs.bug import PIPELINES, PlantedBug
 
 BUGS = [
     PlantedBug(
@@ -125,5 +125,50 @@ BUGS = [
             )
         ],
         share="scripts",
+    ),
+    PlantedBug(
+        "pipeline continues behind a passing refusal",
+        "replica/client.py",
+        [("if has_submitted_more or self.has_more_input():", "if False:")],
+        simulation=PIPELINES,
+    ),
+    PlantedBug(
+        "lost script is refused without the rest of its pipeline",
+        "replica/core/lost_scripts.py",
+        [
+            ("batch.lost_leaders += 1", "batch.lost_leaders += 2"),
+            ("item.client in clients or _is_speculative(item)", "_is_speculative(item)"),
+            ("if client is not None and item.kind != LOCAL:", "if False:"),
+        ],
+        simulation=PIPELINES,
+    ),
+    PlantedBug(
+        "BUSY from the connection's own script",
+        "frontend/gates.py",
+        [("self._node.runtime.may_be_busy and self._is_behind_script(segment)", "False")],
+        simulation=PIPELINES,
+    ),
+    PlantedBug(
+        "BUSY from the connection's own forwarded script",
+        "replica/core/forwarding.py",
+        [("if not any([item.client in waiting for item in batch.items]):", "if True:")],
+        simulation=PIPELINES,
+    ),
+    PlantedBug(
+        "script keeps its writes at a limit",
+        "replica/apply/effects_log.py",
+        [("        if self._undone is not None:\n", "        if False:\n")],
+        simulation=PIPELINES,
+    ),
+    PlantedBug(
+        "busy leader also runs a batch that it has returned",
+        "replica/core/forwarding.py",
+        [
+            (
+                "message.number, message\n                batch.items, batch.origin = [], None\n",
+                "message.number, message\n",
+            )
+        ],
+        simulation=PIPELINES,
     ),
 ]

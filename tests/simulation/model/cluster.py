@@ -30,6 +30,7 @@ from tests.simulation.model.wrong_clocks import DeadlineChecks
 from tests.simulation.workloads.blocking import BLOCKING_CLIENTS, BlockingWorkload
 from tests.simulation.workloads.clients import CallSource, SimulatedClient
 from tests.simulation.workloads.keys import Workload
+from tests.simulation.workloads.mixed_pipelines import MixedPipelines
 from tests.simulation.workloads.scripts import SCRIPT_CLIENTS, Scripts
 
 HEAL_SECONDS = 18  # all faults are healed this long before the end of a run
@@ -110,6 +111,10 @@ class Cluster(Machines[SimulatedNode]):
             workloads[-REPLACED_CLIENTS:] = [self.blocking] * BLOCKING_CLIENTS
         elif self.faults.with_scripts:
             workloads[-SCRIPT_CLIENTS:] = [self.scripts] * SCRIPT_CLIENTS
+        self.pipelines = MixedPipelines(self)
+        if type(self) is Cluster and (self.faults.with_blocking or self.faults.with_scripts):
+            self.faults.aim_at_pipelines()
+            workloads.append(self.pipelines)
         if self.faults.with_wrong_clock:
             workloads += [DeadlineChecks(self.world)] * 2
         self.clients: list[Client] = [
@@ -352,6 +357,7 @@ class Cluster(Machines[SimulatedNode]):
         appends.check()
         self.blocking.check(lambda key: self.leading(self.partition_of(key))[0].keyspace)
         self.scripts.check(lambda key: self.leading(self.partition_of(key))[0].keyspace)
+        self.pipelines.check(lambda key: self.leading(self.partition_of(key))[0].keyspace)
         self.workload.check_aborts(lambda key: self.leading(self.partition_of(key))[0].keyspace)
         for key, history in self.workload.histories.items():
             self.world.count("keys checked")

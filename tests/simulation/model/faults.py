@@ -12,6 +12,7 @@ from tests.simulation.model.damage import keep_flipping
 from tests.simulation.model.limits import Limits
 from tests.simulation.model.wrong_clocks import skew_one_clock
 from tests.simulation.workloads.keys import NEVER
+from tests.simulation.workloads.script_sources import CALLS_MAX
 
 if TYPE_CHECKING:
     from tests.simulation.model.cluster import Cluster
@@ -95,6 +96,7 @@ class Faults:
             self.cluster.workload.by_scripts = 150
             self.limits.entry_bytes, self.limits.read_checks = 150, 2
             self.cuts_after_runs = 10
+        self.with_undone_scripts = False
         self.leases = self.world.seed // len(PROFILES) % 2 == 1  # reads use the leader lease
         # Assigned to the nodes round-robin. Leases must be safe for any mix.
         is_mixed = self.world.seed // (2 * len(PROFILES)) % 3 == 2
@@ -106,6 +108,14 @@ class Faults:
         # Nobody knows whether a lost voter applied a poison entry.
         if self.with_poison_entries or cluster.is_standalone:
             self.destructions, self.wipes = 0, False
+
+    def aim_at_pipelines(self) -> None:
+        """In some seeds, let scripts reach a limit, or make other clients get BUSY almost at once."""
+        self.with_undone_scripts = self.world.happens(600)
+        if self.with_undone_scripts:
+            self.limits.script_calls = CALLS_MAX
+        if self.world.happens(500):
+            self.busy_after_ms = 1
 
     def start(self) -> None:
         """Configure the network and the clocks, and schedule faults after three seconds."""

@@ -13,7 +13,7 @@ from respkv.keyspace.types import values, zset
 from respkv.keyspace.watch import recent_changes
 from respkv.member.split import leader
 from respkv.node.admission import round_size
-from respkv.replica.apply import poison_entries
+from respkv.replica.apply import effects_log, poison_entries
 from respkv.replica.core import execution, reads
 from respkv.replica.protocol import snapshot_transfer
 from respkv.replica.snapshots import checkpointer, threshold
@@ -31,6 +31,7 @@ RETRY_TICKS = poison_entries.RETRY_TICKS
 REPLAY_MS = threshold.REPLAY_MS
 ROUND_MS, FIRST_ROUND = round_size.ROUND_MS, round_size.FIRST_SIZE
 CHANGES_KEPT = recent_changes.CHANGES_KEPT
+SCRIPT_CALLS = effects_log.COMMANDS_MAX
 
 
 class Limits:
@@ -51,6 +52,7 @@ class Limits:
         self.changes_kept = CHANGES_KEPT
         self.round_ms, self.first_round = ROUND_MS, FIRST_ROUND  # of the admission queue
         self.read_checks = READ_CHECKS  # time checks after which a read-only script is interrupted
+        self.script_calls = SCRIPT_CALLS  # a script that writes more often is undone
 
     def apply(self) -> None:
         """Patch the limits in this process, which runs one seed at a time."""
@@ -72,3 +74,4 @@ class Limits:
         vars(leader)["STEP_KEYS"] = self.split_keys
         vars(topology)["PARTITIONS_MAX"] = self.partitions
         vars(lua_state)["READ_CHECKPOINTS_MAX"] = self.read_checks
+        vars(effects_log)["COMMANDS_MAX"] = self.script_calls

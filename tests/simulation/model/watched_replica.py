@@ -10,6 +10,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import state_digest
 from respkv.node.routing.reply_order import PartitionClient
 from respkv.replica.apply.speculation import Speculation
+from respkv.replica.apply.transaction import Transaction
 from respkv.replica.batch import (
     COLLECTING,
     COMPOSED,
@@ -225,6 +226,24 @@ class WatchedExecutor(Executor):
         host = _host_of(replica)
         host.simulation.faults.batch_ran(host, bool(replica.read_queue._open))
         return super()._propose_effects(replica, speculation)
+
+    def _begin_undo(self, replica: ReplicaBase, speculation: Speculation) -> None:
+        _host_of(replica).world.count("scripts undone")
+        super()._begin_undo(replica, speculation)
+
+    def becomes_busy(self, replica: ReplicaBase, busy_after_ms: int) -> bool:
+        """Tell the checker of the pipelines whose script is the cause."""
+        if not super().becomes_busy(replica, busy_after_ms):
+            return False
+        speculation = replica.state.speculation
+        commands: list[list[bytes]] = []
+        if speculation is not None and speculation.outcomes:
+            item = speculation.outcomes[-1].item
+            commands = item.argvs
+            if isinstance(item.handler, Transaction):
+                commands = [each[1] for each in item.handler.commands]
+        _host_of(replica).simulation.pipelines.became_busy(commands)
+        return True
 
     def run_items(self, replica: ReplicaBase, items: list[Item]) -> None:
         """Fail if a script that may write runs while its entry is applied."""

@@ -5,10 +5,13 @@ a register would have had, and every step of a counter, also those that no read 
 """
 
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import SECOND
+
+LATE = "waited too long"
 
 
 @dataclass
@@ -56,14 +59,21 @@ def check_all_ran(attempts: list[Attempt], applied: list[int]) -> None:
         raise Violation(f"a healthy node dropped a write: {attempts[min(dropped)]}")
 
 
-def check_no_hole(attempts: list[Attempt], applied: list[int]) -> None:
-    """Check that no write took effect behind one of its pipeline that was refused as late."""
-    refused_at = None
+def check_no_hole(
+    attempts: list[Attempt], applied: list[int], causes: Sequence[str] = (LATE,)
+) -> None:
+    """Check that no write took effect behind a command that was refused for one of the causes.
+
+    A write is behind a command if it was sent with that one, or before its reply.
+    """
+    refused = None
     for number, attempt in enumerate(attempts):
-        if "waited too long" in attempt.refusal:
-            refused_at = attempt.sent
-        elif attempt.sent == refused_at and number in applied:
-            raise Violation(f"a write ran behind a late one: {attempt}")
+        if any([cause in attempt.refusal for cause in causes]):
+            refused = attempt
+        elif refused and number in applied and attempt.sent <= max(refused.sent, refused.ended - 1):
+            raise Violation(
+                f"a pipeline has a hole: {attempt} ran behind {refused}: {refused.refusal}"
+            )
 
 
 def check_counted_once(attempts: list[Attempt], applied: list[int]) -> None:

@@ -22,6 +22,7 @@ HARMLESS = {
     b"NOSCRIPT": "NOSCRIPT errors",  # the client will retry with EVAL
     KILLED: "script-killed errors received",
     b"BUSY": "calls refused with BUSY",
+    b"ERR a script may not call more": "scripts refused at a limit",
 }
 NOT_RUN = (b"MOVED", b"CLUSTERDOWN", b"TRYAGAIN", b"LOADING", b"MISCONF", b"OOM", b"UNBLOCKED")
 MOVES = 250  # per mille: bursts that switch to a random known leader

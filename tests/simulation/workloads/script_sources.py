@@ -105,6 +105,15 @@ SOURCES = (
     *(PUSH, TAKE, MARK),
 )
 
+CALLS_MAX = 30  # the lowered limit on a script's writes; only the next script exceeds it
+OVER_LIMIT = b"""
+redis.call('RPUSH', KEYS[1], ARGV[1])
+for at = 2, #KEYS do
+  redis.call('DEL', KEYS[at])
+  redis.call('RPUSH', KEYS[at], 'undone')
+end
+%bfor _ = 1, %d do redis.pcall('LSET', KEYS[1], -1, ARGV[1]) end
+""" % (BUSY_LOOP, CALLS_MAX)
 ECHO = BUSY_LOOP + b"return redis.call('ECHO', ARGV[1])"
 CALL = BUSY_LOOP + b"return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2, #ARGV - 1))"
 
