@@ -7,6 +7,9 @@ pipelines, large transactions and slow scripts. Each runs on Valkey first, and t
 server, at the leader and at a follower of replicated mode, and in cluster mode. The nodes have a
 memory limit, which their peak must respect, a throttled CPU, and other clients. Releases before
 0.6.0 have no option for that limit, so they run without one.
+
+Some programs also run at a follower while the leader is killed, through a planned failover, and
+through a rolling restart. Those placements are `leader-killed`, `failover` and `rolling-restart`.
 """
 
 import argparse
@@ -19,11 +22,13 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
+import redis
+
 from tests.harness.releases import unpack
 from tests.harness.wait import wait_until
 from tests.idioms import deployments
 from tests.idioms.deployments import Build
-from tests.patient.programs import PROGRAMS
+from tests.patient.programs import ALONE, PROGRAMS, programs_at
 from tests.patient.site import Site, digest
 from tests.patient.surroundings import (
     LIMIT_MIB,
@@ -67,8 +72,13 @@ def difference(site: Site, expected: dict[str, str]) -> str:
 def run_strained(name: str, servers: Servers, speed: float, expected: Expected) -> str:
     """Run a program, and return what went wrong, if anything."""
     site = Site(servers.port_for(name), name, speed)
+    ports = [node.port for node in servers.nodes]
+    if servers.plan_disruption:
+        site.disruption = disruption = servers.plan_disruption()
+        ports = disruption.steady_ports
+    others = contextlib.nullcontext() if name in ALONE else neighbours(servers, name, ports)
     try:
-        with throttled(servers), neighbours(servers, name):
+        with throttled(servers), others:
             result = PROGRAMS[name](site)
         assert digest(result) == expected.result, "the replies differ from Valkey's"
         wait_until(
@@ -76,7 +86,7 @@ def run_strained(name: str, servers: Servers, speed: float, expected: Expected) 
             lambda: f"{difference(site, expected.data)}; {site.pipeline(['INFO', 'errorstats'])}",
             ARRIVAL_SECONDS,
         )
-    except (AssertionError, OSError) as error:
+    except (AssertionError, OSError, redis.RedisError) as error:
         return " ".join(str(error).split())
     finally:
         with contextlib.suppress(AssertionError, OSError):  # the next program shows such a fault
@@ -115,9 +125,10 @@ def main() -> int:
     parser.add_argument("--placement", nargs="+", choices=PLACEMENTS, default=PLACEMENTS)
     parser.add_argument("--only", nargs="+", default=[""], help="parts of the programs' names")
     options = parser.parse_args()
-    names = [name for name in PROGRAMS if any(text in name for text in options.only)]
+    offered = programs_at(*options.placement)
+    names = [name for name in offered if any(text in name for text in options.only)]
     if not names:
-        parser.error(f"--only matches none of: {', '.join(PROGRAMS)}")
+        parser.error(f"--only matches none of: {', '.join(offered)}")
     build = Build()
     if options.program:
         path = shutil.which(options.program) or parser.error(f"cannot run {options.program}")
@@ -128,13 +139,12 @@ def main() -> int:
         with deployments.deployed("valkey", Path(scratch)) as [port]:
             expected = {name: run_on_valkey(name, port) for name in names}
         print("| placement | program | seconds | peak, MiB | outcome |\n|---|---|--:|--:|---|")
-        failures = sum(
-            not passed
-            for each in options.placement
-            for _, passed in run_placement(each, build, expected)
-        )
-    print(f"\n{failures} of {len(names) * len(options.placement)} runs failed")
-    return 1 if failures else 0
+        outcomes = []
+        for each in options.placement:
+            if chosen := {name: expected[name] for name in programs_at(each) if name in names}:
+                outcomes += [passed for _, passed in run_placement(each, build, chosen)]
+    print(f"\n{outcomes.count(False)} of {len(outcomes)} runs failed")
+    return 0 if all(outcomes) else 1
 
 
 if __name__ == "__main__":

@@ -20,11 +20,11 @@ from tests.idioms.catalog import IDIOMS
 from tests.idioms.deployments import DEPLOYMENTS, SHARDED, Build, deployed
 from tests.idioms.outcomes import run_once
 from tests.patient.__main__ import Expected, run_on_valkey, run_placement
-from tests.patient.programs import PROGRAMS
+from tests.patient.programs import programs_at
 from tests.patient.surroundings import PLACEMENTS
 
 Case = tuple[str, str, str]  # the suite, the servers, and the name of a program or idiom
-CASES = [("patient", place, name) for place in PLACEMENTS for name in PROGRAMS] + [
+CASES = [("patient", place, name) for place in PLACEMENTS for name in programs_at(place)] + [
     ("idioms", place, idiom.name)
     for place in DEPLOYMENTS
     for idiom in IDIOMS

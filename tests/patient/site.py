@@ -1,10 +1,15 @@
 """What a patient program runs on: one node, and keys of its own in one slot."""
 
 import hashlib
+import time
 from collections.abc import Iterable, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import hiredis
+import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
 from respkv.wire.run import encode_command
 from tests.harness.client import Client
@@ -48,11 +53,22 @@ def digest(value: object) -> str:
     return hashlib.sha1(repr(value).encode()).hexdigest()
 
 
+class Disruption:
+    """What happens to the servers at the points that a program chooses; here, nothing."""
+
+    def run(self) -> None:
+        """Cause a failover or restart the other nodes, and return when all nodes are back."""
+
+    def restart_own_node(self) -> None:
+        """In a rolling restart, restart the program's node, before `run`."""
+
+
 class Site:
     """One run of a program. It remembers the program's keys, to compare and delete them."""
 
     def __init__(self, port: int, tag: str, steps_per_second: float) -> None:
         """`steps_per_second` is the speed of `WORK`; with 0, scripts take no time."""
+        self.disruption = Disruption()
         self._port = port
         self._tag = tag
         self._steps_per_second = steps_per_second
@@ -68,14 +84,34 @@ class Site:
         """Return a new connection."""
         return Client(self._port, TIMEOUT_SECONDS)
 
+    def redis_py(self) -> redis.Redis:
+        """Return a client of redis-py that does not retry."""
+        retry = Retry(NoBackoff(), 0)
+        return redis.Redis("127.0.0.1", self._port, socket_timeout=TIMEOUT_SECONDS, retry=retry)
+
     def pipeline(self, *commands: Command) -> list[Any]:
         """Run `exchange` on a new connection."""
         with self.connect() as client:
             return exchange(client, *commands)
 
+    def disrupted_pipeline(self, commands: list[Command], after_seconds: float) -> list[Any]:
+        """Read while writing the commands, and begin the disruption meanwhile."""
+        with self.connect() as client, ThreadPoolExecutor(2) as pool:
+            sending = pool.submit(client.send_bytes, encode(commands))
+            reading = pool.submit(client.replies, len(commands))
+            time.sleep(after_seconds)
+            self.disruption.run()
+            replies = check(reading.result())
+            sending.result()
+        return replies
+
     def work(self, name: str, seconds: float) -> Command:
         """Return a script call that computes for about so long, and then increments a key."""
-        return ["EVAL", WORK, 1, self.key(name), int(seconds * self._steps_per_second)]
+        return ["EVAL", WORK, 1, self.key(name), self.steps(seconds)]
+
+    def steps(self, seconds: float) -> int:
+        """Return how many steps of the loop in `WORK` take about so long."""
+        return int(seconds * self._steps_per_second)
 
     def data(self) -> dict[str, str]:
         """Return the size and the digest of each existing key's value."""
@@ -105,5 +141,7 @@ class Site:
 def _elements(client: Client, key: str, kind: bytes) -> list[Any]:
     if kind == b"list":
         return list(exchange(client, ["LRANGE", key, 0, -1])[0])
+    if kind == b"zset":
+        return list(exchange(client, ["ZRANGE", key, 0, -1, "WITHSCORES"])[0])
     [fields] = exchange(client, ["HGETALL", key])
     return sorted(zip(fields[::2], fields[1::2], strict=True))

@@ -15,9 +15,11 @@ from tests.harness.local_cluster import LONG_ELECTION_TIMEOUT, LocalCluster
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.process import ServerProcess
 from tests.idioms.deployments import Build
+from tests.patient.disruptions import DISRUPTIONS, ReplicatedDisruption
 from tests.patient.site import Site, exchange
 
-PLACEMENTS = ("standalone", "leader", "follower", "cluster")
+STEADY = ("standalone", "leader", "follower", "cluster")
+PLACEMENTS = (*STEADY, *DISRUPTIONS)
 LIMIT_MIB = 256
 RUNNING_SECONDS, STOPPED_SECONDS = 0.06, 0.04  # as a control group's quota of 0.6 CPUs
 NEIGHBOUR_PAUSE_SECONDS = 0.02
@@ -31,6 +33,7 @@ class Servers:
     nodes: list[ServerProcess]
     port_for: Callable[[str], int]  # where the programs with a hash tag connect
     is_sharded: bool = False
+    plan_disruption: Callable[[], ReplicatedDisruption] | None = None
 
     def pop_peak_mib(self) -> int:
         """Return the highest resident memory of any node since the last call."""
@@ -64,7 +67,10 @@ def deployed(placement: str, build: Build, directory: Path, *options: str) -> It
         return (cluster.leader() if placement == "leader" else cluster.followers()[0]).port
 
     with cluster:
-        yield Servers([*cluster.nodes], port_for, placement == "cluster")
+        servers = Servers([*cluster.nodes], port_for, placement == "cluster")
+        if isinstance(cluster, LocalReplicated) and placement in DISRUPTIONS:
+            servers.plan_disruption = partial(DISRUPTIONS[placement], cluster)
+        yield servers
         assert cluster.errors_logged() == []
 
 
@@ -104,12 +110,14 @@ def script_speed(servers: Servers) -> float:
     return TRIAL_STEPS / min(durations) * RUNNING_SECONDS / (RUNNING_SECONDS + STOPPED_SECONDS)
 
 
-def neighbours(servers: Servers, tag: str) -> contextlib.AbstractContextManager[None]:
-    """Run other patient clients: at every node, or in cluster mode in this slot and two others."""
+def neighbours(
+    servers: Servers, tag: str, ports: list[int]
+) -> contextlib.AbstractContextManager[None]:
+    """Run other patient clients: at these ports, or in cluster mode in this slot and two others."""
     if servers.is_sharded:
         sites = [Site(servers.port_for(each), each, 0) for each in (tag, f"{tag}1", f"{tag}2")]
     else:
-        sites = [Site(node.port, tag, 0) for node in (servers.nodes * 3)[:3]]
+        sites = [Site(port, tag, 0) for port in (ports * 3)[:3]]
     return _in_background(*[partial(_count, each, f"other{at}") for at, each in enumerate(sites)])
 
 
