@@ -38,13 +38,14 @@ class LeadershipTransfer:
         self._unfit_ticks: dict[int, int] = {}  # by group: since another voter is the better leader
 
     def before_stop(self, extra_ms: Callable[[], int]) -> Waits:
-        """Transfer all leadership before shutdown, for at most `TRANSFER_MS` plus `extra_ms()`."""
+        """Transfer all leadership before shutdown, for at most `TRANSFER_MS` plus `extra_ms()`.
+
+        A running script is not killed: its error would leave a hole in its client's pipeline.
+        """
         self._is_stopping = True
         for replica in self._partitions.groups.values():
             replica.raft.may_lead = False
             replica.raft.declined.clear()
-            if not replica.script_has_written:
-                replica.end_script()
         now_ms = self._runtime.monotonic_ms
         deadline_ms, steps = now_ms() + TRANSFER_MS, 0
         while now_ms() < deadline_ms + extra_ms() and self._transfer_leadership(
