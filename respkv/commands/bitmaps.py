@@ -15,8 +15,12 @@ from respkv.commands.arguments import (
 )
 from respkv.commands.common.semantics import accepts_newer_option
 from respkv.commands.key_specs import KeySpec
+from respkv.commands.sizes.rules import CREATES, LITTLE, Keys, SizeRule, Work
+from respkv.commands.sizes.selections import largest
+from respkv.commands.sizes.strings import pads, stored_bytes
+from respkv.commands.sizes.values import Size, Sizes
 from respkv.commands.strings import STRING_BYTES_MAX
-from respkv.commands.table import DENYOOM, EXPANDS, FAST, READONLY, WRITE, Argv, command
+from respkv.commands.table import DENYOOM, FAST, READONLY, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, quoted
 from respkv.keyspace.event_classes import GENERIC, STRING
 from respkv.keyspace.keyspace import Keyspace
@@ -31,13 +35,16 @@ from respkv.keyspace.strings.long_string import (
 )
 from respkv.keyspace.types.values import StringValue
 
+BYTES_PER_ELEMENT: Final = 500  # that BITOP handles in the time of another command's element
+
 # Strings are counted and searched one block at a time, as integers, at 0.4 ms per megabyte. Larger
 # blocks would not fit in the CPU cache.
 _ONES: Final = b"\xff" * BLOCK_BYTES
 _FIRST_SEARCHED_BYTES: Final = 64  # BITPOS reads more each time, so an early bit costs little
 
 
-@command(arity=4, flags=WRITE | DENYOOM, group="bitmap", keys=(1, 1, 1), access="RW access update")
+@command(arity=4, flags=WRITE | DENYOOM, group="bitmap", keys=(1, 1, 1), access="RW access update",
+         size=pads(lambda argv: (int64_or_none(argv[2]) or 0) >> 3))  # fmt: skip
 def setbit(keyspace: Keyspace, argv: Argv) -> int:
     key = argv[1]
     offset = parse_bit_offset(argv[2])
@@ -57,7 +64,8 @@ def setbit(keyspace: Keyspace, argv: Argv) -> int:
     return old
 
 
-@command(arity=3, flags=READONLY | FAST, group="bitmap", keys=(1, 1, 1), access="RO access")
+@command(arity=3, flags=READONLY | FAST, group="bitmap", keys=(1, 1, 1), access="RO access",
+         size=LITTLE)  # fmt: skip
 def getbit(keyspace: Keyspace, argv: Argv) -> int:
     offset = parse_bit_offset(argv[2])
     value = lookup_string(keyspace, argv[1])
@@ -65,7 +73,7 @@ def getbit(keyspace: Keyspace, argv: Argv) -> int:
     return int(value is not None and at < len(value) and value[at] & (0x80 >> (offset & 7)) != 0)
 
 
-@command(arity=-2, flags=READONLY, group="bitmap", keys=(1, 1, 1), access="RO access")
+@command(arity=-2, flags=READONLY, group="bitmap", keys=(1, 1, 1), access="RO access", size=LITTLE)
 def bitcount(keyspace: Keyspace, argv: Argv) -> int:
     value = lookup_string(keyspace, argv[1])
     if value is None:
@@ -82,7 +90,7 @@ def bitcount(keyspace: Keyspace, argv: Argv) -> int:
     return _count(value, *_bit_range(start, end, len(value), in_bits))
 
 
-@command(arity=-3, flags=READONLY, group="bitmap", keys=(1, 1, 1), access="RO access")
+@command(arity=-3, flags=READONLY, group="bitmap", keys=(1, 1, 1), access="RO access", size=LITTLE)
 def bitpos(keyspace: Keyspace, argv: Argv) -> int:
     """Find the first 0 or 1 bit. Without an end argument, the string is treated as zero-padded."""
     bit = parse_int64(argv[2])
@@ -182,8 +190,20 @@ _FIRST_AGAINST_OTHERS: Final = (b"DIFF", b"DIFF1", b"ANDOR")
 _NEWER_OPERATIONS: Final = (*_FIRST_AGAINST_OTHERS, b"ONE")
 
 
-@command(arity=-4, flags=WRITE | DENYOOM | EXPANDS, group="bitmap",
-         specs=(KeySpec("OW update", (2, 2, 1)), KeySpec("RO access", (3, -1, 1))))  # fmt: skip
+def _combined(sizes: Sizes, keys: Keys, argv: Argv) -> Work:
+    length = largest(sizes, keys[1:], argv).total_bytes
+    stored = sum([stored_bytes(sizes.of(key)) for key in keys[1:]])
+    kept = length if argv[1].upper() == b"NOT" else min(stored, length)
+    return Work(0, kept).storing(keys[0], Size(length, length))
+
+
+def _combined_elements(sizes: Sizes, keys: Keys, argv: Argv) -> int:
+    return sum([sizes.of(key).total_bytes // BYTES_PER_ELEMENT for key in dict.fromkeys(keys[1:])])
+
+
+@command(arity=-4, flags=WRITE | DENYOOM, group="bitmap",
+         specs=(KeySpec("OW update", (2, 2, 1)), KeySpec("RO access", (3, -1, 1))),
+         size=SizeRule(flags=CREATES, work=_combined, elements=_combined_elements))  # fmt: skip
 def bitop(keyspace: Keyspace, argv: Argv) -> int:
     operation, key = argv[1].upper(), argv[2]
     if operation not in (b"AND", b"OR", b"XOR", b"NOT") and not (
@@ -301,8 +321,16 @@ _BAD_TYPE: Final = (
 )
 
 
+def _last_offset(argv: Argv) -> int:
+    """Return a bound on the bytes that a call addresses. A field has at most eight."""
+    starts = [at for at in range(2, len(argv) - 2) if argv[at].upper() in (b"SET", b"INCRBY")]
+    words = [argv[at + 2] for at in starts]
+    offsets = [(int64_or_none(at[1:]) or 0) * 8 for at in words if at.startswith(b"#")]
+    return max([0, *offsets, *[(int64_or_none(at) or 0) >> 3 for at in words]])
+
+
 @command(arity=-2, flags=WRITE | DENYOOM, group="bitmap", keys=(1, 1, 1),
-         access="RW access update variable_flags")  # fmt: skip
+         access="RW access update variable_flags", size=pads(_last_offset))  # fmt: skip
 def bitfield(keyspace: Keyspace, argv: Argv) -> list[int | None]:
     operations = _parse_operations(argv)
     key = argv[1]
@@ -328,7 +356,8 @@ def bitfield(keyspace: Keyspace, argv: Argv) -> list[int | None]:
     return replies
 
 
-@command(arity=-2, flags=READONLY | FAST, group="bitmap", keys=(1, 1, 1), access="RO access")
+@command(arity=-2, flags=READONLY | FAST, group="bitmap", keys=(1, 1, 1), access="RO access",
+         size=LITTLE)  # fmt: skip
 def bitfield_ro(keyspace: Keyspace, argv: Argv) -> list[int | None]:
     operations = _parse_operations(argv)
     if any([operation.writes for operation in operations]):

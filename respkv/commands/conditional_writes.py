@@ -3,6 +3,7 @@
 from respkv.commands.arguments import INT32_MAX, int64_or_none, lookup_string
 from respkv.commands.common.conditions import COMPARISONS, digest_of, satisfies
 from respkv.commands.key_specs import KeySpec
+from respkv.commands.sizes.rules import LITTLE
 from respkv.commands.strings import StringOptions, store_string
 from respkv.commands.table import DENYOOM, FAST, FREES, READONLY, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, WrongArity
@@ -13,14 +14,14 @@ from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 
 
 @command(arity=2, flags=READONLY | FAST, group="string", keys=(1, 1, 1), access="RO access",
-         since=NEWER_COMMANDS_SEMANTICS)  # fmt: skip
+         since=NEWER_COMMANDS_SEMANTICS, size=LITTLE)  # fmt: skip
 def digest(keyspace: Keyspace, argv: Argv) -> bytes | None:
     value = lookup_string(keyspace, argv[1])
     return None if value is None else digest_of(value)
 
 
 @command(arity=3, flags=WRITE | FAST | FREES, group="string", keys=(1, 1, 1), access="RM delete",
-         since=NEWER_COMMANDS_SEMANTICS)  # fmt: skip
+         since=NEWER_COMMANDS_SEMANTICS, size=LITTLE)  # fmt: skip
 def delifeq(keyspace: Keyspace, argv: Argv) -> int:
     key = argv[1]
     return (
@@ -29,7 +30,7 @@ def delifeq(keyspace: Keyspace, argv: Argv) -> int:
 
 
 @command(arity=-2, flags=WRITE | FAST | FREES, group="string", keys=(1, 1, 1),
-         access="RW delete variable_flags", since=NEWER_COMMANDS_SEMANTICS)  # fmt: skip
+         access="RW delete variable_flags", since=NEWER_COMMANDS_SEMANTICS, size=LITTLE)  # fmt: skip
 def delex(keyspace: Keyspace, argv: Argv) -> int:
     if len(argv) not in (2, 4):
         raise WrongArity(b"delex")
@@ -56,7 +57,7 @@ def _delete(keyspace: Keyspace, key: bytes) -> int:
 @command(arity=-4, flags=WRITE | DENYOOM, group="string",
          specs=(KeySpec("OW update", (1, 0, 2), counted=True),),
          tips=("request_policy:multi_shard", "response_policy:all_succeeded"),
-         since=NEWER_COMMANDS_SEMANTICS)  # fmt: skip
+         since=NEWER_COMMANDS_SEMANTICS, size=LITTLE)  # fmt: skip
 def msetex(keyspace: Keyspace, argv: Argv) -> int:
     count = int64_or_none(argv[1])
     if count is None or not 1 <= count <= INT32_MAX:

@@ -5,6 +5,7 @@ from typing import Final
 
 from respkv.commands.arguments import INT64_MAX, INT64_MIN, int64_or_none, lookup_string
 from respkv.commands.common import long_double
+from respkv.commands.sizes.rules import LITTLE
 from respkv.commands.strings import TIME_OPTIONS, parse_deadline
 from respkv.commands.table import DENYOOM, FAST, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, IncrementNotFinite, NotAFloat
@@ -30,7 +31,7 @@ _CONFLICTS: Final[dict[bytes, tuple[bytes, ...]]] = {
 
 
 @command(arity=-2, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1),
-         access="RW access update", since=NEWER_COMMANDS_SEMANTICS)  # fmt: skip
+         access="RW access update", since=NEWER_COMMANDS_SEMANTICS, size=LITTLE)  # fmt: skip
 def increx(keyspace: Keyspace, argv: Argv) -> Reply:
     """Return the value and the applied increment, which is 0 if a bound refuses the call."""
     key, options = argv[1], Options(keyspace, argv)

@@ -1,8 +1,8 @@
 """List commands: push and pop, access by index or value, moves, and the blocking variants."""
 
-from typing import cast
+from typing import Final, cast
 
-from respkv.commands.arguments import INT64_MIN, glance_at, parse_int64, parse_natural
+from respkv.commands.arguments import INT64_MAX, INT64_MIN, glance_at, parse_int64, parse_natural
 from respkv.commands.common.blocking import (
     NOT_SERVED,
     block,
@@ -11,9 +11,30 @@ from respkv.commands.common.blocking import (
     serve_or_block,
     serves,
 )
-from respkv.commands.common.mpop import MultiPopOptions
+from respkv.commands.common.mpop import MultiPopOptions, pops_many
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.long_reads import is_long_read, pops_in_parts
+from respkv.commands.sizes.rules import (
+    ADDS_UP,
+    COUNTED,
+    LITTLE,
+    LOWER_COUNT,
+    NEVER,
+    SMALLER_RANGE,
+    STREAMED,
+    Keys,
+    SizeRule,
+)
+from respkv.commands.sizes.selections import (
+    by_index,
+    extrapolated,
+    next_popped,
+    option,
+    pops_counted,
+    pops_one,
+    sampled,
+)
+from respkv.commands.sizes.values import EXACT_BYTES, Size, Sizes
 from respkv.commands.table import (
     BLOCKING,
     DENYOOM,
@@ -33,40 +54,49 @@ from respkv.keyspace.types.values import SMALL_ELEMENTS, Container
 from respkv.wire.reply import LARGE_BYTES, NULL_ARRAY, OK, ArrayInParts, Reply, stepped_if_large
 from respkv.wire.streamed_reply import LONG_ITEMS
 
+POSITION_BYTES: Final = 40  # in the reply of LPOS
 
-@command(arity=-3, flags=WRITE | DENYOOM | FAST, group="list", keys=(1, 1, 1), access="RW insert")
+
+@command(arity=-3, flags=WRITE | DENYOOM | FAST, group="list", keys=(1, 1, 1), access="RW insert",
+         size=LITTLE)  # fmt: skip
 def lpush(keyspace: Keyspace, argv: Argv) -> int:
     return _push(keyspace, argv[1], _lookup_any(keyspace, argv[1]), argv[2:], left=True)
 
 
-@command(arity=-3, flags=WRITE | DENYOOM | FAST, group="list", keys=(1, 1, 1), access="RW insert")
+@command(arity=-3, flags=WRITE | DENYOOM | FAST, group="list", keys=(1, 1, 1), access="RW insert",
+         size=LITTLE)  # fmt: skip
 def rpush(keyspace: Keyspace, argv: Argv) -> int:
     return _push(keyspace, argv[1], _lookup_any(keyspace, argv[1]), argv[2:], left=False)
 
 
-@command(arity=-3, flags=WRITE | DENYOOM | FAST, group="list", keys=(1, 1, 1), access="RW insert")
+@command(arity=-3, flags=WRITE | DENYOOM | FAST, group="list", keys=(1, 1, 1), access="RW insert",
+         size=LITTLE)  # fmt: skip
 def lpushx(keyspace: Keyspace, argv: Argv) -> int:
     list_ = _lookup_any(keyspace, argv[1])
     return 0 if list_ is None else _push(keyspace, argv[1], list_, argv[2:], left=True)
 
 
-@command(arity=-3, flags=WRITE | DENYOOM | FAST, group="list", keys=(1, 1, 1), access="RW insert")
+@command(arity=-3, flags=WRITE | DENYOOM | FAST, group="list", keys=(1, 1, 1), access="RW insert",
+         size=LITTLE)  # fmt: skip
 def rpushx(keyspace: Keyspace, argv: Argv) -> int:
     list_ = _lookup_any(keyspace, argv[1])
     return 0 if list_ is None else _push(keyspace, argv[1], list_, argv[2:], left=False)
 
 
-@command(arity=-2, flags=WRITE | FAST, group="list", keys=(1, 1, 1), access="RW access delete")
+@command(arity=-2, flags=WRITE | FAST, group="list", keys=(1, 1, 1), access="RW access delete",
+         size=pops_counted(is_last=False))  # fmt: skip
 def lpop(keyspace: Keyspace, argv: Argv) -> Reply:
     return _pop(keyspace, argv, left=True)
 
 
-@command(arity=-2, flags=WRITE | FAST, group="list", keys=(1, 1, 1), access="RW access delete")
+@command(arity=-2, flags=WRITE | FAST, group="list", keys=(1, 1, 1), access="RW access delete",
+         size=pops_counted(is_last=True))  # fmt: skip
 def rpop(keyspace: Keyspace, argv: Argv) -> Reply:
     return _pop(keyspace, argv, left=False)
 
 
-@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="list", keys=(1, 1, 1), access="RO")
+@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="list", keys=(1, 1, 1), access="RO",
+         size=LITTLE)  # fmt: skip
 def llen(keyspace: Keyspace, argv: Argv) -> int:
     list_ = glance_at(keyspace, argv[1], "list")
     return 0 if list_ is None else len(list_)
@@ -175,7 +205,8 @@ class _Parts:
 # Access by index or value
 
 
-@command(arity=4, flags=READONLY, group="list", keys=(1, 1, 1), access="RO access")
+@command(arity=4, flags=READONLY, group="list", keys=(1, 1, 1), access="RO access",
+         size=SizeRule(by_index, SMALLER_RANGE, STREAMED))  # fmt: skip
 def lrange(keyspace: Keyspace, argv: Argv) -> Reply:
     first, last = parse_int64(argv[2]), parse_int64(argv[3])
     list_ = _lookup_any(keyspace, argv[1])
@@ -192,7 +223,14 @@ def lrange(keyspace: Keyspace, argv: Argv) -> Reply:
     return stepped_if_large(items, sum(len(item) for item in items))
 
 
-@command(arity=3, flags=READONLY, group="list", keys=(1, 1, 1), access="RO access")
+def _at_index(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
+    size, index = sizes.of(keys[0]), parse_int64(argv[2])
+    start = index + size.count if index < 0 else index
+    return size.between(start, start + 1)
+
+
+@command(arity=3, flags=READONLY, group="list", keys=(1, 1, 1), access="RO access",
+         size=SizeRule(_at_index, LOWER_COUNT, COUNTED | ADDS_UP, words_min=NEVER))  # fmt: skip
 def lindex(keyspace: Keyspace, argv: Argv) -> bytes | None:
     list_ = lookup_list(keyspace, argv[1])
     if list_ is None:
@@ -201,7 +239,8 @@ def lindex(keyspace: Keyspace, argv: Argv) -> bytes | None:
     return list_.get(index) if -len(list_) <= index < len(list_) else None
 
 
-@command(arity=4, flags=WRITE | DENYOOM, group="list", keys=(1, 1, 1), access="RW update")
+@command(arity=4, flags=WRITE | DENYOOM, group="list", keys=(1, 1, 1), access="RW update",
+         size=LITTLE)  # fmt: skip
 def lset(keyspace: Keyspace, argv: Argv) -> str:
     list_ = lookup_list(keyspace, argv[1])
     if list_ is None:
@@ -215,7 +254,8 @@ def lset(keyspace: Keyspace, argv: Argv) -> str:
     return OK
 
 
-@command(arity=5, flags=WRITE | DENYOOM, group="list", keys=(1, 1, 1), access="RW insert")
+@command(arity=5, flags=WRITE | DENYOOM, group="list", keys=(1, 1, 1), access="RW insert",
+         size=LITTLE)  # fmt: skip
 def linsert(keyspace: Keyspace, argv: Argv) -> int:
     where = argv[2].lower()
     if where not in (b"before", b"after"):
@@ -232,7 +272,7 @@ def linsert(keyspace: Keyspace, argv: Argv) -> int:
     return len(list_)
 
 
-@command(arity=4, flags=WRITE, group="list", keys=(1, 1, 1), access="RW delete")
+@command(arity=4, flags=WRITE, group="list", keys=(1, 1, 1), access="RW delete", size=LITTLE)
 def lrem(keyspace: Keyspace, argv: Argv) -> int:
     count = parse_int64(argv[2])
     list_ = _lookup_any(keyspace, argv[1])
@@ -244,7 +284,7 @@ def lrem(keyspace: Keyspace, argv: Argv) -> int:
     return removed
 
 
-@command(arity=4, flags=WRITE, group="list", keys=(1, 1, 1), access="RW delete")
+@command(arity=4, flags=WRITE, group="list", keys=(1, 1, 1), access="RW delete", size=LITTLE)
 def ltrim(keyspace: Keyspace, argv: Argv) -> str:
     first, last = parse_int64(argv[2]), parse_int64(argv[3])
     key = argv[1]
@@ -263,7 +303,21 @@ def ltrim(keyspace: Keyspace, argv: Argv) -> str:
     return OK
 
 
-@command(arity=-3, flags=READONLY, group="list", keys=(1, 1, 1), access="RO access")
+def _positions(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
+    """Select the matches, judging by a sample."""
+    size = sizes.of(keys[0])
+    within = min(option(argv[2:], b"MAXLEN", 0) or INT64_MAX, size.count)
+    count = min(option(argv[2:], b"COUNT", 1) or INT64_MAX, within)
+    if count * POSITION_BYTES >= EXACT_BYTES:
+        list_ = sizes.loaded(keys[0]).value
+        if isinstance(list_, List):
+            hits = [at for at in sampled(len(list_)) if list_.get(at) == argv[2]]
+            count = min(count, extrapolated(len(hits), len(list_)))
+    return Size(count, count * POSITION_BYTES)
+
+
+@command(arity=-3, flags=READONLY, group="list", keys=(1, 1, 1), access="RO access",
+         size=SizeRule(_positions, LOWER_COUNT, COUNTED, words_min=5))  # fmt: skip
 def lpos(keyspace: Keyspace, argv: Argv) -> Reply:
     rank, count, within = 1, -1, 0
     for at in range(3, len(argv), 2):
@@ -298,21 +352,36 @@ def lpos(keyspace: Keyspace, argv: Argv) -> Reply:
 # Moves between lists, and pops from the first non-empty list
 
 
+def _moved(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
+    """RPOPLPUSH and BRPOPLPUSH have no direction among their arguments."""
+    is_last = len(argv) < 5 or argv[3].upper() == b"RIGHT"
+    found = next_popped(sizes, keys[0], 1, is_last)
+    if keys[0] == keys[1]:  # the list rotates
+        sizes.popped[keys[0], is_last] %= max(sizes.of(keys[0]).count, 1)
+    return found
+
+
+_MOVES: Final = SizeRule(_moved, LOWER_COUNT, COUNTED | ADDS_UP, words_min=NEVER)
+
+
 @command(arity=5, flags=WRITE | DENYOOM, group="list",
-         specs=(KeySpec("RW access delete", (1, 1, 1)), KeySpec("RW insert", (2, 2, 1))))  # fmt: skip
+         specs=(KeySpec("RW access delete", (1, 1, 1)), KeySpec("RW insert", (2, 2, 1))),
+         size=_MOVES)  # fmt: skip
 def lmove(keyspace: Keyspace, argv: Argv) -> bytes | None:
     from_left, to_left = is_left(argv[3]), is_left(argv[4])
     return move(keyspace, argv[1], argv[2], from_left, to_left)
 
 
 @command(arity=3, flags=WRITE | DENYOOM, group="list",
-         specs=(KeySpec("RW access delete", (1, 1, 1)), KeySpec("RW insert", (2, 2, 1))))  # fmt: skip
+         specs=(KeySpec("RW access delete", (1, 1, 1)), KeySpec("RW insert", (2, 2, 1))),
+         size=_MOVES)  # fmt: skip
 def rpoplpush(keyspace: Keyspace, argv: Argv) -> bytes | None:
     return move(keyspace, argv[1], argv[2], False, True)
 
 
 @command(arity=-4, flags=WRITE, group="list",
-         specs=(KeySpec("RW access delete", (1, 0, 1), counted=True),))  # fmt: skip
+         specs=(KeySpec("RW access delete", (1, 0, 1), counted=True),),
+         size=pops_many(1, b"LEFT", b"RIGHT"))  # fmt: skip
 def lmpop(keyspace: Keyspace, argv: Argv) -> Reply:
     wanted = MultiPopOptions(argv, 1, b"LEFT", b"RIGHT")
     reply = first_served(wanted.keys, lambda key: pop_many(keyspace, wanted, key))
@@ -375,19 +444,20 @@ def move(
 
 
 @command(arity=-3, flags=WRITE | NOSCRIPT | BLOCKING, group="list", keys=(1, -2, 1),
-         access="RW access delete")  # fmt: skip
+         access="RW access delete", size=pops_one(is_last=False))  # fmt: skip
 def blpop(keyspace: Keyspace, argv: Argv) -> Reply:
     return _pop_or_block(keyspace, argv)
 
 
 @command(arity=-3, flags=WRITE | NOSCRIPT | BLOCKING, group="list", keys=(1, -2, 1),
-         access="RW access delete")  # fmt: skip
+         access="RW access delete", size=pops_one(is_last=True))  # fmt: skip
 def brpop(keyspace: Keyspace, argv: Argv) -> Reply:
     return _pop_or_block(keyspace, argv)
 
 
 @command(arity=-5, flags=WRITE | BLOCKING, group="list",
-         specs=(KeySpec("RW access delete", (2, 0, 1), counted=True),))  # fmt: skip
+         specs=(KeySpec("RW access delete", (2, 0, 1), counted=True),),
+         size=pops_many(2, b"LEFT", b"RIGHT"))  # fmt: skip
 def blmpop(keyspace: Keyspace, argv: Argv) -> Reply:
     wanted = MultiPopOptions(argv, 2, b"LEFT", b"RIGHT")
     timeout_ms = parse_timeout(argv[1])
@@ -397,7 +467,8 @@ def blmpop(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 @command(arity=6, flags=WRITE | DENYOOM | NOSCRIPT | BLOCKING, group="list",
-         specs=(KeySpec("RW access delete", (1, 1, 1)), KeySpec("RW insert", (2, 2, 1))))  # fmt: skip
+         specs=(KeySpec("RW access delete", (1, 1, 1)), KeySpec("RW insert", (2, 2, 1))),
+         size=_MOVES)  # fmt: skip
 def blmove(keyspace: Keyspace, argv: Argv) -> Reply:
     from_left, to_left = is_left(argv[3]), is_left(argv[4])
     timeout_ms = parse_timeout(argv[5])
@@ -406,7 +477,8 @@ def blmove(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 @command(arity=4, flags=WRITE | DENYOOM | NOSCRIPT | BLOCKING, group="list",
-         specs=(KeySpec("RW access delete", (1, 1, 1)), KeySpec("RW insert", (2, 2, 1))))  # fmt: skip
+         specs=(KeySpec("RW access delete", (1, 1, 1)), KeySpec("RW insert", (2, 2, 1))),
+         size=_MOVES)  # fmt: skip
 def brpoplpush(keyspace: Keyspace, argv: Argv) -> Reply:
     timeout_ms = parse_timeout(argv[3])
     item = move(keyspace, argv[1], argv[2], False, True)

@@ -16,13 +16,26 @@ from respkv.commands.common.operands import (
     operands_at,
 )
 from respkv.commands.common.random_picks import parse_picks, pick, pick_one, picks_from
-from respkv.commands.common.scan_options import scan_options
+from respkv.commands.common.scan_options import SCANNED, scan_options
 from respkv.commands.common.semantics import semantics_in_use
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.long_reads import having, is_long_read, reply_of
+from respkv.commands.sizes.rules import ADDS_UP, COUNTED, LITTLE, LOWER_COUNT, Keys, SizeRule
+from respkv.commands.sizes.selections import (
+    ALL_ELEMENTS,
+    DIFFERENCE,
+    INTERSECTION,
+    RANDOM_PICKS,
+    UNION,
+    count_in,
+    difference,
+    intersection,
+    stores,
+    union,
+)
+from respkv.commands.sizes.values import Size, Sizes
 from respkv.commands.table import (
     DENYOOM,
-    EXPANDS,
     FAST,
     KEY_ONLY,
     READONLY,
@@ -43,7 +56,8 @@ from respkv.wire.streamed_reply import LONG_ITEMS
 ONE_PAGE_MAX: Final = 128  # members for SSCAN; since 7.2 Redis keeps this many in a listpack
 
 
-@command(arity=-3, flags=WRITE | DENYOOM | FAST, group="set", keys=(1, 1, 1), access="RW insert")
+@command(arity=-3, flags=WRITE | DENYOOM | FAST, group="set", keys=(1, 1, 1), access="RW insert",
+         size=LITTLE)  # fmt: skip
 def sadd(keyspace: Keyspace, argv: Argv) -> int:
     key, members = argv[1], argv[2:]
     set_ = _lookup_any(keyspace, key)
@@ -64,7 +78,7 @@ def sadd(keyspace: Keyspace, argv: Argv) -> int:
     return added
 
 
-@command(arity=-3, flags=WRITE | FAST, group="set", keys=(1, 1, 1), access="RW delete")
+@command(arity=-3, flags=WRITE | FAST, group="set", keys=(1, 1, 1), access="RW delete", size=LITTLE)
 def srem(keyspace: Keyspace, argv: Argv) -> int:
     set_ = lookup_set(keyspace, argv[1])
     if set_ is None:
@@ -79,7 +93,8 @@ def srem(keyspace: Keyspace, argv: Argv) -> int:
 
 
 @command(arity=4, flags=WRITE | FAST, group="set",
-         specs=(KeySpec("RW access delete", (1, 1, 1)), KeySpec("RW insert", (2, 2, 1))))  # fmt: skip
+         specs=(KeySpec("RW access delete", (1, 1, 1)), KeySpec("RW insert", (2, 2, 1))),
+         size=LITTLE)  # fmt: skip
 def smove(keyspace: Keyspace, argv: Argv) -> int:
     key, new_key, member = argv[1], argv[2], argv[3]
     source = lookup_set(keyspace, key)
@@ -95,13 +110,14 @@ def smove(keyspace: Keyspace, argv: Argv) -> int:
     return 1
 
 
-@command(arity=3, flags=READONLY | FAST, group="set", keys=(1, 1, 1), access="RO")
+@command(arity=3, flags=READONLY | FAST, group="set", keys=(1, 1, 1), access="RO", size=LITTLE)
 def sismember(keyspace: Keyspace, argv: Argv) -> int:
     set_ = _lookup_any(keyspace, argv[1])
     return int(set_ is not None and set_.contains(argv[2]))
 
 
-@command(arity=-3, flags=READONLY | FAST, group="set", keys=(1, 1, 1), access="RO access")
+@command(arity=-3, flags=READONLY | FAST, group="set", keys=(1, 1, 1), access="RO access",
+         size=LITTLE)  # fmt: skip
 def smismember(keyspace: Keyspace, argv: Argv) -> list[int]:
     set_ = _lookup_any(keyspace, argv[1])
     if set_ is None:
@@ -109,13 +125,15 @@ def smismember(keyspace: Keyspace, argv: Argv) -> list[int]:
     return [int(set_.contains(member)) for member in argv[2:]]
 
 
-@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="set", keys=(1, 1, 1), access="RO")
+@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="set", keys=(1, 1, 1), access="RO",
+         size=LITTLE)  # fmt: skip
 def scard(keyspace: Keyspace, argv: Argv) -> int:
     set_ = glance_at(keyspace, argv[1], "set")
     return 0 if set_ is None else len(set_)
 
 
-@command(arity=2, flags=READONLY, group="set", keys=(1, 1, 1), access="RO access", tips=UNORDERED)
+@command(arity=2, flags=READONLY, group="set", keys=(1, 1, 1), access="RO access", tips=UNORDERED,
+         size=ALL_ELEMENTS)  # fmt: skip
 def smembers(keyspace: Keyspace, argv: Argv) -> Reply:
     set_ = _lookup_any(keyspace, argv[1])
     if set_ is None:
@@ -152,7 +170,8 @@ def _lookup_any(keyspace: Keyspace, key: bytes) -> Set | PackedSet | None:
 # Intersection, union and difference
 
 
-@command(arity=-2, flags=READONLY, group="set", keys=(1, -1, 1), access="RO access", tips=UNORDERED)
+@command(arity=-2, flags=READONLY, group="set", keys=(1, -1, 1), access="RO access", tips=UNORDERED,
+         size=INTERSECTION)  # fmt: skip
 def sinter(keyspace: Keyspace, argv: Argv) -> Reply:
     sets = _smallest_first(keyspace, argv[1:])
     if are_long(sets[:1]):
@@ -160,9 +179,8 @@ def sinter(keyspace: Keyspace, argv: Argv) -> Reply:
     return _reply(keyspace, _intersection(sets))
 
 
-@command(
-    arity=-3, flags=READONLY, group="set", specs=(KeySpec("RO access", (1, 0, 1), counted=True),)
-)
+@command(arity=-3, flags=READONLY, group="set",
+         specs=(KeySpec("RO access", (1, 0, 1), counted=True),), size=LITTLE)  # fmt: skip
 def sintercard(keyspace: Keyspace, argv: Argv) -> Reply:
     count = parse_positive(argv[1], b"numkeys")
     if count > len(argv) - 2:
@@ -178,8 +196,9 @@ def sintercard(keyspace: Keyspace, argv: Argv) -> Reply:
     return min(len(_intersection(sets)), limit or sets[0].size)
 
 
-@command(arity=-3, flags=WRITE | DENYOOM | EXPANDS, group="set",
-         specs=(KeySpec("RW update", (1, 1, 1)), KeySpec("RO access", (2, -1, 1))))  # fmt: skip
+@command(arity=-3, flags=WRITE | DENYOOM, group="set",
+         specs=(KeySpec("RW update", (1, 1, 1)), KeySpec("RO access", (2, -1, 1))),
+         size=stores(intersection))  # fmt: skip
 def sinterstore(keyspace: Keyspace, argv: Argv) -> int:
     sets = _smallest_first(keyspace, argv[2:])
     if are_long(sets[:1]):
@@ -189,7 +208,8 @@ def sinterstore(keyspace: Keyspace, argv: Argv) -> int:
     return _store(keyspace, argv[1], common, b"sinterstore")
 
 
-@command(arity=-2, flags=READONLY, group="set", keys=(1, -1, 1), access="RO access", tips=UNORDERED)
+@command(arity=-2, flags=READONLY, group="set", keys=(1, -1, 1), access="RO access", tips=UNORDERED,
+         size=UNION)  # fmt: skip
 def sunion(keyspace: Keyspace, argv: Argv) -> Reply:
     sets = _distinct(_lookup_sets(keyspace, argv[1:]))
     if are_long(sets):
@@ -197,8 +217,9 @@ def sunion(keyspace: Keyspace, argv: Argv) -> Reply:
     return _reply(keyspace, _union(sets))
 
 
-@command(arity=-3, flags=WRITE | DENYOOM | EXPANDS, group="set",
-         specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, -1, 1))))  # fmt: skip
+@command(arity=-3, flags=WRITE | DENYOOM, group="set",
+         specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, -1, 1))),
+         size=stores(union))  # fmt: skip
 def sunionstore(keyspace: Keyspace, argv: Argv) -> int:
     sets = _distinct(_lookup_sets(keyspace, argv[2:]))
     if are_long(sets):
@@ -209,7 +230,8 @@ def sunionstore(keyspace: Keyspace, argv: Argv) -> int:
     return _store(keyspace, argv[1], union, b"sunionstore")
 
 
-@command(arity=-2, flags=READONLY, group="set", keys=(1, -1, 1), access="RO access", tips=UNORDERED)
+@command(arity=-2, flags=READONLY, group="set", keys=(1, -1, 1), access="RO access", tips=UNORDERED,
+         size=DIFFERENCE)  # fmt: skip
 def sdiff(keyspace: Keyspace, argv: Argv) -> Reply:
     first, *others = _lookup_sets(keyspace, argv[1:])
     sets = [first, *_distinct(others)]
@@ -218,8 +240,9 @@ def sdiff(keyspace: Keyspace, argv: Argv) -> Reply:
     return _reply(keyspace, _difference(keyspace, sets))
 
 
-@command(arity=-3, flags=WRITE | DENYOOM | EXPANDS, group="set",
-         specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, -1, 1))))  # fmt: skip
+@command(arity=-3, flags=WRITE | DENYOOM, group="set",
+         specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, -1, 1))),
+         size=stores(difference))  # fmt: skip
 def sdiffstore(keyspace: Keyspace, argv: Argv) -> int:
     first, *others = _lookup_sets(keyspace, argv[2:])
     sets = [first, *_distinct(others)]
@@ -291,8 +314,17 @@ def _store(keyspace: Keyspace, key: bytes, set_: Set, event: bytes) -> int:
 # Random members and iteration
 
 
+def _asked(sizes: Sizes, keys: Keys, argv: Argv) -> int:
+    return count_in(argv)
+
+
+def _spopped(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
+    return sizes.of(keys[0]).part(count_in(argv))
+
+
 @command(arity=-2, flags=WRITE | FAST, group="set", keys=(1, 1, 1), access="RW access delete",
-         tips=VARIES)  # fmt: skip
+         tips=VARIES,
+         size=SizeRule(_spopped, LOWER_COUNT, COUNTED | ADDS_UP, words_min=3, elements=_asked))  # fmt: skip
 def spop(keyspace: Keyspace, argv: Argv) -> Reply:
     if len(argv) > 3:
         raise BadSyntax
@@ -329,7 +361,8 @@ def spop(keyspace: Keyspace, argv: Argv) -> Reply:
     return SetReply(popped)
 
 
-@command(arity=-2, flags=READONLY, group="set", keys=(1, 1, 1), access="RO access", tips=VARIES)
+@command(arity=-2, flags=READONLY, group="set", keys=(1, 1, 1), access="RO access", tips=VARIES,
+         size=RANDOM_PICKS)  # fmt: skip
 def srandmember(keyspace: Keyspace, argv: Argv) -> Reply:
     if len(argv) > 3:
         raise BadSyntax
@@ -342,7 +375,8 @@ def srandmember(keyspace: Keyspace, argv: Argv) -> Reply:
     return picks_from(keyspace.rng(), count, set_, False)
 
 
-@command(arity=-3, flags=READONLY, group="set", keys=(1, 1, 1), access="RO access", tips=VARIES)
+@command(arity=-3, flags=READONLY, group="set", keys=(1, 1, 1), access="RO access", tips=VARIES,
+         size=SCANNED)  # fmt: skip
 def sscan(keyspace: Keyspace, argv: Argv) -> Reply:
     options = scan_options(argv)
     set_ = lookup_set(keyspace, argv[1])

@@ -14,6 +14,10 @@ from respkv.commands.arguments import (
 from respkv.commands.common import long_double
 from respkv.commands.common.conditions import COMPARISONS, satisfies
 from respkv.commands.common.semantics import accepts_newer_option
+from respkv.commands.common.value_keys import has_reading_option
+from respkv.commands.sizes.rules import LITTLE, SHARED, SMALLER_RANGE, UNPREDICTABLE, SizeRule
+from respkv.commands.sizes.selections import by_index, whole
+from respkv.commands.sizes.strings import pads
 from respkv.commands.table import DENYOOM, FAST, KEY_ONLY, READONLY, WRITE, Argv, command
 from respkv.errors import (
     BadSyntax,
@@ -33,8 +37,15 @@ from respkv.keyspace.strings.long_string import LONG_BYTES, LongString, growing
 from respkv.keyspace.types.values import Container
 from respkv.wire.reply import OK, Reply, stepped_if_large
 
+_WHOLE: Final = SizeRule(whole, b"Read the value in parts with GETRANGE", SHARED, copies=1)
 
-@command(arity=2, flags=READONLY | FAST, group="string", keys=(1, 1, 1), access="RO access")
+
+def _size_of_set(argv: Argv) -> SizeRule:
+    return _WHOLE if len(argv) > 3 and has_reading_option(argv) else LITTLE
+
+
+@command(arity=2, flags=READONLY | FAST, group="string", keys=(1, 1, 1), access="RO access",
+         size=_WHOLE)  # fmt: skip
 def get(keyspace: Keyspace, argv: Argv) -> Reply:
     value = keyspace.lookup(argv[1])
     if value is None or type(value) is bytes:
@@ -45,7 +56,7 @@ def get(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 @command(arity=-3, flags=WRITE | DENYOOM, group="string", keys=(1, 1, 1),
-         access="RW access update variable_flags")  # fmt: skip
+         access="RW access update variable_flags", size=SizeRule(variant=_size_of_set))  # fmt: skip
 def set_(keyspace: Keyspace, argv: Argv) -> Reply:
     key, value = argv[1], argv[2]
     if len(argv) == 3:
@@ -79,7 +90,8 @@ def store_string(
         keyspace.notify(GENERIC, b"expire", key)
 
 
-@command(arity=3, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1), access="OW insert")
+@command(arity=3, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1), access="OW insert",
+         size=LITTLE)  # fmt: skip
 def setnx(keyspace: Keyspace, argv: Argv) -> int:
     if keyspace.glance(argv[1]) is not None:
         return 0
@@ -88,12 +100,14 @@ def setnx(keyspace: Keyspace, argv: Argv) -> int:
     return 1
 
 
-@command(arity=4, flags=WRITE | DENYOOM, group="string", keys=(1, 1, 1), access="OW update")
+@command(arity=4, flags=WRITE | DENYOOM, group="string", keys=(1, 1, 1), access="OW update",
+         size=LITTLE)  # fmt: skip
 def setex(keyspace: Keyspace, argv: Argv) -> str:
     return _set_expiring(keyspace, argv, parse_deadline(keyspace, argv[2], 1000, True, b"setex"))
 
 
-@command(arity=4, flags=WRITE | DENYOOM, group="string", keys=(1, 1, 1), access="OW update")
+@command(arity=4, flags=WRITE | DENYOOM, group="string", keys=(1, 1, 1), access="OW update",
+         size=LITTLE)  # fmt: skip
 def psetex(keyspace: Keyspace, argv: Argv) -> str:
     return _set_expiring(keyspace, argv, parse_deadline(keyspace, argv[2], 1, True, b"psetex"))
 
@@ -105,7 +119,8 @@ def _set_expiring(keyspace: Keyspace, argv: Argv, deadline_ms: int) -> str:
     return OK
 
 
-@command(arity=-2, flags=WRITE | FAST, group="string", keys=(1, 1, 1), access="RW access update")
+@command(arity=-2, flags=WRITE | FAST, group="string", keys=(1, 1, 1), access="RW access update",
+         size=_WHOLE)  # fmt: skip
 def getex(keyspace: Keyspace, argv: Argv) -> Reply:
     key = argv[1]
     options = StringOptions()
@@ -126,7 +141,8 @@ def getex(keyspace: Keyspace, argv: Argv) -> Reply:
     return value
 
 
-@command(arity=2, flags=WRITE | FAST, group="string", keys=(1, 1, 1), access="RW access delete")
+@command(arity=2, flags=WRITE | FAST, group="string", keys=(1, 1, 1), access="RW access delete",
+         size=_WHOLE)  # fmt: skip
 def getdel(keyspace: Keyspace, argv: Argv) -> Reply:
     value = get(keyspace, argv)
     if value is not None:
@@ -135,9 +151,8 @@ def getdel(keyspace: Keyspace, argv: Argv) -> Reply:
     return value
 
 
-@command(
-    arity=3, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1), access="RW access update"
-)
+@command(arity=3, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1),
+         access="RW access update", size=_WHOLE)  # fmt: skip
 def getset(keyspace: Keyspace, argv: Argv) -> Reply:
     value = get(keyspace, argv)
     keyspace.set(argv[1], argv[2])
@@ -146,7 +161,7 @@ def getset(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 @command(arity=-2, flags=READONLY | FAST, group="string", keys=(1, -1, 1), access="RO access",
-         tips=("request_policy:multi_shard",))  # fmt: skip
+         tips=("request_policy:multi_shard",), size=_WHOLE)  # fmt: skip
 def mget(keyspace: Keyspace, argv: Argv) -> Reply:
     """Return the value of each key; a key of another type counts as missing."""
     replies: list[bytes | None] = []
@@ -163,7 +178,7 @@ def mget(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 @command(arity=-3, flags=WRITE | DENYOOM, group="string", keys=(1, -1, 2), access="OW update",
-         tips=("request_policy:multi_shard", "response_policy:all_succeeded"))  # fmt: skip
+         tips=("request_policy:multi_shard", "response_policy:all_succeeded"), size=LITTLE)  # fmt: skip
 def mset(keyspace: Keyspace, argv: Argv) -> str:
     if len(argv) % 2 == 0:
         raise WrongArity(b"mset")
@@ -174,7 +189,7 @@ def mset(keyspace: Keyspace, argv: Argv) -> str:
 
 
 @command(arity=-3, flags=WRITE | DENYOOM, group="string", keys=(1, -1, 2), access="OW insert",
-         tips=("request_policy:multi_shard", "response_policy:agg_min"))  # fmt: skip
+         tips=("request_policy:multi_shard", "response_policy:agg_min"), size=LITTLE)  # fmt: skip
 def msetnx(keyspace: Keyspace, argv: Argv) -> int:
     if len(argv) % 2 == 0:
         raise WrongArity(b"msetnx")
@@ -190,30 +205,26 @@ def msetnx(keyspace: Keyspace, argv: Argv) -> int:
 # Counters
 
 
-@command(
-    arity=2, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1), access="RW access update"
-)
+@command(arity=2, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1),
+         access="RW access update", size=LITTLE)  # fmt: skip
 def incr(keyspace: Keyspace, argv: Argv) -> int:
     return _increment(keyspace, argv[1], 1)
 
 
-@command(
-    arity=2, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1), access="RW access update"
-)
+@command(arity=2, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1),
+         access="RW access update", size=LITTLE)  # fmt: skip
 def decr(keyspace: Keyspace, argv: Argv) -> int:
     return _increment(keyspace, argv[1], -1)
 
 
-@command(
-    arity=3, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1), access="RW access update"
-)
+@command(arity=3, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1),
+         access="RW access update", size=LITTLE)  # fmt: skip
 def incrby(keyspace: Keyspace, argv: Argv) -> int:
     return _increment(keyspace, argv[1], parse_int64(argv[2]))
 
 
-@command(
-    arity=3, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1), access="RW access update"
-)
+@command(arity=3, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1),
+         access="RW access update", size=LITTLE)  # fmt: skip
 def decrby(keyspace: Keyspace, argv: Argv) -> int:
     decrement = parse_int64(argv[2])
     if decrement == INT64_MIN:
@@ -221,9 +232,8 @@ def decrby(keyspace: Keyspace, argv: Argv) -> int:
     return _increment(keyspace, argv[1], -decrement)
 
 
-@command(
-    arity=3, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1), access="RW access update"
-)
+@command(arity=3, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1),
+         access="RW access update", size=LITTLE)  # fmt: skip
 def incrbyfloat(keyspace: Keyspace, argv: Argv) -> bytes:
     value = lookup_string(keyspace, argv[1])
     if isinstance(value, LongString):
@@ -442,7 +452,8 @@ LCS_CELLS_MAX: Final = STRING_BYTES_MAX // 4
 LCS_ROWS_MAX: Final = 1 << 20  # a row takes at least half a microsecond, however short it is
 
 
-@command(arity=3, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1), access="RW insert")
+@command(arity=3, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1), access="RW insert",
+         size=LITTLE)  # fmt: skip
 def append(keyspace: Keyspace, argv: Argv) -> int:
     key, suffix = argv[1], argv[2]
     value = lookup_string(keyspace, key)
@@ -463,13 +474,15 @@ def append(keyspace: Keyspace, argv: Argv) -> int:
     return size
 
 
-@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="string", keys=(1, 1, 1), access="RO")
+@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="string", keys=(1, 1, 1), access="RO",
+         size=LITTLE)  # fmt: skip
 def strlen(keyspace: Keyspace, argv: Argv) -> int:
     value = glance_at(keyspace, argv[1], "string")
     return 0 if value is None else len(value)
 
 
-@command(arity=4, flags=WRITE | DENYOOM, group="string", keys=(1, 1, 1), access="RW update")
+@command(arity=4, flags=WRITE | DENYOOM, group="string", keys=(1, 1, 1), access="RW update",
+         size=pads(lambda argv: int64_or_none(argv[2]) or 0))  # fmt: skip
 def setrange(keyspace: Keyspace, argv: Argv) -> int:
     """Overwrite part of a string, zero-padding it up to the offset if needed."""
     key, patch = argv[1], argv[3]
@@ -487,7 +500,8 @@ def setrange(keyspace: Keyspace, argv: Argv) -> int:
     return len(grown)
 
 
-@command(arity=4, flags=READONLY, group="string", keys=(1, 1, 1), access="RO access")
+@command(arity=4, flags=READONLY, group="string", keys=(1, 1, 1), access="RO access",
+         size=SizeRule(by_index, SMALLER_RANGE, copies=1))  # fmt: skip
 def getrange(keyspace: Keyspace, argv: Argv) -> bytes:
     start, end = parse_int64(argv[2]), parse_int64(argv[3])
     value = lookup_string(keyspace, argv[1])
@@ -499,12 +513,14 @@ def getrange(keyspace: Keyspace, argv: Argv) -> bytes:
     return bytes(value[start : end + 1])
 
 
-@command(arity=4, flags=READONLY, group="string", keys=(1, 1, 1), access="RO access")
+@command(arity=4, flags=READONLY, group="string", keys=(1, 1, 1), access="RO access",
+         size=SizeRule(by_index, SMALLER_RANGE, copies=1))  # fmt: skip
 def substr(keyspace: Keyspace, argv: Argv) -> bytes:
     return getrange(keyspace, argv)
 
 
-@command(arity=-3, flags=READONLY, group="string", keys=(1, 2, 1), access="RO access")
+@command(arity=-3, flags=READONLY, group="string", keys=(1, 2, 1), access="RO access",
+         size=UNPREDICTABLE)  # fmt: skip
 def lcs(keyspace: Keyspace, argv: Argv) -> Reply:
     """Run LCS. The table is limited to 2**27 cells, as in Redis, and the first string to 1 MiB."""
     one, other = _lcs_string(keyspace, argv[1]), _lcs_string(keyspace, argv[2])

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import Any, Final, TypeVar
 
 from respkv.commands.key_specs import KeySpec, positions
+from respkv.commands.sizes.rules import CREATES, LITTLE, UNPREDICTABLE, SizeRule
 from respkv.commands.unsupported import explained
 from respkv.errors import CommandError, WrongArity, quoted
 from respkv.keyspace.command_stats import number_of
@@ -52,7 +53,7 @@ MAY_STORE: Final = 1 << 26  # a write only if it stores its result (SORT): see `
 SCRIPT: Final = 1 << 27  # runs a script; EVAL is logged as a write, but not reported as one
 HOST_DEPENDENT: Final = 1 << 28  # machine-dependent result: see common/effects.py
 FREES: Final = 1 << 29  # deletes keys: accepted even when disk space for the log is low
-EXPANDS: Final = 1 << 30  # may create far more data than its arguments hold: see cost.py
+EXPANDS: Final = 1 << 30  # set by `command` if the size has the flag CREATES
 # The order of a CONNECTION command. Without these, it acts when it is read, and replies at once.
 IN_ORDER: Final = 1 << 31  # it runs when its reply is due; later commands do not wait for that
 AFTER_REPLIES: Final = 1 << 32  # it waits for all earlier replies, and so divides a pipeline
@@ -132,6 +133,7 @@ class Command:
         self.since = since
         self.former_arity = former_arity
         self.check: Check | None = check
+        self.size: SizeRule = LITTLE
         self.inner: Command | None = None  # of a wrapper: the command that argv[inner_at:] calls
         self.inner_at = 0
         # Of a HOST_DEPENDENT command: whether a call may be logged as it is.
@@ -155,7 +157,7 @@ class Command:
         )
         other.display_name, other.stats_number = self.display_name, self.stats_number
         other.inner, other.inner_at = self.inner, self.inner_at
-        other.is_deterministic = self.is_deterministic
+        other.is_deterministic, other.size = self.is_deterministic, self.size
         return other
 
     def is_speculative(self, argvs: list[Argv]) -> bool:
@@ -283,6 +285,7 @@ def command(
     arity: int,
     flags: int,
     group: str,
+    size: SizeRule | None = None,
     name: str = "",
     keys: tuple[int, int, int] = (0, 0, 0),
     access: str = "",
@@ -299,6 +302,8 @@ def command(
     The texts for COMMAND DOCS are in `respkv.commands.docs`.
 
     Args:
+        size: what a call takes beyond its request. Only INTERNAL and CONNECTION commands may omit
+            it; the reply of a CONNECTION command that is not FAST then counts as unpredictable.
         name: defaults to the function's name. A subcommand is named like "OBJECT|FREQ", and its
             container must be declared first.
         keys: the key positions, as (first, last, step).
@@ -317,11 +322,12 @@ def command(
 
     def declare(handler: HandlerT) -> HandlerT:
         full_name = name or handler.__name__.rstrip("_").upper()
+        rule = size or _default_size(full_name, flags)
         declared = Command(
             full_name,
             handler,
             arity,
-            flags,
+            flags | EXPANDS if rule.flags & CREATES else flags,
             specs,
             group,
             acl_categories(flags, group, categories),
@@ -331,10 +337,17 @@ def command(
             former_arity,
             check,
         )
+        declared.size = rule
         add(declared)
         return handler
 
     return declare
+
+
+def _default_size(name: str, flags: int) -> SizeRule:
+    if not flags & (INTERNAL | CONNECTION):
+        raise TypeError(f"{name} declares no size: see respkv/commands/sizes/rules.py")
+    return UNPREDICTABLE if flags & (CONNECTION | FAST) == CONNECTION else LITTLE
 
 
 def container(

@@ -243,6 +243,9 @@ class ClientSession(Session):
     def read_ahead_bytes(self) -> int:
         return 0 if self.output.reads_slowly else self.inbox.backlog.size + self.request_bytes()
 
+    def reads_write_replies(self) -> bool:
+        return self.output.is_spared(self)
+
     def unfinished_bytes(self) -> int:
         return self.inbox.parser.buffered_bytes + self.multi.queued_bytes
 

@@ -25,7 +25,7 @@ from respkv.commands.table import (
 )
 from respkv.frontend import once
 from respkv.frontend.admission import await_admission
-from respkv.frontend.buffers.pacing import LARGE_REPLY_BYTES, Pacer
+from respkv.frontend.buffers.pacing import LARGE_REPLY_BYTES, UNLIMITED, Pacer
 from respkv.frontend.checks import NEVER_FAST, needs_acl, principal_suits, will_run
 from respkv.frontend.client_session import ClientSession
 from respkv.frontend.prefetch import probe_requests
@@ -55,6 +55,8 @@ class Gates:
         self._stage = PREPARED
         self._may_pile_up = False  # earlier replies may still be on their way
         self._pacer = Pacer()
+        self._is_new_pipeline = False  # no request of it has passed yet
+        self._has_more_input = False  # behind the last chunk
 
     def prepare(self) -> Wait | None:
         """Prepare all parsed requests."""
@@ -90,6 +92,8 @@ class Gates:
                 wait = await_room(session, segment)
             if wait is None and self._may_have_large_replies(segment):
                 wait = self._await_reader(segment)
+            if wait is None and flags & WRITE:
+                session.output.note_write(session)
         self._may_pile_up = True
         return wait
 
@@ -98,7 +102,14 @@ class Gates:
         session = self._session
         self._stage = PREPARED if self._must_log_in() else PARSED
         self._may_pile_up = not is_idle
-        session.inbox.peer_replies = None
+        inbox, output = session.inbox, session.output
+        self._is_new_pipeline = is_idle and not self._has_more_input
+        if self._is_new_pipeline:
+            self._pacer.calls_max = UNLIMITED
+        self._has_more_input = inbox.unparsed_bytes() > 0
+        if is_idle and not (session.replies or output.streamed.is_pending):
+            self._pacer.note_answered(output.produced_bytes)
+        inbox.peer_replies = None
 
     def _must_log_in(self) -> bool:
         return not self._session.login.authenticated and self._node.users.requires_password
@@ -237,17 +248,23 @@ class Gates:
         return node.mode.ask_peers(session, calls) if calls else None
 
     def _may_have_large_replies(self, segment: Segment) -> bool:
-        session = self._session
+        session, is_long = self._session, not segment.is_short
         if session.output.reads_slowly:
             return True
-        may_pile_up = self._may_pile_up or segment.size >= LARGE_REPLY_BYTES or not segment.is_short
-        return may_pile_up and self._pacer.sample(self._node.router, session.db, segment.runs)
+        if not (self._may_pile_up or segment.size >= LARGE_REPLY_BYTES or is_long):
+            return False
+        router, budget_bytes = self._node.router, self._node.client_memory.limit_bytes
+        if budget_bytes and is_long and self._is_new_pipeline:
+            self._is_new_pipeline = False
+            may_lag = not (isinstance(router, ClusterRouter) or router.serving)
+            self._pacer.begin_long(budget_bytes, may_lag)
+        return self._pacer.sample(router, session.db, segment.runs, budget_bytes)
 
     def _await_reader(self, segment: Segment) -> Wait | None:
         """Let only those requests pass for whose replies there is room; see `buffers/pacing.py`."""
         session, router, output = self._session, self._node.router, self._session.output
         if router.is_idle(session) and not session.replies:
-            self._pacer.note_answered(output.sent_bytes)
+            self._pacer.note_answered(output.produced_bytes)
         is_full = output.is_full(session)
         position = self._pacer.first_excess(router, session.db, segment.runs, is_full)
         if position > 0:
@@ -262,8 +279,10 @@ class Gates:
         return wait
 
     def _send_part(self, wait: Wait) -> None:
+        output = self._session.output
         self._session.send_replies()
-        self._pacer.note_answered(self._session.output.sent_bytes)
+        if not output.streamed.is_pending:  # otherwise `_await_reader` measures it later
+            self._pacer.note_answered(output.produced_bytes)
         wait.end()
 
 

@@ -19,7 +19,7 @@ from respkv.buffers import concatenate
 from respkv.config import BufferLimit
 from respkv.errors import StillIndexing, TryAgain
 from respkv.frontend.buffers.pacing import UNREAD_BYTES_MAX
-from respkv.frontend.buffers.streamed_output import StreamedOutput
+from respkv.frontend.buffers.streamed_output import StreamedOutput, is_too_large_to_join
 from respkv.network.socket_writer import SocketWriter
 from respkv.node.clients.client_socket import ClientSocket
 from respkv.node.clients.session import Session
@@ -45,6 +45,8 @@ COUNTED_BYTES_MIN: Final = (
 # A reply in more pieces is joined at once: the final join needs 80 bytes of memory for each piece.
 PIECES_MAX: Final = 64
 _BEFORE_LOGIN: Final = "the output buffer limit of a client that has not logged in"
+
+PATIENCE: Final = 10  # seconds: the kernel's buffers hide the progress of a slow worker
 
 FLOWING: Final = 0
 SLOW: Final = 1
@@ -75,6 +77,8 @@ class Output:
         self._streamed_bytes = 0  # sent so far, of the current streamed reply
         self._over_soft_since = 0.0  # when the output exceeded the soft limit; 0 while below it
         self.sent_bytes = 0  # passed to the transport
+        self._has_write_replies = False  # may be among the unread output
+        self._patience = 0  # checks of the reader that may find no progress; see `is_spared`
 
     def open(self) -> None:
         """Begin to write to the socket."""
@@ -104,6 +108,11 @@ class Output:
         """Like `discard`, and wait for no reply: a cancelled call gets none."""
         self._on_answered = None
         self.discard(session)
+
+    @property
+    def produced_bytes(self) -> int:
+        """All output so far, apart from the rest of a streamed reply."""
+        return self.sent_bytes + self._withheld_bytes
 
     def has_pending(self, session: Session) -> bool:
         """Return whether output is withheld, or is still being produced."""
@@ -196,6 +205,10 @@ class Output:
         if not session.replies:
             return
         replies: list[Any] = session.replies
+        if is_too_large_to_join(replies):
+            self.streamed.note_queued()
+            self._begin_long(session)
+            return
         data = concatenate(replies)
         session.replies.clear()
         self._write(session, data)
@@ -367,12 +380,27 @@ class Output:
         room = 0 if self._node.client_memory.avoids_evictions else UNREAD_BYTES_MAX
         return self._reader == SLOW and self.awaits_reader(session) and self.size(session) > room
 
+    def note_write(self, session: Session) -> None:
+        """Record that writes are dispatched. Those that outrun the reader end its patience."""
+        self._has_write_replies = True
+        is_paced = self._reader == FLOWING or self.size(session) <= UNREAD_BYTES_MAX
+        self._patience = PATIENCE if is_paced else 0
+
+    def is_spared(self, session: Session) -> bool:
+        """Return whether the client is reading the replies to its writes, which it cannot repeat."""
+        return self._patience > 0 and self.reads_slowly and session.subscriptions is None
+
     def check_reader(self, session: Session) -> None:
         """Note whether a slow reader has advanced. Called once a second."""
         if self._reader == FLOWING or self._socket.is_lost:
+            if self._has_write_replies and self._node.router.is_idle(session):
+                self._has_write_replies = self.has_pending(session)
+                self._patience = PATIENCE * self._has_write_replies
             return
         drained = self.sent_bytes - int(self._socket.transport.get_write_buffer_size())
-        if drained != self._drained_bytes:
+        has_advanced = drained != self._drained_bytes
+        self._patience = PATIENCE * self._has_write_replies if has_advanced else self._patience - 1
+        if has_advanced:
             self._drained_bytes, session.activity.last_waited = drained, self._node.turn_time
         elif self.streamed.current is not None:
             self._unread_streamed_bytes = self.streamed.current.held_bytes

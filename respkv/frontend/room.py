@@ -13,8 +13,7 @@ from respkv.frontend.segment import Request, Segment, command_of
 from respkv.node.routing.router import UNROUTED, ClusterRouter
 from respkv.node.waiting import reasons
 from respkv.node.waiting.inbox import Wait
-from respkv.replica.admission.cost import Call
-from respkv.replica.admission.memory import may_need_much
+from respkv.replica.admission.in_flight import Call, may_need_much
 from respkv.replica.replica import Replica
 from respkv.replica.room import FITS, FULL, Claim, calls_of
 

@@ -5,6 +5,7 @@ from functools import partial
 from typing import Any, Final
 
 from respkv.commands.common.effects import run_logged
+from respkv.commands.sizes.rules import SizeRule
 from respkv.commands.table import HOST_DEPENDENT, READONLY, TABLE, WRITE, Argv, Handler, command
 from respkv.json.budget import PausingBudget
 from respkv.json.editing import Editor, find_document
@@ -17,22 +18,22 @@ from respkv.wire.reply import Reply
 
 
 def read_command(
-    name: str, arity: int, keys: tuple[int, int, int] = (1, 1, 1)
+    name: str, arity: int, size: SizeRule, keys: tuple[int, int, int] = (1, 1, 1)
 ) -> Callable[[Handler], Handler]:
     """Declare the decorated function as the handler of JSON.`name`."""
     return command(name="JSON." + name, arity=arity, flags=READONLY, group="json", keys=keys,
-                   access="RO access", since=JSON_SEMANTICS)  # fmt: skip
+                   access="RO access", since=JSON_SEMANTICS, size=size)  # fmt: skip
 
 
 def write_command(
-    name: str, arity: int, flags: int = 0, keys: tuple[int, int, int] = (1, 1, 1)
+    name: str, arity: int, size: SizeRule, flags: int = 0, keys: tuple[int, int, int] = (1, 1, 1)
 ) -> Callable[[Handler], Handler]:
     """Like `read_command`. The handler runs only for logged calls, in which a path follows each key."""
 
     def declare(handler: Handler) -> Handler:
         write = _Write(handler, keys[2] if keys[1] < 0 else 0, 1 if name == "STRAPPEND" else 0)
         command(name="JSON." + name, arity=arity, flags=WRITE | HOST_DEPENDENT | flags,
-                group="json", keys=keys, access="RW access update",
+                group="json", keys=keys, access="RW access update", size=size,
                 since=JSON_SEMANTICS)(write.run)  # fmt: skip
         TABLE[b"JSON." + name.encode()].is_deterministic = write.has_plain_paths
         JSON_WRITES[b"JSON." + name.encode()] = write

@@ -14,6 +14,7 @@ from respkv.json.editing import NO_KEY, TYPE_NAMES, find_document, require_docum
 from respkv.json.formatting import as_resp, print_each
 from respkv.json.paths import LEGACY_ROOT, Path, QueryPath, compile_path
 from respkv.json.reads import evaluated
+from respkv.json.sizes import PARSES, RETURNS_VALUES
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.document import Document, canonical, parse_json
 from respkv.semantics import JSON_SEMANTICS
@@ -27,7 +28,7 @@ container("JSON.DEBUG", group="json", categories=("json",), since=JSON_SEMANTICS
 declare_help("JSON.DEBUG", group="json")
 
 
-@read_command("DEBUG|MEMORY", -3, keys=(2, 2, 1))
+@read_command("DEBUG|MEMORY", -3, PARSES, keys=(2, 2, 1))
 def memory(keyspace: Keyspace, argv: Argv) -> Reply:
     path = compile_path(argv[3]) if len(argv) == 4 else LEGACY_ROOT
     if len(argv) > 4 or not path.is_root:
@@ -42,7 +43,7 @@ def _sizes(path: Path, values: Values) -> Reply:
     return _reply(path, [len(text) for text in print_each(values)])
 
 
-@read_command("TYPE", -2)
+@read_command("TYPE", -2, PARSES)
 def type_of(keyspace: Keyspace, argv: Argv) -> Reply:
     return _inspect(keyspace, argv, _types)
 
@@ -54,7 +55,7 @@ def _types(path: Path, values: Values) -> Reply:
     return PerProtocol(lambda resp: names if resp == 2 else [names])
 
 
-@read_command("RESP", -2)
+@read_command("RESP", -2, RETURNS_VALUES)
 def in_resp(keyspace: Keyspace, argv: Argv) -> Reply:
     return _inspect(keyspace, argv, _converted)
 
@@ -66,27 +67,27 @@ def _converted(path: Path, values: Values) -> Reply:
     return _reply(path, [as_resp(value) for value in values])
 
 
-@read_command("STRLEN", -2)
+@read_command("STRLEN", -2, PARSES)
 def string_length(keyspace: Keyspace, argv: Argv) -> Reply:
     return _describe(keyspace, argv, str, lambda value: len(value.encode()))
 
 
-@read_command("ARRLEN", -2)
+@read_command("ARRLEN", -2, PARSES)
 def array_length(keyspace: Keyspace, argv: Argv) -> Reply:
     return _describe(keyspace, argv, list, len)
 
 
-@read_command("OBJLEN", -2)
+@read_command("OBJLEN", -2, PARSES)
 def object_length(keyspace: Keyspace, argv: Argv) -> Reply:
     return _describe(keyspace, argv, dict, len)
 
 
-@read_command("OBJKEYS", -2)
+@read_command("OBJKEYS", -2, RETURNS_VALUES)
 def object_names(keyspace: Keyspace, argv: Argv) -> Reply:
     return _describe(keyspace, argv, dict, lambda value: [name.encode() for name in value])
 
 
-@read_command("ARRINDEX", -4)
+@read_command("ARRINDEX", -4, PARSES)
 def array_index(keyspace: Keyspace, argv: Argv) -> Reply:
     if len(argv) > 6:
         raise WrongArity(b"json.arrindex")

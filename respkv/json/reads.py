@@ -11,6 +11,7 @@ from respkv.json.declarations import read_command
 from respkv.json.editing import find_document
 from respkv.json.formatting import check_reply_size, indented, print_each
 from respkv.json.paths import LEGACY_ROOT, Path, QueryPath, compile_path, compile_paths
+from respkv.json.sizes import GETS, RETURNS_VALUES
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.document import Document, print_json
 from respkv.scripts.preemption import in_steps, is_running
@@ -20,7 +21,7 @@ STEPPED_BYTES: Final = 64 << 10
 _LAYOUT: Final = (b"INDENT", b"NEWLINE", b"SPACE")
 
 
-@read_command("GET", -2)
+@read_command("GET", -2, GETS)
 def get(keyspace: Keyspace, argv: Argv) -> Reply:
     if len(argv) == 2 or (len(argv) == 3 and argv[2] in (b"$", b".")):
         document = find_document(keyspace, argv[1])
@@ -66,7 +67,7 @@ def _text_of(paths: list[Path], layout: dict[bytes, bytes], document: Document) 
     return indented(text, *[layout.get(option, b"") for option in _LAYOUT]) if layout else text
 
 
-@read_command("MGET", -3, keys=(1, -2, 1))
+@read_command("MGET", -3, RETURNS_VALUES, keys=(1, -2, 1))
 def get_many(keyspace: Keyspace, argv: Argv) -> Reply:
     path, keys = compile_path(argv[-1]), argv[1:-1]
     documents: dict[bytes, Document] = {}

@@ -12,6 +12,7 @@ from respkv.json.declarations import report, write_command, written_path
 from respkv.json.editing import TYPE_NAMES, Editor, require_document, size_of
 from respkv.json.formatting import as_resp
 from respkv.json.paths import Location, Path
+from respkv.json.sizes import PARSES, RETURNS_VALUES
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.document import canonical, parse_json, print_json
 from respkv.semantics import JSON_REPLAY_SEMANTICS
@@ -86,9 +87,9 @@ def _with_64_bits(operation: Any, value: Any, operand: Any) -> Any:
 _OPERATIONS: Final = {b"JSON.NUMINCRBY": add, b"JSON.NUMMULTBY": mul, b"JSON.NUMPOWBY": _power}
 
 
-@write_command("NUMPOWBY", 4)
-@write_command("NUMMULTBY", 4)
-@write_command("NUMINCRBY", 4)
+@write_command("NUMPOWBY", 4, PARSES)
+@write_command("NUMMULTBY", 4, PARSES)
+@write_command("NUMINCRBY", 4, PARSES)
 def calculate(keyspace: Keyspace, argv: Argv) -> Reply:
     operation: Any = _OPERATIONS[argv[0].upper()]
     is_imported = (
@@ -120,7 +121,7 @@ def calculate(keyspace: Keyspace, argv: Argv) -> Reply:
     return PerProtocol(lambda resp: print_json(results) if resp == 2 else as_resp(listed)[1:])
 
 
-@write_command("TOGGLE", -2)
+@write_command("TOGGLE", -2, PARSES)
 def toggle(keyspace: Keyspace, argv: Argv) -> Reply:
     if len(argv) > 3:
         raise WrongArity(b"json.toggle")
@@ -128,7 +129,7 @@ def toggle(keyspace: Keyspace, argv: Argv) -> Reply:
     return update.replace(lambda value: not value, print_json if update.path.is_legacy else int)
 
 
-@write_command("STRAPPEND", -3, DENYOOM)
+@write_command("STRAPPEND", -3, PARSES, DENYOOM)
 def append_to_string(keyspace: Keyspace, argv: Argv) -> Reply:
     if len(argv) > 4:
         raise WrongArity(b"json.strappend")
@@ -141,12 +142,12 @@ def append_to_string(keyspace: Keyspace, argv: Argv) -> Reply:
     return update.replace(lambda value: value + suffix, lambda value: len(value.encode()))
 
 
-@write_command("ARRAPPEND", -4, DENYOOM)
+@write_command("ARRAPPEND", -4, PARSES, DENYOOM)
 def append(keyspace: Keyspace, argv: Argv) -> Reply:
     return _insert(keyspace, argv, None, argv[3:])
 
 
-@write_command("ARRINSERT", -5, DENYOOM)
+@write_command("ARRINSERT", -5, PARSES, DENYOOM)
 def insert(keyspace: Keyspace, argv: Argv) -> Reply:
     return _insert(keyspace, argv, parse_int64(argv[3]), argv[4:])
 
@@ -167,7 +168,7 @@ def _insert(keyspace: Keyspace, argv: Argv, index: int | None, values: Argv) -> 
     return update.apply(change)
 
 
-@write_command("ARRPOP", -2)
+@write_command("ARRPOP", -2, RETURNS_VALUES)
 def pop(keyspace: Keyspace, argv: Argv) -> Reply:
     if len(argv) > 4:
         raise WrongArity(b"json.arrpop")
@@ -186,7 +187,7 @@ def pop(keyspace: Keyspace, argv: Argv) -> Reply:
     return update.apply(change)
 
 
-@write_command("ARRTRIM", 5)
+@write_command("ARRTRIM", 5, PARSES)
 def trim(keyspace: Keyspace, argv: Argv) -> Reply:
     first, last = parse_int64(argv[3]), parse_int64(argv[4])
     update = _Update(keyspace, argv, list)

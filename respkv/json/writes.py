@@ -8,6 +8,7 @@ from respkv.json.budget import Budget
 from respkv.json.declarations import report, write_command, written_path
 from respkv.json.editing import CHANGE_WORK, Editor, find_document, require_document, size_of
 from respkv.json.paths import Location, Path, logged_path
+from respkv.json.sizes import PARSES, REPLACES
 from respkv.keyspace.event_classes import MODULE
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.document import Document, canonical, parse_json
@@ -17,7 +18,7 @@ from respkv.wire.reply import OK, Reply
 NOT_AT_ROOT: Final = b"ERR new objects must be created at the root"
 
 
-@write_command("SET", -4, DENYOOM)
+@write_command("SET", -4, REPLACES, DENYOOM)
 def set_value(keyspace: Keyspace, argv: Argv) -> Reply:
     condition = b""
     if len(argv) > 4:
@@ -40,7 +41,7 @@ def set_value(keyspace: Keyspace, argv: Argv) -> Reply:
     return OK if editor.has_changed else None
 
 
-@write_command("MSET", -4, DENYOOM, keys=(1, -1, 3))
+@write_command("MSET", -4, PARSES, DENYOOM, keys=(1, -1, 3))
 def set_values(keyspace: Keyspace, argv: Argv) -> Reply:
     if len(argv) % 3 != 1:
         raise WrongArity(b"json.mset")
@@ -64,7 +65,7 @@ def set_values(keyspace: Keyspace, argv: Argv) -> Reply:
     return OK
 
 
-@write_command("MERGE", 4, DENYOOM)
+@write_command("MERGE", 4, PARSES, DENYOOM)
 def merge(keyspace: Keyspace, argv: Argv) -> Reply:
     path, text = logged_path(argv[2]), canonical(argv[3])
     document = find_document(keyspace, argv[1])
@@ -87,8 +88,8 @@ def merge(keyspace: Keyspace, argv: Argv) -> Reply:
     return OK if locations else None
 
 
-@write_command("FORGET", -2)
-@write_command("DEL", -2)
+@write_command("FORGET", -2, REPLACES)
+@write_command("DEL", -2, REPLACES)
 def delete(keyspace: Keyspace, argv: Argv) -> Reply:
     if len(argv) > 3:
         raise WrongArity(argv[0].lower())
@@ -107,7 +108,7 @@ def delete(keyspace: Keyspace, argv: Argv) -> Reply:
     return len(locations)
 
 
-@write_command("CLEAR", -2)
+@write_command("CLEAR", -2, PARSES)
 def clear(keyspace: Keyspace, argv: Argv) -> Reply:
     if len(argv) > 3:
         raise WrongArity(b"json.clear")

@@ -96,7 +96,7 @@ class NodeEnvironment:
         # Calls that cluster mode would refuse, by hour and name. Empty except in replicated mode.
         self.cross_slot: list[dict[str, int]] = []
         self.is_paused: bool = False  # during CLIENT PAUSE, no expiry or eviction is logged
-        self.refuses_huge: bool = False  # see `respkv.commands.cost`
+        self.refuses_huge: bool = False  # see `respkv.commands.estimates`
         # Takes the bytes that a command needs, and returns the free ones. None: no memory limit.
         self.memory_room: Callable[[int], int] | None = None
         # See `MemoryLimit.check_result`.

@@ -9,13 +9,12 @@ from contextlib import suppress
 from typing import Final
 
 from respkv.commands.common.lost_values import refusal_for_loss
-from respkv.commands.memory.needs import ALWAYS_FITS_BYTES, Need
+from respkv.commands.estimates import ALWAYS_FITS_BYTES, Need
 from respkv.commands.table import EXPANDS, resolve_logged
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.admission.cost import COST_MAX, Call, CostEstimator, written_bytes
 from respkv.replica.admission.disk import disk_bytes
-from respkv.replica.admission.memory import add_calls
+from respkv.replica.admission.in_flight import RECORDED_WRITE_BYTES, Call, add_calls, written_by
 from respkv.replica.apply.transaction import Transaction
 from respkv.replica.batch import database_number, select_in_transaction
 from respkv.replica.node_storage import AMPLE, NodeStorage
@@ -29,46 +28,48 @@ CHARGED_BYTES_MIN: Final = 64 << 10  # a write that needs less memory never wait
 # Writes in flight share this part of the free memory. The rest is for other partitions, and for
 # replies that clients have yet to read.
 SHARED_ROOM_SHARE: Final = 4
+# A hundred SUNIONSTOREs fit into one entry, which is applied without yielding. So beyond this cost,
+# about 20,000 members or 10 ms of work, a command waits until those before it are applied.
+COST_MAX: Final = 2 << 20
 PIPELINE_COST_MAX: Final = 16 << 20  # beyond this cost, a short pipeline is divided
 
 
 class Claim:
     """What some writes of one client would take of one replica. It reserves nothing."""
 
-    def __init__(
-        self, keyspace: Keyspace, storage: NodeStorage, costs: CostEstimator, is_short: bool
-    ) -> None:
-        self.need: Need | None = None  # None: there is no memory limit
+    def __init__(self, need: Need, storage: NodeStorage, is_short: bool) -> None:
+        """`need` has no calls yet."""
         self.cost_in_flight = self.memory_in_flight = 0
         self.has_estimates_in_flight = False  # of memory
         self.has_writes_in_flight = False  # of this client
-        self._keyspace = keyspace
+        self._need = need
+        self._keyspace = need.sizes.keyspace
         self._storage = storage
-        self._costs = costs
         self._is_short = is_short
         self._is_first = True
         self._cost = self._disk_bytes = 0
-        self._result_bytes: dict[tuple[int, bytes], int] = {}  # by database and key
 
     def add(self, calls: list[Call], size: int) -> int:
         """Add one write, or all calls of a transaction. Return FITS, FULL or TOO_MUCH."""
-        verdict = self._add_cost(calls[0], size) if len(calls) == 1 else FITS
-        if verdict == FITS and self.need is not None:
-            verdict = self._add_memory(self.need, calls)
+        need, verdict = self._need, FITS
+        _, command, argv = calls[0]
+        is_limited = self._keyspace.node.memory_room is not None
+        expands = len(calls) == 1 and command.flags & EXPANDS != 0
+        earlier_bytes, earlier_cost = need.total_bytes(), need.cost_bytes
+        if is_limited or expands:
+            add_calls(need, calls)
+        if expands:
+            verdict = self._add_cost(need.cost_bytes - earlier_cost)
+        elif len(calls) == 1 and size > RECORDED_WRITE_BYTES and len(argv) > 1:
+            need.sizes.expect(argv[1], written_by(argv, size))
+        if verdict == FITS and is_limited:
+            verdict = self._check_memory(need, earlier_bytes)
         if verdict == FITS and self._storage.checks_keys:
             verdict = self._add_disk(calls)
         is_first, self._is_first = self._is_first, False
         return FITS if verdict == TOO_MUCH and is_first else verdict
 
-    def _add_cost(self, call: Call, size: int) -> int:
-        db, command, argv = call
-        results = self._result_bytes
-        if not command.flags & EXPANDS:
-            if written := written_bytes(command, argv, size):
-                results[db, argv[1]] = results.get((db, argv[1]), 0) + written
-            return FITS
-        cost, key = self._costs.estimate(self._keyspace, db, command, argv, results)
-        results[db, key] = results.get((db, key), 0) + cost
+    def _add_cost(self, cost: int) -> int:
         earlier, self._cost = self._cost, self._cost + cost
         if self.cost_in_flight + self._cost <= COST_MAX:
             return FITS
@@ -76,9 +77,7 @@ class Claim:
             return FULL
         return FITS if earlier <= (PIPELINE_COST_MAX if self._is_short else 0) else TOO_MUCH
 
-    def _add_memory(self, need: Need, calls: list[Call]) -> int:
-        earlier = need.total_bytes()
-        add_calls(need, calls)
+    def _check_memory(self, need: Need, earlier: int) -> int:
         size, in_flight = need.total_bytes(), self.memory_in_flight
         if size == earlier or size < CHARGED_BYTES_MIN or size + in_flight <= ALWAYS_FITS_BYTES:
             return FITS

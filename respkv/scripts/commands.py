@@ -4,6 +4,7 @@ Only the leader runs a script, and the log holds the commands it called; see `ke
 """
 
 from respkv.commands.key_specs import KeySpec
+from respkv.commands.sizes.rules import UNPREDICTABLE
 from respkv.commands.table import (
     INTERNAL,
     NO_MANDATORY_KEYS,
@@ -55,15 +56,15 @@ _FLAGS = NOSCRIPT | STALE | SKIP_MONITOR | NO_MANDATORY_KEYS
 
 
 @command(arity=-3, flags=_FLAGS | WRITE | SCRIPT, group="scripting",
-         specs=(KeySpec("RW access update", (2, 0, 1), counted=True),))  # fmt: skip
+         specs=(KeySpec("RW access update", (2, 0, 1), counted=True),), size=UNPREDICTABLE)  # fmt: skip
 def eval_(keyspace: Keyspace, argv: Argv) -> Reply:
     return _evaluate(keyspace, argv, read_only=False)
 
 
 @command(arity=-3, flags=_FLAGS | WRITE | SCRIPT, group="scripting",
-         specs=(KeySpec("RW access update", (2, 0, 1), counted=True),))  # fmt: skip
+         specs=(KeySpec("RW access update", (2, 0, 1), counted=True),), size=UNPREDICTABLE)  # fmt: skip
 @command(name="EVALSHA_RO", arity=-3, flags=_FLAGS | READONLY | SCRIPT, group="scripting",
-         specs=(KeySpec("RO access", (2, 0, 1), counted=True),))  # fmt: skip
+         specs=(KeySpec("RO access", (2, 0, 1), counted=True),), size=UNPREDICTABLE)  # fmt: skip
 def evalsha(_: Keyspace, argv: Argv) -> Reply:
     """Reply NOSCRIPT; for a cached script the node runs EVAL or EVAL_RO instead."""
     count_of_keys(argv)
@@ -71,6 +72,6 @@ def evalsha(_: Keyspace, argv: Argv) -> Reply:
 
 
 @command(arity=-3, flags=_FLAGS | READONLY | SCRIPT, group="scripting",
-         specs=(KeySpec("RO access", (2, 0, 1), counted=True),))  # fmt: skip
+         specs=(KeySpec("RO access", (2, 0, 1), counted=True),), size=UNPREDICTABLE)  # fmt: skip
 def eval_ro(keyspace: Keyspace, argv: Argv) -> Reply:
     return _evaluate(keyspace, argv, read_only=True)

@@ -5,6 +5,7 @@ from typing import Final
 from respkv.commands.common.glob import matcher
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.key_specs import KeySpec
+from respkv.commands.sizes.rules import LITTLE, UNPREDICTABLE
 from respkv.commands.table import (
     DENYOOM,
     HOST_DEPENDENT,
@@ -36,7 +37,8 @@ _TIPS: Final = ("request_policy:all_shards", "response_policy:all_succeeded")
 container("FUNCTION", group="scripting", flags=HOST_DEPENDENT)
 
 
-@command(name="FUNCTION|LOAD", arity=-3, flags=_CHANGES | DENYOOM, group="scripting", tips=_TIPS)
+@command(name="FUNCTION|LOAD", arity=-3, flags=_CHANGES | DENYOOM, group="scripting", tips=_TIPS,
+         size=LITTLE)  # fmt: skip
 def function_load(keyspace: Keyspace, argv: Argv) -> Reply:
     code = argv[-1]
     for word in argv[2:-1]:
@@ -51,7 +53,8 @@ def function_load(keyspace: Keyspace, argv: Argv) -> Reply:
     return name
 
 
-@command(name="FUNCTION|DELETE", arity=3, flags=_CHANGES, group="scripting", tips=_TIPS)
+@command(name="FUNCTION|DELETE", arity=3, flags=_CHANGES, group="scripting", tips=_TIPS,
+         size=LITTLE)  # fmt: skip
 def function_delete(keyspace: Keyspace, argv: Argv) -> Reply:
     if argv[2] not in keyspace.libraries.by_name:
         raise CommandError(b"ERR Library not found")
@@ -59,7 +62,8 @@ def function_delete(keyspace: Keyspace, argv: Argv) -> Reply:
     return OK
 
 
-@command(name="FUNCTION|FLUSH", arity=-2, flags=_CHANGES, group="scripting", tips=_TIPS)
+@command(name="FUNCTION|FLUSH", arity=-2, flags=_CHANGES, group="scripting", tips=_TIPS,
+         size=LITTLE)  # fmt: skip
 def function_flush(keyspace: Keyspace, argv: Argv) -> Reply:
     _check_length(argv, 3)
     if len(argv) == 3 and argv[2].upper() not in (b"SYNC", b"ASYNC"):
@@ -74,7 +78,8 @@ def _check_length(argv: Argv, longest: int) -> None:
         raise BadSubcommand(b"FUNCTION", argv[1])
 
 
-@command(name="FUNCTION|LIST", arity=-2, flags=NOSCRIPT, group="scripting", tips=UNORDERED)
+@command(name="FUNCTION|LIST", arity=-2, flags=NOSCRIPT, group="scripting", tips=UNORDERED,
+         size=UNPREDICTABLE)  # fmt: skip
 def function_list(keyspace: Keyspace, argv: Argv) -> Reply:
     with_code = False
     pattern = None
@@ -116,12 +121,13 @@ def _describe_function(function: Function) -> Reply:
     }
 
 
-@command(name="FUNCTION|DUMP", arity=2, flags=NOSCRIPT, group="scripting")
+@command(name="FUNCTION|DUMP", arity=2, flags=NOSCRIPT, group="scripting", size=UNPREDICTABLE)
 def function_dump(keyspace: Keyspace, argv: Argv) -> Reply:
     return dump_libraries([library.code for library in keyspace.libraries.by_name.values()])
 
 
-@command(name="FUNCTION|RESTORE", arity=-3, flags=_CHANGES | DENYOOM, group="scripting", tips=_TIPS)
+@command(name="FUNCTION|RESTORE", arity=-3, flags=_CHANGES | DENYOOM, group="scripting", tips=_TIPS,
+         size=LITTLE)  # fmt: skip
 def function_restore(keyspace: Keyspace, argv: Argv) -> Reply:
     _check_length(argv, 4)
     policy = argv[3].upper() if len(argv) == 4 else b"APPEND"
@@ -165,12 +171,12 @@ _FLAGS: Final = NOSCRIPT | STALE | SKIP_MONITOR | NO_MANDATORY_KEYS | SCRIPT
 
 
 @command(arity=-3, flags=_FLAGS | WRITE, group="scripting",
-         specs=(KeySpec("RW access update", (2, 0, 1), counted=True),))  # fmt: skip
+         specs=(KeySpec("RW access update", (2, 0, 1), counted=True),), size=UNPREDICTABLE)  # fmt: skip
 def fcall(keyspace: Keyspace, argv: Argv) -> Reply:
     return _call(keyspace, argv, read_only=False)
 
 
 @command(arity=-3, flags=_FLAGS | READONLY, group="scripting",
-         specs=(KeySpec("RO access", (2, 0, 1), counted=True),))  # fmt: skip
+         specs=(KeySpec("RO access", (2, 0, 1), counted=True),), size=UNPREDICTABLE)  # fmt: skip
 def fcall_ro(keyspace: Keyspace, argv: Argv) -> Reply:
     return _call(keyspace, argv, read_only=True)

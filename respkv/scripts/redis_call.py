@@ -11,9 +11,8 @@ from respkv.acl.user import User
 from respkv.commands.arguments import INT32_MAX, INT32_MIN, parse_int64
 from respkv.commands.common.import_guard import write_refusal
 from respkv.commands.common.lost_values import first_loss, refusal_for_loss, spread_loss
-from respkv.commands.cost import estimate_elements
+from respkv.commands.estimates import check_fits, estimate_elements
 from respkv.commands.generic.sort_store import is_logged
-from respkv.commands.memory.needs import check_fits
 from respkv.commands.routing import slot_of_command
 from respkv.commands.table import (
     BLOCKING,

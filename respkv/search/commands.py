@@ -4,6 +4,7 @@ from typing import Final
 
 from respkv.acl.selector import READ
 from respkv.commands.common.lost_values import lost_error
+from respkv.commands.sizes.rules import UNPREDICTABLE
 from respkv.commands.table import HOST_DEPENDENT, INDEXED, READONLY, VARIES, Argv, command
 from respkv.errors import BadSyntax, CommandError, StillIndexing
 from respkv.keyspace.keyspace import Keyspace
@@ -22,12 +23,14 @@ from respkv.wire.reply import OK, Reply, SteppedReply
 _FLAGS: Final = READONLY | HOST_DEPENDENT | INDEXED
 
 
-@command(name="FT.SEARCH", arity=-3, flags=_FLAGS, group="search", since=SEARCH_SEMANTICS)
+@command(name="FT.SEARCH", arity=-3, flags=_FLAGS, group="search", since=SEARCH_SEMANTICS,
+         size=UNPREDICTABLE)  # fmt: skip
 def search(keyspace: Keyspace, argv: Argv) -> Reply:
     return _paced(keyspace, _complete(keyspace, argv).index.search(argv[2:], Sources(keyspace)))
 
 
-@command(name="FT.AGGREGATE", arity=-3, flags=_FLAGS, group="search", since=AGGREGATE_SEMANTICS)
+@command(name="FT.AGGREGATE", arity=-3, flags=_FLAGS, group="search", since=AGGREGATE_SEMANTICS,
+         size=UNPREDICTABLE)  # fmt: skip
 def aggregate(keyspace: Keyspace, argv: Argv) -> Reply:
     local = _complete(keyspace, argv)
     request, rows = local.index.aggregate(argv[2:], Sources(keyspace))
@@ -35,7 +38,7 @@ def aggregate(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 @command(name="FT.CURSOR", arity=-4, flags=_FLAGS, group="search", tips=VARIES,
-         since=AGGREGATE_SEMANTICS)  # fmt: skip
+         since=AGGREGATE_SEMANTICS, size=UNPREDICTABLE)  # fmt: skip
 def cursor(keyspace: Keyspace, argv: Argv) -> Reply:
     action, arguments, count = argv[1].upper(), Arguments(argv[4:]), 0
     if action not in (b"READ", b"DEL"):
@@ -56,7 +59,8 @@ def cursor(keyspace: Keyspace, argv: Argv) -> Reply:
     return _paced(keyspace, next_part(cursors, found, Room(keyspace)))
 
 
-@command(name="FT.INFO", arity=2, flags=_FLAGS, group="search", tips=VARIES, since=SEARCH_SEMANTICS)
+@command(name="FT.INFO", arity=2, flags=_FLAGS, group="search", tips=VARIES, since=SEARCH_SEMANTICS,
+         size=UNPREDICTABLE)  # fmt: skip
 def info(keyspace: Keyspace, argv: Argv) -> Reply:
     indexer, local = _find(keyspace, argv)
     counted = indexer.previous.get(argv[1], local)

@@ -8,6 +8,7 @@ from respkv.acl.denial import KEY, Denial
 from respkv.acl.user import User
 from respkv.commands.common.effects import run_logged
 from respkv.commands.generic.once import remember, revived
+from respkv.commands.sizes.rules import LITTLE, UNPREDICTABLE
 from respkv.commands.table import (
     DENYOOM,
     HOST_DEPENDENT,
@@ -48,7 +49,7 @@ _CHANGES: Final = WRITE | HOST_DEPENDENT | INDEXED
 
 
 @command(name="FT.CREATE", arity=-5, flags=_CHANGES | DENYOOM, group="search",
-         since=SEARCH_SEMANTICS)  # fmt: skip
+         since=SEARCH_SEMANTICS, size=LITTLE)  # fmt: skip
 def create(keyspace: Keyspace, argv: Argv) -> Reply:
     _check_database(keyspace)
     if argv[1] in keyspace.indexes.by_name:
@@ -62,7 +63,7 @@ def create(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 @command(name="FT.ALTER", arity=-6, flags=_CHANGES | DENYOOM, group="search",
-         since=AGGREGATE_SEMANTICS)  # fmt: skip
+         since=AGGREGATE_SEMANTICS, size=LITTLE)  # fmt: skip
 def alter(keyspace: Keyspace, argv: Argv) -> Reply:
     """Append fields to the definition. Each node then builds a new index beside the old one."""
     before = checked_schema(keyspace, argv, selector.READ)
@@ -77,7 +78,7 @@ def alter(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 @command(name="FT.DROPINDEX", arity=-2, flags=_CHANGES, group="search", categories=("dangerous",),
-         since=SEARCH_SEMANTICS)  # fmt: skip
+         since=SEARCH_SEMANTICS, size=LITTLE)  # fmt: skip
 def drop_index(keyspace: Keyspace, argv: Argv) -> Reply:
     if deletes_documents(argv):
         schema = checked_schema(keyspace, argv, selector.READ | selector.WRITE)
@@ -118,12 +119,13 @@ def drop_step(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 @command(name="FT._LIST", arity=1, flags=READONLY, group="search", tips=UNORDERED,
-         since=SEARCH_SEMANTICS)  # fmt: skip
+         since=SEARCH_SEMANTICS, size=UNPREDICTABLE)  # fmt: skip
 def list_indexes(keyspace: Keyspace, argv: Argv) -> Reply:
     return SetReply(list(keyspace.indexes.by_name))
 
 
-@command(name="RESPKV.INDEXES", arity=1, flags=READONLY, group="search", since=SEARCH_SEMANTICS)
+@command(name="RESPKV.INDEXES", arity=1, flags=READONLY, group="search", since=SEARCH_SEMANTICS,
+         size=UNPREDICTABLE)  # fmt: skip
 def list_definitions(keyspace: Keyspace, argv: Argv) -> Reply:
     return [[name, *arguments] for name, arguments in keyspace.indexes.by_name.items()]
 

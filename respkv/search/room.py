@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from respkv.commands.memory.needs import LOGGED_COPIES
+from respkv.commands.estimates import LOGGED_COPIES
 from respkv.keyspace.keyspace import Keyspace
 
 CHECKED_BYTES: Final = 1 << 20

@@ -128,6 +128,10 @@ class StreamedReply:
                 items.reverse()
             self._later.append((head, items, is_shared))
 
+    def replace_by(self, parts: list["Encoded"]) -> None:
+        """Send these parts instead of a short reply."""
+        self._header, self._replies = b"", parts[::-1]
+
     def end_with(self, reply: Reply) -> bool:
         """Send this reply instead, because the steps have failed.
 
@@ -347,6 +351,19 @@ def joined(replies: list[Reply]) -> Reply:
         elif is_long(reply):
             return Replies(replies)
     return Replies(replies) if size >= LARGE_BYTES else replies
+
+
+def in_pieces(pieces: list[bytes]) -> StreamedReply:
+    """Return replies that are already encoded, to be sent like one long reply."""
+    streamed, first = StreamedReply(None, 2), 0
+    parts: list[Encoded] = []
+    for at, piece in enumerate(pieces):
+        if len(piece) >= SHORT_BULK_BYTES or at - first == PART_ITEMS:
+            parts += [b"".join(pieces[first:at]), piece]
+            first = at + 1
+    parts.append(b"".join(pieces[first:]))
+    streamed.replace_by(parts)
+    return streamed
 
 
 def encode_or_begin(reply: Reply, resp: int) -> Encoded:

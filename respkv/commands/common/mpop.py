@@ -1,6 +1,8 @@
 """Argument parsing for LMPOP, ZMPOP, BLMPOP and BZMPOP."""
 
 from respkv.commands.arguments import parse_positive
+from respkv.commands.sizes.rules import SizeRule
+from respkv.commands.sizes.selections import pops
 from respkv.commands.table import Argv
 from respkv.errors import BadSyntax
 
@@ -31,3 +33,13 @@ class MultiPopOptions:
             self.count = parse_positive(options[1], b"count")
             if len(options) > 2:
                 raise BadSyntax
+
+
+def pops_many(at: int, first: bytes, last: bytes) -> SizeRule:
+    """Return the size of a command with `MultiPopOptions`."""
+
+    def pop(argv: Argv) -> tuple[int, bool]:
+        options = MultiPopOptions(argv, at, first, last)
+        return options.count, not options.from_first
+
+    return pops(pop, words_min=6)

@@ -8,8 +8,12 @@ from typing import Any, Final
 from respkv.commands.arguments import parse_int64
 from respkv.commands.common.glob import matcher
 from respkv.commands.long_reads import reply_of
+from respkv.commands.sizes.rules import COUNTED, LOWER_COUNT, MEASURED, Keys, SizeRule
+from respkv.commands.sizes.selections import option, row_bytes
+from respkv.commands.sizes.values import STRING_BYTES, Size, Sizes
 from respkv.commands.table import Argv
 from respkv.errors import BadSyntax, InvalidCursor
+from respkv.keyspace.cache.subtables import Subtable
 from respkv.keyspace.slots import slot_of
 from respkv.keyspace.types.collection import IndexedContainer
 from respkv.steps import Steps, finish
@@ -162,3 +166,20 @@ def scan_options(argv: Argv) -> ScanOptions:
     missing.
     """
     return ScanOptions(parse_cursor(argv[2]))
+
+
+def _page(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
+    size, options = sizes.of(keys[0]), scan_options(argv)
+    options.count = option(argv, b"COUNT", options.count)
+    mean, value = size.part(options.count), size.value
+    if not isinstance(value, IndexedContainer) or not value.is_paged():
+        return mean
+    names: Subtable = value.subtables()[0]
+    start, end = options.page(size.count)
+    rows = [
+        row_bytes(names.by_position.get(at), names.table.address(at)) for at in range(start, end)
+    ]
+    return mean.corrected(sum(rows), 2 * STRING_BYTES)
+
+
+SCANNED: Final = SizeRule(_page, LOWER_COUNT, COUNTED | MEASURED)

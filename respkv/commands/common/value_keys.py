@@ -16,6 +16,11 @@ def reads_values(command: Command, argv: Argv) -> bool:
         return True
     if command.name != b"SET":
         return len(argv) > 2 or command.name != b"DELEX"
+    return has_reading_option(argv)
+
+
+def has_reading_option(argv: Argv) -> bool:
+    """Return whether a call of SET returns or compares the old value."""
     for at in range(3, len(argv)):
         word = argv[at]
         if len(word) > 2 and word[0] > _LAST_DIGIT and word.upper() in _READING_OPTIONS:

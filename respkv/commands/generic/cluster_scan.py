@@ -11,7 +11,7 @@ from typing import Final
 
 from respkv.commands.arguments import int64_or_none
 from respkv.commands.common.scan_options import ScanOptions
-from respkv.commands.generic.scan import needs_steps, scan_incrementally, scan_warm
+from respkv.commands.generic.scan import PAGE_OF_KEYS, needs_steps, scan_incrementally, scan_warm
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import MOVABLE_KEYS, READONLY, VARIES, Argv, command
 from respkv.errors import BadSyntax, ClusterDisabled, CommandError, quoted
@@ -41,7 +41,7 @@ def _routed_cursor(argv: Argv) -> list[int]:
 @command(arity=-2, flags=READONLY | MOVABLE_KEYS, group="cluster", categories=("keyspace",),
          specs=(KeySpec("not_key", (1, 1, 1), finder=_routed_cursor),),
          tips=(*VARIES, "request_policy:special", "response_policy:special"),
-         since=NEWER_COMMANDS_SEMANTICS)  # fmt: skip
+         since=NEWER_COMMANDS_SEMANTICS, size=PAGE_OF_KEYS)  # fmt: skip
 def clusterscan(keyspace: Keyspace, argv: Argv) -> Reply:
     """Return a page of keys.
 

@@ -1,6 +1,8 @@
 """Database commands: DBSIZE, FLUSHDB, FLUSHALL and SWAPDB."""
 
 from respkv.commands.arguments import INT32_MAX, INT32_MIN, int64_or_none
+from respkv.commands.sizes.rules import LITTLE, MULTIPLIES, Keys, SizeRule, Work
+from respkv.commands.sizes.values import Sizes
 from respkv.commands.table import FAST, FREES, READONLY, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, InvalidDatabase
 from respkv.keyspace.keyspace import Keyspace
@@ -8,14 +10,14 @@ from respkv.wire.reply import OK
 
 
 @command(arity=1, flags=READONLY | FAST, group="server", categories=("keyspace",),
-         tips=("request_policy:all_shards", "response_policy:agg_sum"))  # fmt: skip
+         tips=("request_policy:all_shards", "response_policy:agg_sum"), size=LITTLE)  # fmt: skip
 def dbsize(keyspace: Keyspace, argv: Argv) -> int:
     """Count the keys, including expired keys that no write or sweep has removed yet."""
     return keyspace.size()
 
 
 @command(arity=-1, flags=WRITE | FREES, group="server", categories=("keyspace", "dangerous"),
-         tips=("request_policy:all_shards", "response_policy:all_succeeded"))  # fmt: skip
+         tips=("request_policy:all_shards", "response_policy:all_succeeded"), size=LITTLE)  # fmt: skip
 def flushdb(keyspace: Keyspace, argv: Argv) -> str:
     """Empty the database immediately and free its memory lazily, with SYNC as with ASYNC."""
     _check_flush_option(argv)
@@ -24,7 +26,7 @@ def flushdb(keyspace: Keyspace, argv: Argv) -> str:
 
 
 @command(arity=-1, flags=WRITE | FREES, group="server", categories=("keyspace", "dangerous"),
-         tips=("request_policy:all_shards", "response_policy:all_succeeded"))  # fmt: skip
+         tips=("request_policy:all_shards", "response_policy:all_succeeded"), size=LITTLE)  # fmt: skip
 def flushall(keyspace: Keyspace, argv: Argv) -> str:
     """Empty all databases immediately and free their memory lazily, with SYNC as with ASYNC."""
     _check_flush_option(argv)
@@ -32,7 +34,13 @@ def flushall(keyspace: Keyspace, argv: Argv) -> str:
     return OK
 
 
-@command(arity=3, flags=WRITE | FAST, group="server", categories=("keyspace", "dangerous"))
+def _swapped(sizes: Sizes, keys: Keys, argv: Argv) -> Work:
+    sizes.may_be_swapped = sizes.has_swap = True
+    return Work()
+
+
+@command(arity=3, flags=WRITE | FAST, group="server", categories=("keyspace", "dangerous"),
+         size=SizeRule(flags=MULTIPLIES, work=_swapped))  # fmt: skip
 def swapdb(keyspace: Keyspace, argv: Argv) -> str:
     if len(keyspace.databases) == 1:
         raise CommandError(b"ERR SWAPDB is not allowed in cluster mode")

@@ -4,16 +4,20 @@ from typing import Final
 
 from respkv.commands.arguments import INT64_MAX, parse_int64
 from respkv.commands.common.semantics import accepts_newer_option
-from respkv.commands.table import ASKING, DENYOOM, EXPANDS, READONLY, VARIES, WRITE, Argv, command
+from respkv.commands.sizes.rules import CREATES, MULTIPLIES, STEPPED, Keys, SizeRule, Work
+from respkv.commands.sizes.values import ELEMENT_BYTES, Size, Sizes
+from respkv.commands.table import ASKING, DENYOOM, READONLY, VARIES, WRITE, Argv, command
 from respkv.errors import BadDataFormat, BadPayload, BadSyntax, BusyKey, CommandError
 from respkv.keyspace.event_classes import GENERIC
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.rdb.payload import body_bytes, version_of
+from respkv.keyspace.rdb.streams import STREAM_TYPES
 from respkv.keyspace.rdb.templates import OWN_TEMPLATE_TYPES
-from respkv.keyspace.rdb.values import MODULE, STREAM_2, Neutral
+from respkv.keyspace.rdb.values import MODULE, STREAM_2, STRING, Neutral
 from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_8_8, VALKEY_9, is_known
 from respkv.keyspace.type_table.table import (
     TYPES,
+    estimate_payload_memory,
     is_readable,
     load_value,
     neutral_of,
@@ -22,7 +26,9 @@ from respkv.keyspace.type_table.table import (
     shift_times,
     value_of,
 )
+from respkv.keyspace.types.collection import Collection
 from respkv.keyspace.types.packed import packed_if_small
+from respkv.keyspace.types.streams.stream import Stream
 from respkv.semantics import BACK_LENGTH_SEMANTICS, NEWER_COMMANDS_SEMANTICS, PAYLOAD_SEMANTICS
 from respkv.wire.reply import OK
 
@@ -32,8 +38,25 @@ _NEWER_VALUE: Final = (
     b"commands of its type"
 )
 
+DUMPED_ELEMENT_BYTES: Final = 10  # for a length, and a score or an ID
 
-@command(arity=2, flags=READONLY, group="generic", keys=(1, 1, 1), access="RO access", tips=VARIES)
+
+def _dumped(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
+    size = sizes.of(keys[0])
+    value = size.value
+    if isinstance(value, Collection):
+        return size.corrected(value.payload_bytes, DUMPED_ELEMENT_BYTES)
+    if isinstance(value, Stream):
+        return size.corrected(value.nodes.memory_bytes(), DUMPED_ELEMENT_BYTES)
+    return size
+
+
+def _held(sizes: Sizes, keys: Keys, argv: Argv) -> Work:
+    return Work(sizes.of(keys[0]).total_bytes)
+
+
+@command(arity=2, flags=READONLY, group="generic", keys=(1, 1, 1), access="RO access", tips=VARIES,
+         size=SizeRule(_dumped, b"Read the value in parts", STEPPED, work=_held))  # fmt: skip
 def dump(keyspace: Keyspace, argv: Argv) -> bytes | None:
     neutral = dumped_value(keyspace, argv[1])
     if neutral is None:
@@ -51,8 +74,31 @@ def dumped_value(keyspace: Keyspace, key: bytes) -> Neutral | None:
     return shift_times(neutral_of(value, keyspace.now_ms), keyspace.clock_offset_ms)
 
 
-@command(arity=-4, flags=WRITE | DENYOOM | EXPANDS, group="generic", keys=(1, 1, 1),
-         access="OW update", categories=("dangerous",))  # fmt: skip
+def _restored(sizes: Sizes, keys: Keys, argv: Argv) -> Work:
+    payload = argv[3]
+    unpacked = estimate_payload_memory(payload)
+    stored = unpacked // 3 if payload[0] in STREAM_TYPES else unpacked  # entries stay packed
+    memory = stored + 2 * len(payload)
+    work = Work(memory, memory // 4).storing(keys[0], Size(stored // ELEMENT_BYTES + 1, stored))
+    work.cost_bytes = unpacked
+    return work
+
+
+def _restored_elements(sizes: Sizes, keys: Keys, argv: Argv) -> int:
+    return 0 if argv[3][0] == STRING else estimate_payload_memory(argv[3]) // ELEMENT_BYTES
+
+
+_RESTORES: Final = SizeRule(
+    None,
+    b"Write the value in parts",
+    CREATES | MULTIPLIES,
+    work=_restored,
+    elements=_restored_elements,
+)
+
+
+@command(arity=-4, flags=WRITE | DENYOOM, group="generic", keys=(1, 1, 1), access="OW update",
+         categories=("dangerous",), size=_RESTORES)  # fmt: skip
 def restore(keyspace: Keyspace, argv: Argv) -> str:
     options = Options(argv)
     key = argv[1]
@@ -82,8 +128,8 @@ def restore(keyspace: Keyspace, argv: Argv) -> str:
     return OK
 
 
-@command(name="RESTORE-ASKING", arity=-4, flags=WRITE | DENYOOM | EXPANDS | ASKING, group="server",
-         keys=(1, 1, 1), access="OW update", categories=("keyspace", "dangerous"))  # fmt: skip
+@command(name="RESTORE-ASKING", arity=-4, flags=WRITE | DENYOOM | ASKING, group="server",
+         keys=(1, 1, 1), access="OW update", categories=("keyspace", "dangerous"), size=_RESTORES)  # fmt: skip
 def restore_asking(keyspace: Keyspace, argv: Argv) -> str:
     return restore(keyspace, argv)
 

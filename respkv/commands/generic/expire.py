@@ -3,6 +3,7 @@
 from typing import Final
 
 from respkv.commands.arguments import INT64_MAX, INT64_MIN, SMALL_INT_MAX, parse_int64
+from respkv.commands.sizes.rules import LITTLE
 from respkv.commands.table import FAST, KEY_ONLY, READONLY, VARIES, WRITE, Argv, command
 from respkv.errors import CommandError, InvalidExpireTime, quoted
 from respkv.keyspace.event_classes import GENERIC
@@ -15,79 +16,60 @@ _LT: Final = 8
 _CONDITIONS: Final = {b"NX": _NX, b"XX": _XX, b"GT": _GT, b"LT": _LT}
 
 
-@command(
-    arity=-3, flags=WRITE | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1), access="RW update"
-)
+@command(arity=-3, flags=WRITE | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1),
+         access="RW update", size=LITTLE)  # fmt: skip
 def expire(keyspace: Keyspace, argv: Argv) -> int:
     """Set a TTL in seconds, counted from the log entry's time so that replicas agree."""
     return _expire(keyspace, argv, keyspace.to_unix_ms(keyspace.now_ms), 1000, b"expire")
 
 
-@command(
-    arity=-3, flags=WRITE | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1), access="RW update"
-)
+@command(arity=-3, flags=WRITE | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1),
+         access="RW update", size=LITTLE)  # fmt: skip
 def pexpire(keyspace: Keyspace, argv: Argv) -> int:
     """Set a TTL in milliseconds, counted from the log entry's time so that replicas agree."""
     return _expire(keyspace, argv, keyspace.to_unix_ms(keyspace.now_ms), 1, b"pexpire")
 
 
-@command(
-    arity=-3, flags=WRITE | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1), access="RW update"
-)
+@command(arity=-3, flags=WRITE | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1),
+         access="RW update", size=LITTLE)  # fmt: skip
 def expireat(keyspace: Keyspace, argv: Argv) -> int:
     return _expire(keyspace, argv, 0, 1000, b"expireat")
 
 
-@command(
-    arity=-3, flags=WRITE | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1), access="RW update"
-)
+@command(arity=-3, flags=WRITE | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1),
+         access="RW update", size=LITTLE)  # fmt: skip
 def pexpireat(keyspace: Keyspace, argv: Argv) -> int:
     return _expire(keyspace, argv, 0, 1, b"pexpireat")
 
 
-@command(
-    arity=2,
-    flags=READONLY | FAST | KEY_ONLY,
-    group="generic",
-    keys=(1, 1, 1),
-    access="RO access",
-    tips=VARIES,
-)
+@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1),
+         access="RO access", tips=VARIES, size=LITTLE)  # fmt: skip
 def ttl(keyspace: Keyspace, argv: Argv) -> int:
     left_ms = _left_ms(keyspace, argv[1])
     return left_ms if left_ms < 0 else (left_ms + 500) // 1000
 
 
-@command(
-    arity=2,
-    flags=READONLY | FAST | KEY_ONLY,
-    group="generic",
-    keys=(1, 1, 1),
-    access="RO access",
-    tips=VARIES,
-)
+@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1),
+         access="RO access", tips=VARIES, size=LITTLE)  # fmt: skip
 def pttl(keyspace: Keyspace, argv: Argv) -> int:
     return _left_ms(keyspace, argv[1])
 
 
-@command(
-    arity=2, flags=READONLY | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1), access="RO access"
-)
+@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1),
+         access="RO access", size=LITTLE)  # fmt: skip
 def expiretime(keyspace: Keyspace, argv: Argv) -> int:
     deadline_ms = _unix_deadline(keyspace, argv[1])
     return deadline_ms if deadline_ms < 0 else (deadline_ms + 500) // 1000
 
 
-@command(
-    arity=2, flags=READONLY | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1), access="RO access"
-)
+@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1),
+         access="RO access", size=LITTLE)  # fmt: skip
 def pexpiretime(keyspace: Keyspace, argv: Argv) -> int:
     return _unix_deadline(keyspace, argv[1])
 
 
-@command(
-    arity=2, flags=WRITE | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1), access="RW update"
-)
+@command(arity=2, flags=WRITE | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1),
+         access="RW update", size=LITTLE)  # fmt: skip
 def persist(keyspace: Keyspace, argv: Argv) -> int:
     if keyspace.glance(argv[1]) is None or not keyspace.persist(argv[1]):
         return 0

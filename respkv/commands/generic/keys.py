@@ -4,9 +4,12 @@ from typing import Final
 
 from respkv.commands.arguments import INT32_MAX, INT32_MIN, parse_range
 from respkv.commands.key_specs import KeySpec
+from respkv.commands.long_reads import index_bytes
+from respkv.commands.sizes.rules import CREATES, LITTLE, Keys, SizeRule, Work
+from respkv.commands.sizes.strings import stored_bytes
+from respkv.commands.sizes.values import Sizes
 from respkv.commands.table import (
     DENYOOM,
-    EXPANDS,
     FAST,
     FREES,
     KEY_ONLY,
@@ -24,14 +27,14 @@ from respkv.errors import (
 )
 from respkv.keyspace.event_classes import GENERIC, NEW
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.values import type_name
+from respkv.keyspace.types.values import Container, type_name
 from respkv.wire.reply import OK
 
 CLUSTER_COPY_DATABASES: Final = 16  # Redis' default `databases`; higher indexes get a range error
 
 
 @command(arity=-2, flags=WRITE | FREES, group="generic", keys=(1, -1, 1), access="RM delete",
-         tips=("request_policy:multi_shard", "response_policy:agg_sum"))  # fmt: skip
+         tips=("request_policy:multi_shard", "response_policy:agg_sum"), size=LITTLE)  # fmt: skip
 def del_(keyspace: Keyspace, argv: Argv) -> int:
     removed = 0
     for key in argv[1:]:
@@ -43,13 +46,13 @@ def del_(keyspace: Keyspace, argv: Argv) -> int:
 
 
 @command(arity=-2, flags=WRITE | FAST | FREES, group="generic", keys=(1, -1, 1), access="RM delete",
-         tips=("request_policy:multi_shard", "response_policy:agg_sum"))  # fmt: skip
+         tips=("request_policy:multi_shard", "response_policy:agg_sum"), size=LITTLE)  # fmt: skip
 def unlink(keyspace: Keyspace, argv: Argv) -> int:
     return del_(keyspace, argv)
 
 
 @command(arity=-2, flags=READONLY | FAST | KEY_ONLY, group="generic", keys=(1, -1, 1), access="RO",
-         tips=("request_policy:multi_shard", "response_policy:agg_sum"))  # fmt: skip
+         tips=("request_policy:multi_shard", "response_policy:agg_sum"), size=LITTLE)  # fmt: skip
 def exists(keyspace: Keyspace, argv: Argv) -> int:
     """Count the keys that exist; a key that is named twice counts twice."""
     found = 0
@@ -60,7 +63,7 @@ def exists(keyspace: Keyspace, argv: Argv) -> int:
 
 
 @command(arity=-2, flags=READONLY | FAST | KEY_ONLY, group="generic", keys=(1, -1, 1), access="RO",
-         tips=("request_policy:multi_shard", "response_policy:agg_sum"))  # fmt: skip
+         tips=("request_policy:multi_shard", "response_policy:agg_sum"), size=LITTLE)  # fmt: skip
 def touch(keyspace: Keyspace, argv: Argv) -> int:
     """Record an access to each key for LRU and LFU; see `respkv.keyspace.lru_lfu`."""
     found = 0
@@ -70,27 +73,51 @@ def touch(keyspace: Keyspace, argv: Argv) -> int:
     return found
 
 
-@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1), access="RO")
+@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="generic", keys=(1, 1, 1), access="RO",
+         size=LITTLE)  # fmt: skip
 def type_(keyspace: Keyspace, argv: Argv) -> str:
     value = keyspace.glance(argv[1], False)
     return "none" if value is None else type_name(value)
 
 
-@command(arity=3, flags=WRITE | EXPANDS, group="generic",
-         specs=(KeySpec("RW access delete", (1, 1, 1)), KeySpec("OW update", (2, 2, 1))))  # fmt: skip
+def _renamed(sizes: Sizes, keys: Keys, argv: Argv) -> Work:
+    """It creates no data, but needs a new record."""
+    work = Work().storing(keys[-1], sizes.of(keys[0]))
+    work.cost_bytes = sizes.keyspace.databases[sizes.db].rewrite_bytes(keys[0])
+    work.disk_bytes, work.replaces = 0, False
+    return work
+
+
+def _copied(sizes: Sizes, keys: Keys, argv: Argv) -> Work:
+    size = sizes.of(keys[0])
+    value, work = size.value, Work(0, stored_bytes(size)).storing(keys[1], size)
+    if isinstance(value, Container):
+        work.cost_bytes = work.disk_bytes = value.unpacked_bytes()
+        work.kept_bytes = index_bytes(value) if value.is_paged() else work.kept_bytes
+    return work
+
+
+_RENAMES: Final = SizeRule(flags=CREATES, work=_renamed)
+
+
+@command(arity=3, flags=WRITE, group="generic",
+         specs=(KeySpec("RW access delete", (1, 1, 1)), KeySpec("OW update", (2, 2, 1))),
+         size=_RENAMES)  # fmt: skip
 def rename(keyspace: Keyspace, argv: Argv) -> str:
     _rename(keyspace, argv[1], argv[2], replace=True)
     return OK
 
 
-@command(arity=3, flags=WRITE | FAST | EXPANDS, group="generic",
-         specs=(KeySpec("RW access delete", (1, 1, 1)), KeySpec("OW insert", (2, 2, 1))))  # fmt: skip
+@command(arity=3, flags=WRITE | FAST, group="generic",
+         specs=(KeySpec("RW access delete", (1, 1, 1)), KeySpec("OW insert", (2, 2, 1))),
+         size=_RENAMES)  # fmt: skip
 def renamenx(keyspace: Keyspace, argv: Argv) -> int:
     return int(_rename(keyspace, argv[1], argv[2], replace=False))
 
 
-@command(arity=-3, flags=WRITE | DENYOOM | EXPANDS, group="generic",
-         specs=(KeySpec("RO access", (1, 1, 1)), KeySpec("OW update", (2, 2, 1))))  # fmt: skip
+@command(arity=-3, flags=WRITE | DENYOOM, group="generic",
+         specs=(KeySpec("RO access", (1, 1, 1)), KeySpec("OW update", (2, 2, 1))),
+         size=SizeRule(None, b"Delete other keys", CREATES, work=_copied))  # fmt: skip
 def copy(keyspace: Keyspace, argv: Argv) -> int:
     db, replace = _parse_copy_options(keyspace, argv)
     key, new_key = argv[1], argv[2]
@@ -108,13 +135,8 @@ def copy(keyspace: Keyspace, argv: Argv) -> int:
     return 1
 
 
-@command(
-    arity=3,
-    flags=WRITE | FAST | EXPANDS,
-    group="generic",
-    keys=(1, 1, 1),
-    access="RW access update",
-)
+@command(arity=3, flags=WRITE | FAST, group="generic", keys=(1, 1, 1), access="RW access update",
+         size=_RENAMES)  # fmt: skip
 def move(keyspace: Keyspace, argv: Argv) -> int:
     key = argv[1]
     if in_cluster(keyspace):

@@ -4,6 +4,7 @@ from typing import Final
 
 from respkv.commands.arguments import int64_or_none, parse_int64
 from respkv.commands.introspection.help import declare_help
+from respkv.commands.sizes.rules import LITTLE
 from respkv.commands.table import KEY_ONLY, READONLY, VARIES, Argv, command, container
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.keyspace import Keyspace
@@ -19,7 +20,7 @@ container("OBJECT", group="generic")
 
 
 @command(name="OBJECT|ENCODING", arity=3, flags=READONLY, group="generic", keys=(2, 2, 1),
-         access="RO", tips=VARIES)  # fmt: skip
+         access="RO", tips=VARIES, size=LITTLE)  # fmt: skip
 def object_encoding(keyspace: Keyspace, argv: Argv) -> bytes | None:
     value = keyspace.glance(argv[2], False)
     if isinstance(value, Unloaded):
@@ -29,8 +30,8 @@ def object_encoding(keyspace: Keyspace, argv: Argv) -> bytes | None:
     return None if value is None else encoding_of(value, keyspace.node.limits)
 
 
-@command(name="OBJECT|FREQ", arity=3, flags=READONLY | KEY_ONLY, group="generic", keys=(2, 2, 1), access="RO",
-         tips=VARIES)  # fmt: skip
+@command(name="OBJECT|FREQ", arity=3, flags=READONLY | KEY_ONLY, group="generic", keys=(2, 2, 1),
+         access="RO", tips=VARIES, size=LITTLE)  # fmt: skip
 def object_freq(keyspace: Keyspace, argv: Argv) -> int | None:
     if not keyspace.contains(argv[2]):
         return None
@@ -44,8 +45,8 @@ def object_freq(keyspace: Keyspace, argv: Argv) -> int | None:
     return frequency
 
 
-@command(name="OBJECT|IDLETIME", arity=3, flags=READONLY | KEY_ONLY, group="generic", keys=(2, 2, 1),
-         access="RO", tips=VARIES)  # fmt: skip
+@command(name="OBJECT|IDLETIME", arity=3, flags=READONLY | KEY_ONLY, group="generic",
+         keys=(2, 2, 1), access="RO", tips=VARIES, size=LITTLE)  # fmt: skip
 def object_idletime(keyspace: Keyspace, argv: Argv) -> int | None:
     """Return the idle time in seconds. Without an LRU policy, the first call starts tracking."""
     if not keyspace.contains(argv[2]):
@@ -59,8 +60,8 @@ def object_idletime(keyspace: Keyspace, argv: Argv) -> int | None:
     return keyspace.idle_ms(argv[2]) // 1000
 
 
-@command(name="OBJECT|REFCOUNT", arity=3, flags=READONLY | KEY_ONLY, group="generic", keys=(2, 2, 1),
-         access="RO", tips=VARIES)  # fmt: skip
+@command(name="OBJECT|REFCOUNT", arity=3, flags=READONLY | KEY_ONLY, group="generic",
+         keys=(2, 2, 1), access="RO", tips=VARIES, size=LITTLE)  # fmt: skip
 def object_refcount(keyspace: Keyspace, argv: Argv) -> int | None:
     value = keyspace.glance(argv[2], False)
     if value is None:
@@ -91,14 +92,8 @@ def encoding_of(value: Value, limits: Limits) -> bytes:
 container("MEMORY", group="server")
 
 
-@command(
-    name="MEMORY|USAGE",
-    arity=-3,
-    flags=READONLY | KEY_ONLY,
-    group="server",
-    keys=(2, 2, 1),
-    access="RO",
-)
+@command(name="MEMORY|USAGE", arity=-3, flags=READONLY | KEY_ONLY, group="server", keys=(2, 2, 1),
+         access="RO", size=LITTLE)  # fmt: skip
 def memory_usage(keyspace: Keyspace, argv: Argv) -> int | None:
     """Return a key's estimated size. Values track their own size, so SAMPLES is ignored."""
     position = 3

@@ -6,6 +6,9 @@ from typing import Final
 
 from respkv.commands.common.glob import matcher
 from respkv.commands.common.scan_options import ScanOptions, parse_cursor
+from respkv.commands.sizes.rules import MEASURED, MULTIPLIES, UNPREDICTABLE, Keys, SizeRule
+from respkv.commands.sizes.selections import extrapolated, option, sampled
+from respkv.commands.sizes.values import STRING_BYTES, Size, Sizes
 from respkv.commands.table import READONLY, Argv, command
 from respkv.keyspace.iteration import (
     all_keys,
@@ -63,8 +66,32 @@ def needs_steps(keyspace: Keyspace, start: int, end: int) -> bool:
     return end - start >= LONG_ITEMS or reads_slowly(keyspace, start, end)
 
 
+def _key_count(sizes: Sizes, keys: Keys, argv: Argv) -> int:
+    return sizes.keyspace.databases[sizes.db].size()
+
+
+def _page_length(sizes: Sizes, keys: Keys, argv: Argv) -> int:
+    return min(option(argv, b"COUNT", 1), _key_count(sizes, keys, argv))
+
+
+def _matching(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
+    """Select as KEYS does, judging by a sample."""
+    database, matches = sizes.keyspace.databases[sizes.db], matcher(argv[1])
+    names = [database.key_at(at) or b"" for at in sampled(database.size())]
+    lengths = [len(name) for name in names if matches is None or matches(name)]
+    hits = Size(len(lengths), sum(lengths) + STRING_BYTES * len(lengths))
+    return hits.repeated(extrapolated(hits.count, database.size()))
+
+
+# A transaction with writes cannot run these reads in steps.
+_MATCHING: Final = SizeRule(
+    _matching, b"List the keys with SCAN", MULTIPLIES | MEASURED, elements=_key_count
+)
+PAGE_OF_KEYS: Final = SizeRule(flags=MEASURED, elements=_page_length)
+
+
 @command(arity=2, flags=READONLY, group="generic", categories=("dangerous",),
-         tips=("request_policy:all_shards", "nondeterministic_output_order"))  # fmt: skip
+         tips=("request_policy:all_shards", "nondeterministic_output_order"), size=_MATCHING)  # fmt: skip
 def keys(keyspace: Keyspace, argv: Argv) -> Reply:
     if needs_steps(keyspace, 0, keyspace.size()):
         is_plain = is_plain_read(keyspace)
@@ -101,7 +128,7 @@ def _filtered(
 
 
 @command(arity=-2, flags=READONLY, group="generic",
-         tips=("nondeterministic_output", "request_policy:special"))  # fmt: skip
+         tips=("nondeterministic_output", "request_policy:special"), size=PAGE_OF_KEYS)  # fmt: skip
 def scan(keyspace: Keyspace, argv: Argv) -> Reply:
     """Return a page of keys. A key that exists throughout the scan is returned at least once."""
     options = ScanOptions(parse_cursor(argv[1]))
@@ -164,7 +191,7 @@ def _page(cursor: bytes, array: Steps[Reply]) -> Steps[Reply]:
 
 
 @command(arity=1, flags=READONLY, group="generic",
-         tips=("request_policy:all_shards", "nondeterministic_output"))  # fmt: skip
+         tips=("request_policy:all_shards", "nondeterministic_output"), size=UNPREDICTABLE)  # fmt: skip
 def randomkey(keyspace: Keyspace, argv: Argv) -> Reply:
     if keyspace.size() < LONG_ITEMS or not is_plain_read(keyspace):
         return random_key(keyspace)

@@ -3,18 +3,26 @@
 ALPHA compares bytes, as Redis does in the C locale.
 """
 
-from typing import Any
+from typing import Any, Final
 
 from respkv.commands.arguments import INT64_MAX, INT64_MIN, parse_range
 from respkv.commands.generic.keys import in_cluster
 from respkv.commands.generic.sort_incremental import incremental_sort, sort_without_yielding
-from respkv.commands.generic.sort_keys import Options, as_c_string, elements_of, needed_range
+from respkv.commands.generic.sort_keys import (
+    Options,
+    Pattern,
+    as_c_string,
+    elements_of,
+    needed_range,
+)
 from respkv.commands.generic.sort_store import store_position
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.long_reads import is_long_read, replays_older
+from respkv.commands.sizes.rules import CREATES, MEASURED, MULTIPLIES, Keys, SizeRule, Work
+from respkv.commands.sizes.selections import option, sampled
+from respkv.commands.sizes.values import ELEMENT_BYTES, Size, Sizes
 from respkv.commands.table import (
     DENYOOM,
-    EXPANDS,
     MAY_STORE,
     READONLY,
     WRITE,
@@ -24,17 +32,65 @@ from respkv.commands.table import (
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.event_classes import GENERIC, LIST
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.list import MemoryList
+from respkv.keyspace.types.collection import IndexedContainer
+from respkv.keyspace.types.list import List, MemoryList
 from respkv.keyspace.types.set import Set
 from respkv.keyspace.types.values import Container
 from respkv.wire.reply import Reply, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS
 
+SORTED_BYTES: Final = 40  # for an element, besides the element itself
+PATTERN_SAMPLES: Final = 16
 
-@command(arity=-2, flags=WRITE | DENYOOM | EXPANDS | MAY_STORE, group="generic",
+
+def _sorted(sizes: Sizes, keys: Keys, argv: Argv) -> Work:
+    """It holds all elements, and what its patterns find for them."""
+    size = sizes.collection(keys[0])
+    result = size.part(option(argv, b"LIMIT", INT64_MAX, 2))
+    held, found_bytes = size.total_bytes + SORTED_BYTES * size.count, 0
+    for at in range(2, len(argv) - 1):
+        word = argv[at].upper()
+        if word == b"BY":
+            held += size.count * _mean_found_bytes(sizes, keys[0], Pattern(argv[at + 1]))
+        elif word == b"GET":
+            found_bytes += result.count * _mean_found_bytes(sizes, keys[0], Pattern(argv[at + 1]))
+    result, held = Size(result.count, result.total_bytes + found_bytes), held + found_bytes
+    work = Work(2 * held, min(held // 4, result.total_bytes))
+    if len(keys) > 1:
+        work.storing(keys[-1], result)
+        work.cost_bytes = held
+    return work
+
+
+def _mean_found_bytes(sizes: Sizes, key: bytes, pattern: Pattern) -> int:
+    value = sizes.loaded(key).value
+    if pattern.is_fixed or not isinstance(value, Container):
+        return 32
+    source, total = value.unpacked(), 0
+    for at in sampled(len(source), PATTERN_SAMPLES):
+        if isinstance(source, List):
+            found = sizes.of(pattern.key_of(source.get(at)))
+        elif isinstance(source, IndexedContainer):
+            found = sizes.of(pattern.key_of(source.rows(at, at + 1)[0][0]))
+        else:
+            return 0
+        total += (found if pattern.field is None else found.part(1)).total_bytes
+    return total // max(min(len(source), PATTERN_SAMPLES), 1) + ELEMENT_BYTES
+
+
+def _sorted_elements(sizes: Sizes, keys: Keys, argv: Argv) -> int:
+    return sizes.collection(keys[0]).count
+
+
+_SORTS: Final = SizeRule(flags=MULTIPLIES | MEASURED, work=_sorted)
+_STORES: Final = SizeRule(flags=CREATES | MULTIPLIES, work=_sorted, elements=_sorted_elements)
+
+
+@command(arity=-2, flags=WRITE | DENYOOM | MAY_STORE, group="generic",
          specs=(KeySpec("RO access", (1, 1, 1)), KeySpec("RO access", (0, 0, 0), unknown=True),
                 KeySpec("OW update", (0, 0, 0), unknown=True, finder=store_position)),
-         categories=("-keyspace", "set", "sortedset", "list", "dangerous"))  # fmt: skip
+         categories=("-keyspace", "set", "sortedset", "list", "dangerous"),
+         size=SizeRule(flags=CREATES, variant=lambda argv: _STORES if store_position(argv) else _SORTS))  # fmt: skip
 def sort(keyspace: Keyspace, argv: Argv) -> Reply:
     options = _parse_options(keyspace, argv, may_store=True)
     result = _sort(keyspace, argv[1], options)
@@ -51,7 +107,7 @@ def sort(keyspace: Keyspace, argv: Argv) -> Reply:
 
 @command(arity=-2, flags=READONLY, group="generic",
          specs=(KeySpec("RO access", (1, 1, 1)), KeySpec("RO access", (0, 0, 0), unknown=True)),
-         categories=("-keyspace", "set", "sortedset", "list", "dangerous"))  # fmt: skip
+         categories=("-keyspace", "set", "sortedset", "list", "dangerous"), size=_SORTS)  # fmt: skip
 def sort_ro(keyspace: Keyspace, argv: Argv) -> Reply:
     return _sort(keyspace, argv[1], _parse_options(keyspace, argv, may_store=False))
 

@@ -4,6 +4,7 @@ from typing import Final
 
 from respkv.commands.common.scores import parse_score
 from respkv.commands.geo import geohash as geo
+from respkv.commands.sizes.rules import LITTLE
 from respkv.commands.table import DENYOOM, READONLY, WRITE, Argv, command
 from respkv.commands.zsets.basic import lookup_zset, zadd
 from respkv.errors import BadSyntax, CommandError
@@ -14,7 +15,8 @@ _OPTIONS: Final = (b"NX", b"XX", b"CH")
 _UNITS: Final = {b"M": 1.0, b"KM": 1000.0, b"FT": 0.3048, b"MI": 1609.34}
 
 
-@command(arity=-5, flags=WRITE | DENYOOM, group="geo", keys=(1, 1, 1), access="RW update")
+@command(arity=-5, flags=WRITE | DENYOOM, group="geo", keys=(1, 1, 1), access="RW update",
+         size=LITTLE)  # fmt: skip
 def geoadd(keyspace: Keyspace, argv: Argv) -> Reply:
     """Encode each point as a geohash score, and run ZADD."""
     first = 2
@@ -31,7 +33,7 @@ def geoadd(keyspace: Keyspace, argv: Argv) -> Reply:
     return zadd(keyspace, addition)
 
 
-@command(arity=-4, flags=READONLY, group="geo", keys=(1, 1, 1), access="RO access")
+@command(arity=-4, flags=READONLY, group="geo", keys=(1, 1, 1), access="RO access", size=LITTLE)
 def geodist(keyspace: Keyspace, argv: Argv) -> bytes | None:
     if len(argv) > 5:
         raise BadSyntax
@@ -48,7 +50,7 @@ def geodist(keyspace: Keyspace, argv: Argv) -> bytes | None:
     return distance_reply(meters / unit_m)
 
 
-@command(arity=-2, flags=READONLY, group="geo", keys=(1, 1, 1), access="RO access")
+@command(arity=-2, flags=READONLY, group="geo", keys=(1, 1, 1), access="RO access", size=LITTLE)
 def geohash(keyspace: Keyspace, argv: Argv) -> list[bytes | None]:
     zset = lookup_zset(keyspace, argv[1])
     hashes: list[bytes | None] = []
@@ -58,7 +60,7 @@ def geohash(keyspace: Keyspace, argv: Argv) -> list[bytes | None]:
     return hashes
 
 
-@command(arity=-2, flags=READONLY, group="geo", keys=(1, 1, 1), access="RO access")
+@command(arity=-2, flags=READONLY, group="geo", keys=(1, 1, 1), access="RO access", size=LITTLE)
 def geopos(keyspace: Keyspace, argv: Argv) -> Reply:
     zset = lookup_zset(keyspace, argv[1])
     found: list[Reply] = []

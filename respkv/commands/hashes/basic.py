@@ -1,15 +1,19 @@
 """Hash commands: HSET, HGET, HDEL, HINCRBY, HRANDFIELD, HSCAN and their variants."""
 
 from functools import partial
-from typing import cast
+from typing import Final, cast
 
 from respkv.commands.arguments import INT64_MAX, INT64_MIN, glance_at, int64_or_none, parse_int64
 from respkv.commands.common import long_double
 from respkv.commands.common.random_picks import parse_picks, pick_one, picks_from
-from respkv.commands.common.scan_options import scan_options
+from respkv.commands.common.scan_options import SCANNED, scan_options
 from respkv.commands.common.semantics import accepts_newer_option
 from respkv.commands.hashes.live import live_picks, live_reply
+from respkv.commands.hashes.sizes import reads_fields
 from respkv.commands.long_reads import Build, having, reply_of
+from respkv.commands.sizes.rules import LITTLE, SCAN_INSTEAD, STEPPED, Keys, SizeRule
+from respkv.commands.sizes.selections import ALL_ELEMENTS, RANDOM_PICKS
+from respkv.commands.sizes.values import STRING_BYTES, Size, Sizes
 from respkv.commands.table import (
     DENYOOM,
     FAST,
@@ -29,20 +33,23 @@ from respkv.keyspace.types.hash import Hash, MemoryHash, PackedHash, hash_encodi
 from respkv.wire.reply import OK, MapReply, Reply, SteppedReply, stepped_if_large
 
 
-@command(arity=-4, flags=WRITE | DENYOOM | FAST, group="hash", keys=(1, 1, 1), access="RW update")
+@command(arity=-4, flags=WRITE | DENYOOM | FAST, group="hash", keys=(1, 1, 1), access="RW update",
+         size=LITTLE)  # fmt: skip
 def hset(keyspace: Keyspace, argv: Argv) -> int:
     if len(argv) % 2:
         raise WrongArity(argv[0].lower())
     return set_fields(keyspace, argv[1], lookup_any_hash(keyspace, argv[1]), argv[2:], b"hset")
 
 
-@command(arity=-4, flags=WRITE | DENYOOM | FAST, group="hash", keys=(1, 1, 1), access="RW update")
+@command(arity=-4, flags=WRITE | DENYOOM | FAST, group="hash", keys=(1, 1, 1), access="RW update",
+         size=LITTLE)  # fmt: skip
 def hmset(keyspace: Keyspace, argv: Argv) -> str:
     hset(keyspace, argv)
     return OK
 
 
-@command(arity=4, flags=WRITE | DENYOOM | FAST, group="hash", keys=(1, 1, 1), access="RW insert")
+@command(arity=4, flags=WRITE | DENYOOM | FAST, group="hash", keys=(1, 1, 1), access="RW insert",
+         size=LITTLE)  # fmt: skip
 def hsetnx(keyspace: Keyspace, argv: Argv) -> int:
     hash_ = lookup_any_hash(keyspace, argv[1])
     if hash_ is not None and hash_.get(argv[2], keyspace.now_ms) is not None:
@@ -50,13 +57,18 @@ def hsetnx(keyspace: Keyspace, argv: Argv) -> int:
     return set_fields(keyspace, argv[1], hash_, argv[2:], b"hset")
 
 
-@command(arity=3, flags=READONLY | FAST, group="hash", keys=(1, 1, 1), access="RO access")
+_NAMED_FIELDS: Final = reads_fields(lambda argv: argv[2:])
+
+
+@command(arity=3, flags=READONLY | FAST, group="hash", keys=(1, 1, 1), access="RO access",
+         size=_NAMED_FIELDS)  # fmt: skip
 def hget(keyspace: Keyspace, argv: Argv) -> bytes | None:
     hash_ = lookup_any_hash(keyspace, argv[1])
     return None if hash_ is None else hash_.get(argv[2], keyspace.now_ms)
 
 
-@command(arity=-3, flags=READONLY | FAST, group="hash", keys=(1, 1, 1), access="RO access")
+@command(arity=-3, flags=READONLY | FAST, group="hash", keys=(1, 1, 1), access="RO access",
+         size=_NAMED_FIELDS)  # fmt: skip
 def hmget(keyspace: Keyspace, argv: Argv) -> list[bytes | None]:
     hash_ = lookup_any_hash(keyspace, argv[1])
     if hash_ is None:
@@ -64,7 +76,8 @@ def hmget(keyspace: Keyspace, argv: Argv) -> list[bytes | None]:
     return [hash_.get(field, keyspace.now_ms) for field in argv[2:]]
 
 
-@command(arity=-3, flags=WRITE | FAST, group="hash", keys=(1, 1, 1), access="RW delete")
+@command(arity=-3, flags=WRITE | FAST, group="hash", keys=(1, 1, 1), access="RW delete",
+         size=LITTLE)  # fmt: skip
 def hdel(keyspace: Keyspace, argv: Argv) -> int:
     fields = argv[2:]
     hash_ = lookup_for_update(keyspace, argv[1], fields)
@@ -79,7 +92,8 @@ def hdel(keyspace: Keyspace, argv: Argv) -> int:
     return removed
 
 
-@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="hash", keys=(1, 1, 1), access="RO")
+@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="hash", keys=(1, 1, 1), access="RO",
+         size=LITTLE)  # fmt: skip
 def hlen(keyspace: Keyspace, argv: Argv) -> int:
     hash_ = glance_at(keyspace, argv[1], "hash")
     if isinstance(hash_, Hash) and hash_.deadlines is not None:
@@ -87,17 +101,18 @@ def hlen(keyspace: Keyspace, argv: Argv) -> int:
     return 0 if hash_ is None else len(hash_)
 
 
-@command(arity=3, flags=READONLY | FAST, group="hash", keys=(1, 1, 1), access="RO")
+@command(arity=3, flags=READONLY | FAST, group="hash", keys=(1, 1, 1), access="RO", size=LITTLE)
 def hstrlen(keyspace: Keyspace, argv: Argv) -> int:
     return len(hget(keyspace, argv) or b"")
 
 
-@command(arity=3, flags=READONLY | FAST, group="hash", keys=(1, 1, 1), access="RO")
+@command(arity=3, flags=READONLY | FAST, group="hash", keys=(1, 1, 1), access="RO", size=LITTLE)
 def hexists(keyspace: Keyspace, argv: Argv) -> int:
     return int(hget(keyspace, argv) is not None)
 
 
-@command(arity=2, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=UNORDERED)
+@command(arity=2, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=UNORDERED,
+         size=ALL_ELEMENTS)  # fmt: skip
 def hgetall(keyspace: Keyspace, argv: Argv) -> Reply:
     hash_ = lookup_any_hash(keyspace, argv[1])
     if hash_ is None:
@@ -107,7 +122,17 @@ def hgetall(keyspace: Keyspace, argv: Argv) -> Reply:
     return _reply(hash_, MapReply(hash_.all_fields(), hash_.all_values()))
 
 
-@command(arity=2, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=UNORDERED)
+def _field_names(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
+    """The fields of a paged hash are read with their values."""
+    size = sizes.loaded(keys[0])
+    hash_ = size.value
+    if not isinstance(hash_, Hash) or hash_.is_paged():
+        return size
+    return Size(size.count, sum([len(field) + STRING_BYTES for field in hash_.all_fields()]))
+
+
+@command(arity=2, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=UNORDERED,
+         size=SizeRule(_field_names, SCAN_INSTEAD, STEPPED))  # fmt: skip
 def hkeys(keyspace: Keyspace, argv: Argv) -> Reply:
     hash_ = lookup_any_hash(keyspace, argv[1])
     if isinstance(hash_, Hash) and (hash_.is_paged() or hash_.deadlines is not None):
@@ -115,7 +140,8 @@ def hkeys(keyspace: Keyspace, argv: Argv) -> Reply:
     return [] if hash_ is None else _reply(hash_, hash_.all_fields())
 
 
-@command(arity=2, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=UNORDERED)
+@command(arity=2, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=UNORDERED,
+         size=ALL_ELEMENTS)  # fmt: skip
 def hvals(keyspace: Keyspace, argv: Argv) -> Reply:
     hash_ = lookup_any_hash(keyspace, argv[1])
     if isinstance(hash_, Hash) and (hash_.is_paged() or hash_.deadlines is not None):
@@ -123,9 +149,8 @@ def hvals(keyspace: Keyspace, argv: Argv) -> Reply:
     return [] if hash_ is None else _reply(hash_, hash_.all_values())
 
 
-@command(
-    arity=4, flags=WRITE | DENYOOM | FAST, group="hash", keys=(1, 1, 1), access="RW access update"
-)
+@command(arity=4, flags=WRITE | DENYOOM | FAST, group="hash", keys=(1, 1, 1),
+         access="RW access update", size=LITTLE)  # fmt: skip
 def hincrby(keyspace: Keyspace, argv: Argv) -> int:
     increment = parse_int64(argv[3])
     hash_ = lookup_any_hash(keyspace, argv[1])
@@ -140,9 +165,8 @@ def hincrby(keyspace: Keyspace, argv: Argv) -> int:
     return number
 
 
-@command(
-    arity=4, flags=WRITE | DENYOOM | FAST, group="hash", keys=(1, 1, 1), access="RW access update"
-)
+@command(arity=4, flags=WRITE | DENYOOM | FAST, group="hash", keys=(1, 1, 1),
+         access="RW access update", size=LITTLE)  # fmt: skip
 def hincrbyfloat(keyspace: Keyspace, argv: Argv) -> bytes:
     increment = long_double.parse(argv[3])
     if increment is None:
@@ -242,7 +266,8 @@ def _reply_of_rows(keyspace: Keyspace, hash_: Hash, build: Build) -> Reply:
 # Random fields and iteration
 
 
-@command(arity=-2, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=VARIES)
+@command(arity=-2, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=VARIES,
+         size=RANDOM_PICKS)  # fmt: skip
 def hrandfield(keyspace: Keyspace, argv: Argv) -> Reply:
     key = argv[1]
     if len(argv) == 2:
@@ -261,7 +286,8 @@ def hrandfield(keyspace: Keyspace, argv: Argv) -> Reply:
     return picks_from(keyspace.rng(), count, hash_, with_values)
 
 
-@command(arity=-3, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=VARIES)
+@command(arity=-3, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=VARIES,
+         size=SCANNED)  # fmt: skip
 def hscan(keyspace: Keyspace, argv: Argv) -> Reply:
     options = scan_options(argv)
     hash_ = lookup_hash(keyspace, argv[1])

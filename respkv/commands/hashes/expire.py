@@ -6,6 +6,7 @@ Where Redis and Valkey differ in a reply or an event, these follow Valkey.
 from functools import partial
 from typing import Final
 
+from respkv.commands.arguments import parse_int64
 from respkv.commands.generic.expire import condition_holds, parse_conditions
 from respkv.commands.hashes.basic import lookup_any_hash, lookup_for_update, set_fields
 from respkv.commands.hashes.options import (
@@ -16,6 +17,8 @@ from respkv.commands.hashes.options import (
     parse_fields,
     parse_options_and_fields,
 )
+from respkv.commands.hashes.sizes import reads_fields
+from respkv.commands.sizes.rules import LITTLE
 from respkv.commands.table import DENYOOM, FAST, READONLY, WRITE, Argv, command
 from respkv.errors import BadSyntax
 from respkv.keyspace.event_classes import HASH
@@ -36,32 +39,32 @@ _parse_get_options: Final = partial(FieldOptions, GET_OPTIONS)
 _parse_set_options: Final = partial(FieldOptions, SET_OPTIONS)
 
 
-@_command(arity=-6, flags=WRITE | FAST, access="RW update")
+@_command(arity=-6, flags=WRITE | FAST, access="RW update", size=LITTLE)
 def hexpire(keyspace: Keyspace, argv: Argv) -> list[int]:
     return _expire(keyspace, argv, b"EX")
 
 
-@_command(arity=-6, flags=WRITE | FAST, access="RW update")
+@_command(arity=-6, flags=WRITE | FAST, access="RW update", size=LITTLE)
 def hpexpire(keyspace: Keyspace, argv: Argv) -> list[int]:
     return _expire(keyspace, argv, b"PX")
 
 
-@_command(arity=-6, flags=WRITE | FAST, access="RW update")
+@_command(arity=-6, flags=WRITE | FAST, access="RW update", size=LITTLE)
 def hexpireat(keyspace: Keyspace, argv: Argv) -> list[int]:
     return _expire(keyspace, argv, b"EXAT")
 
 
-@_command(arity=-6, flags=WRITE | FAST, access="RW update")
+@_command(arity=-6, flags=WRITE | FAST, access="RW update", size=LITTLE)
 def hpexpireat(keyspace: Keyspace, argv: Argv) -> list[int]:
     return _expire(keyspace, argv, b"PXAT")
 
 
-@_command(arity=-5, flags=READONLY | FAST, access="RO access")
+@_command(arity=-5, flags=READONLY | FAST, access="RO access", size=LITTLE)
 def httl(keyspace: Keyspace, argv: Argv) -> list[int]:
     return _in_seconds(hpttl(keyspace, argv))
 
 
-@_command(arity=-5, flags=READONLY | FAST, access="RO access")
+@_command(arity=-5, flags=READONLY | FAST, access="RO access", size=LITTLE)
 def hpttl(keyspace: Keyspace, argv: Argv) -> list[int]:
     return [
         at if at < 0 else max(at - keyspace.context.leader_ms, 0)
@@ -69,17 +72,17 @@ def hpttl(keyspace: Keyspace, argv: Argv) -> list[int]:
     ]
 
 
-@_command(arity=-5, flags=READONLY | FAST, access="RO access")
+@_command(arity=-5, flags=READONLY | FAST, access="RO access", size=LITTLE)
 def hexpiretime(keyspace: Keyspace, argv: Argv) -> list[int]:
     return _in_seconds(hpexpiretime(keyspace, argv))
 
 
-@_command(arity=-5, flags=READONLY | FAST, access="RO access")
+@_command(arity=-5, flags=READONLY | FAST, access="RO access", size=LITTLE)
 def hpexpiretime(keyspace: Keyspace, argv: Argv) -> list[int]:
     return [at if at < 0 else keyspace.to_unix_ms(at) for at in _deadlines(keyspace, argv)]
 
 
-@_command(arity=-5, flags=WRITE | FAST, access="RW update")
+@_command(arity=-5, flags=WRITE | FAST, access="RW update", size=LITTLE)
 def hpersist(keyspace: Keyspace, argv: Argv) -> list[int]:
     fields = parse_fields(argv)
     hash_ = lookup_for_update(keyspace, argv[1], fields)
@@ -88,7 +91,7 @@ def hpersist(keyspace: Keyspace, argv: Argv) -> list[int]:
 
 # The next two have the access flags of Redis. Valkey's would let a user who may only read a key
 # delete its fields with HGETEX.
-@_command(arity=-6, flags=WRITE | DENYOOM | FAST, access="RW update")
+@_command(arity=-6, flags=WRITE | DENYOOM | FAST, access="RW update", size=LITTLE)
 def hsetex(keyspace: Keyspace, argv: Argv) -> int:
     options, items = parse_options_and_fields(argv[2:], _parse_set_options, width=2)
     key, fields = argv[1], items[::2]
@@ -114,7 +117,15 @@ def hsetex(keyspace: Keyspace, argv: Argv) -> int:
     return 1
 
 
-@_command(arity=-5, flags=WRITE | FAST, access="RW access update")
+def _listed_fields(argv: Argv) -> list[bytes]:
+    at = [word.upper() for word in argv[2:]].index(b"FIELDS") + 4
+    return argv[at : at + parse_int64(argv[at - 1])]
+
+
+_LISTED_FIELDS: Final = reads_fields(_listed_fields)
+
+
+@_command(arity=-5, flags=WRITE | FAST, access="RW access update", size=_LISTED_FIELDS)
 def hgetex(keyspace: Keyspace, argv: Argv) -> list[bytes | None]:
     options, fields = parse_options_and_fields(argv[2:], _parse_get_options)
     hash_ = lookup_for_update(keyspace, argv[1], fields)
@@ -131,7 +142,7 @@ def hgetex(keyspace: Keyspace, argv: Argv) -> list[bytes | None]:
     return values
 
 
-@_command(arity=-5, flags=WRITE | FAST, access="RW access delete")
+@_command(arity=-5, flags=WRITE | FAST, access="RW access delete", size=_LISTED_FIELDS)
 def hgetdel(keyspace: Keyspace, argv: Argv) -> list[bytes | None]:
     fields = parse_fields(argv)
     hash_ = lookup_for_update(keyspace, argv[1], fields)

@@ -31,6 +31,7 @@ from respkv.commands.hyperloglog.sparse import (
     run_at,
 )
 from respkv.commands.key_specs import KeySpec
+from respkv.commands.sizes.rules import LITTLE, UNPREDICTABLE
 from respkv.commands.table import ADMIN, DENYOOM, FAST, READONLY, WRITE, Argv, command
 from respkv.errors import CommandError, quoted
 from respkv.keyspace.event_classes import STRING
@@ -41,9 +42,8 @@ UNPACKED_FROM: Final = 100  # with this many elements, PFADD unpacks the registe
 _IS_SET: Final = b"\0" + b"\1" * 255
 
 
-@command(
-    arity=-2, flags=WRITE | DENYOOM | FAST, group="hyperloglog", keys=(1, 1, 1), access="RW insert"
-)
+@command(arity=-2, flags=WRITE | DENYOOM | FAST, group="hyperloglog", keys=(1, 1, 1),
+         access="RW insert", size=LITTLE)  # fmt: skip
 def pfadd(keyspace: Keyspace, argv: Argv) -> int:
     key = argv[1]
     value = lookup_hll(keyspace, key)
@@ -68,7 +68,8 @@ def pfadd(keyspace: Keyspace, argv: Argv) -> int:
     return int(changed)
 
 
-@command(arity=-2, flags=READONLY | WRITE, group="hyperloglog", keys=(1, -1, 1), access="RW access")
+@command(arity=-2, flags=READONLY | WRITE, group="hyperloglog", keys=(1, -1, 1), access="RW access",
+         size=LITTLE)  # fmt: skip
 def pfcount(keyspace: Keyspace, argv: Argv) -> int:
     """Estimate the cardinality. For a single key, the result is cached in the value's header."""
     key = argv[1]
@@ -88,7 +89,8 @@ def pfcount(keyspace: Keyspace, argv: Argv) -> int:
 
 
 @command(arity=-2, flags=WRITE | DENYOOM, group="hyperloglog",
-         specs=(KeySpec("RW access insert", (1, 1, 1)), KeySpec("RO access", (2, -1, 1))))  # fmt: skip
+         specs=(KeySpec("RW access insert", (1, 1, 1)), KeySpec("RO access", (2, -1, 1))),
+         size=LITTLE)  # fmt: skip
 def pfmerge(keyspace: Keyspace, argv: Argv) -> str:
     key = argv[1]
     registers = _merged(keyspace, argv[1:])
@@ -159,9 +161,8 @@ SELF_TEST_ELEMENTS: Final = 500
 SELF_TEST_ERROR_MAX: Final = 0.05  # six standard errors
 
 
-@command(
-    arity=3, flags=WRITE | DENYOOM | ADMIN, group="hyperloglog", keys=(2, 2, 1), access="RW access"
-)
+@command(arity=3, flags=WRITE | DENYOOM | ADMIN, group="hyperloglog", keys=(2, 2, 1),
+         access="RW access", size=UNPREDICTABLE)  # fmt: skip
 def pfdebug(keyspace: Keyspace, argv: Argv) -> Reply:
     key = argv[2]
     hll = lookup_hll(keyspace, key)
@@ -184,7 +185,7 @@ def pfdebug(keyspace: Keyspace, argv: Argv) -> Reply:
     return list(registers) if subcommand == b"GETREG" else int(converted)
 
 
-@command(arity=1, flags=ADMIN, group="hyperloglog")
+@command(arity=1, flags=ADMIN, group="hyperloglog", size=LITTLE)
 def pfselftest(keyspace: Keyspace, argv: Argv) -> str:
     """Check that both encodings give equal registers, and an estimate within tolerance."""
     sparse = bytearray(EMPTY)

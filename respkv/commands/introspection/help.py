@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from typing import Any
 
+from respkv.commands.sizes.rules import LITTLE
 from respkv.commands.table import LOADING, STALE, Argv, command
 from respkv.wire.reply import Reply
 
@@ -30,6 +31,7 @@ def declare_help(
         arity=2,
         flags=LOADING | STALE | flags,
         group=group,
+        size=LITTLE,
         categories=categories,
     )(reply)
 

@@ -4,10 +4,12 @@ from typing import Final
 
 from respkv.commands.arguments import parse_int64
 from respkv.commands.common.semantics import accepts_newer_option
+from respkv.commands.sizes.rules import Keys, SizeRule
+from respkv.commands.sizes.values import Sizes
 from respkv.commands.streams.idempotency import content_id, record_message
 from respkv.commands.streams.ids import format_id, parse_id, parse_new_id
 from respkv.commands.streams.lookup import lookup_stream
-from respkv.commands.streams.references import KEEPREF, POLICIES, Policy
+from respkv.commands.streams.references import ACKED, DELREF, KEEPREF, POLICIES, Policy
 from respkv.commands.table import DENYOOM, FAST, VARIES, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, WrongArity
 from respkv.keyspace.event_classes import STREAM
@@ -15,6 +17,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.streams.node import NODE_ENTRIES_MAX, SEQUENCE_MASK
 from respkv.keyspace.types.streams.producers import Record, added_ms
 from respkv.keyspace.types.streams.stream import MAX_ID, Stream
+from respkv.wire.streamed_reply import LONG_ITEMS
 
 ENTRY_BYTES_MAX: Final = 1 << 30  # all fields and values of one entry
 APPROXIMATE_LIMIT: Final = 100 * NODE_ENTRIES_MAX  # the most entries that "~" removes without LIMIT
@@ -158,8 +161,23 @@ class TrimOptions:
             )
 
 
+def _trimmed_singly(sizes: Sizes, keys: Keys, argv: Argv) -> int:
+    """Return how many entries a call may trim one by one, as DELREF and ACKED do."""
+    stream = sizes.of(keys[0]).value
+    if not isinstance(stream, Stream) or len(stream) <= LONG_ITEMS:
+        return 0
+    options = TrimOptions()
+    options.parse(None, argv, adds=argv[0].upper() == b"XADD")
+    if not options.trims or options.policy not in (DELREF, ACKED):
+        return 0
+    return Policy(stream, options.policy).trim_size(options.maxlen, options.minid, options.limit)
+
+
+_TRIMS: Final = SizeRule(elements=_trimmed_singly)
+
+
 @command(arity=-5, flags=WRITE | DENYOOM | FAST, group="stream", keys=(1, 1, 1), access="RW update",
-         tips=VARIES)  # fmt: skip
+         tips=VARIES, size=_TRIMS)  # fmt: skip
 def xadd(keyspace: Keyspace, argv: Argv) -> bytes | None:
     options = TrimOptions()
     options.parse(keyspace, argv, adds=True)
@@ -204,7 +222,8 @@ def xadd(keyspace: Keyspace, argv: Argv) -> bytes | None:
     return format_id(entry_id)
 
 
-@command(arity=-4, flags=WRITE, group="stream", keys=(1, 1, 1), access="RW delete", tips=VARIES)
+@command(arity=-4, flags=WRITE, group="stream", keys=(1, 1, 1), access="RW delete", tips=VARIES,
+         size=_TRIMS)  # fmt: skip
 def xtrim(keyspace: Keyspace, argv: Argv) -> int:
     options = TrimOptions()
     options.parse(keyspace, argv, adds=False)

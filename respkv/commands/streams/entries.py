@@ -1,11 +1,16 @@
 """Commands on stream entries: XLEN, XRANGE, XREVRANGE, XDEL and XSETID."""
 
+from functools import partial
 from typing import Final
 
-from respkv.commands.arguments import glance_at, parse_int64
+from respkv.commands.arguments import INT64_MAX, glance_at, parse_int64
+from respkv.commands.sizes.rules import COUNTED, LITTLE, LOWER_COUNT, STEPPED, Keys, SizeRule
+from respkv.commands.sizes.selections import option
+from respkv.commands.sizes.values import Size, Sizes
 from respkv.commands.streams.ids import format_id, parse_end, parse_id, parse_start
 from respkv.commands.streams.incremental import RangeSnapshot, is_long_range
 from respkv.commands.streams.lookup import check_no_gap, existing_stream, lookup_stream
+from respkv.commands.streams.sizes import entries_between
 from respkv.commands.table import DENYOOM, FAST, KEY_ONLY, READONLY, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.event_classes import STREAM
@@ -17,7 +22,8 @@ from respkv.wire.reply import NULL_ARRAY, OK, Reply
 ALL: Final = 1 << 62  # a count that no stream reaches
 
 
-@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="stream", keys=(1, 1, 1), access="RO")
+@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="stream", keys=(1, 1, 1), access="RO",
+         size=LITTLE)  # fmt: skip
 def xlen(keyspace: Keyspace, argv: Argv) -> int:
     known = None if keyspace.has_feed else keyspace.database.glance(argv[1])
     if isinstance(known, Unloaded) and known.length >= 0:
@@ -26,7 +32,20 @@ def xlen(keyspace: Keyspace, argv: Argv) -> int:
     return 0 if stream is None else len(stream)
 
 
-@command(arity=-4, flags=READONLY, group="stream", keys=(1, 1, 1), access="RO access")
+def _selected(is_reversed: bool, sizes: Sizes, keys: Keys, argv: Argv) -> Size:
+    low, high = (3, 2) if is_reversed else (2, 3)
+    size, count = sizes.loaded(keys[0]), option(argv, b"COUNT", INT64_MAX)
+    found = entries_between(size, parse_start(argv[low]), parse_end(argv[high]), count, is_reversed)
+    found.is_uneven = found.total_bytes > 2 * size.part(found.count).total_bytes
+    return found
+
+
+def _reads(is_reversed: bool) -> SizeRule:
+    return SizeRule(partial(_selected, is_reversed), LOWER_COUNT, COUNTED | STEPPED)
+
+
+@command(arity=-4, flags=READONLY, group="stream", keys=(1, 1, 1), access="RO access",
+         size=_reads(is_reversed=False))  # fmt: skip
 def xrange(keyspace: Keyspace, argv: Argv) -> Reply:
     start, end = parse_start(argv[2]), parse_end(argv[3])
     count = _parse_count(argv)
@@ -42,7 +61,8 @@ def xrange(keyspace: Keyspace, argv: Argv) -> Reply:
     return format_entries(stream.range(start, end, count))
 
 
-@command(arity=-4, flags=READONLY, group="stream", keys=(1, 1, 1), access="RO access")
+@command(arity=-4, flags=READONLY, group="stream", keys=(1, 1, 1), access="RO access",
+         size=_reads(is_reversed=True))  # fmt: skip
 def xrevrange(keyspace: Keyspace, argv: Argv) -> Reply:
     start, end = parse_start(argv[3]), parse_end(argv[2])
     count = _parse_count(argv)
@@ -56,7 +76,8 @@ def xrevrange(keyspace: Keyspace, argv: Argv) -> Reply:
     return format_entries(stream.reverse_range(start, end, count))
 
 
-@command(arity=-3, flags=WRITE | FAST, group="stream", keys=(1, 1, 1), access="RW delete")
+@command(arity=-3, flags=WRITE | FAST, group="stream", keys=(1, 1, 1), access="RW delete",
+         size=LITTLE)  # fmt: skip
 def xdel(keyspace: Keyspace, argv: Argv) -> int:
     stream = lookup_stream(keyspace, argv[1])
     if stream is None:
@@ -72,7 +93,8 @@ def xdel(keyspace: Keyspace, argv: Argv) -> int:
     return deleted
 
 
-@command(arity=-3, flags=WRITE | DENYOOM | FAST, group="stream", keys=(1, 1, 1), access="RW update")
+@command(arity=-3, flags=WRITE | DENYOOM | FAST, group="stream", keys=(1, 1, 1), access="RW update",
+         size=LITTLE)  # fmt: skip
 def xsetid(keyspace: Keyspace, argv: Argv) -> str:
     last_id = parse_id(argv[2])
     entries_added, max_deleted_id = -1, 0

@@ -2,8 +2,11 @@
 
 from respkv.commands.arguments import parse_int64
 from respkv.commands.introspection.help import declare_help
+from respkv.commands.sizes.rules import LITTLE, Keys, SizeRule
+from respkv.commands.sizes.values import Sizes
 from respkv.commands.streams.ids import parse_any_id, parse_id
 from respkv.commands.streams.lookup import lookup_stream
+from respkv.commands.streams.sizes import group_in
 from respkv.commands.table import DENYOOM, FAST, WRITE, Argv, command, container
 from respkv.errors import BadSubcommand, CommandError, NoSuchGroupOfKey
 from respkv.keyspace.event_classes import STREAM
@@ -17,7 +20,7 @@ container("XGROUP", group="stream")
 
 
 @command(name="XGROUP|CREATE", arity=-5, flags=WRITE | DENYOOM, group="stream", keys=(2, 2, 1),
-         access="RW insert")  # fmt: skip
+         access="RW insert", size=LITTLE)  # fmt: skip
 def xgroup_create(keyspace: Keyspace, argv: Argv) -> str:
     mkstream, entries_read = _options(argv)
     key, name = argv[2], argv[3]
@@ -40,9 +43,8 @@ def xgroup_create(keyspace: Keyspace, argv: Argv) -> str:
     return OK
 
 
-@command(
-    name="XGROUP|SETID", arity=-5, flags=WRITE, group="stream", keys=(2, 2, 1), access="RW update"
-)
+@command(name="XGROUP|SETID", arity=-5, flags=WRITE, group="stream", keys=(2, 2, 1),
+         access="RW update", size=LITTLE)  # fmt: skip
 def xgroup_setid(keyspace: Keyspace, argv: Argv) -> str:
     entries_read = _options(argv)[1]
     stream, group = _stream_and_group(keyspace, argv)
@@ -55,9 +57,8 @@ def xgroup_setid(keyspace: Keyspace, argv: Argv) -> str:
     return OK
 
 
-@command(
-    name="XGROUP|DESTROY", arity=4, flags=WRITE, group="stream", keys=(2, 2, 1), access="RW delete"
-)
+@command(name="XGROUP|DESTROY", arity=4, flags=WRITE, group="stream", keys=(2, 2, 1),
+         access="RW delete", size=LITTLE)  # fmt: skip
 def xgroup_destroy(keyspace: Keyspace, argv: Argv) -> int:
     stream = lookup_stream(keyspace, argv[2])
     if stream is None:
@@ -71,7 +72,7 @@ def xgroup_destroy(keyspace: Keyspace, argv: Argv) -> int:
 
 
 @command(name="XGROUP|CREATECONSUMER", arity=5, flags=WRITE | DENYOOM, group="stream",
-         keys=(2, 2, 1), access="RW insert")  # fmt: skip
+         keys=(2, 2, 1), access="RW insert", size=LITTLE)  # fmt: skip
 def xgroup_createconsumer(keyspace: Keyspace, argv: Argv) -> int:
     group = _stream_and_group(keyspace, argv)[1]
     if argv[4] in group.consumers:
@@ -80,8 +81,14 @@ def xgroup_createconsumer(keyspace: Keyspace, argv: Argv) -> int:
     return 1
 
 
+def _owned(sizes: Sizes, keys: Keys, argv: Argv) -> int:
+    group = group_in(sizes.loaded(keys[0]), argv[3])
+    consumer = None if group is None else group.consumers.get(argv[4])
+    return 0 if consumer is None else len(consumer.pending)
+
+
 @command(name="XGROUP|DELCONSUMER", arity=5, flags=WRITE, group="stream", keys=(2, 2, 1),
-         access="RW delete")  # fmt: skip
+         access="RW delete", size=SizeRule(elements=_owned))  # fmt: skip
 def xgroup_delconsumer(keyspace: Keyspace, argv: Argv) -> int:
     group = _stream_and_group(keyspace, argv)[1]
     if argv[4] not in group.consumers:
@@ -90,7 +97,8 @@ def xgroup_delconsumer(keyspace: Keyspace, argv: Argv) -> int:
     return group.remove_consumer(argv[4])
 
 
-@command(arity=-4, flags=WRITE | FAST, group="stream", keys=(1, 1, 1), access="RW update")
+@command(arity=-4, flags=WRITE | FAST, group="stream", keys=(1, 1, 1), access="RW update",
+         size=LITTLE)  # fmt: skip
 def xack(keyspace: Keyspace, argv: Argv) -> int:
     stream = lookup_stream(keyspace, argv[1])
     group = None if stream is None else stream.groups.get(argv[2])

@@ -6,6 +6,7 @@ from typing import Final
 from xxhash import xxh3_128_intdigest
 
 from respkv.commands.arguments import parse_int64
+from respkv.commands.sizes.rules import LITTLE
 from respkv.commands.streams.ids import parse_id
 from respkv.commands.streams.lookup import existing_stream
 from respkv.commands.table import DENYOOM, FAST, WRITE, Argv, command
@@ -24,7 +25,7 @@ _SETTINGS: Final = {  # the largest value, and the unit
 
 
 @command(arity=-2, flags=WRITE | FAST, group="stream", keys=(1, 1, 1), access="RW update",
-         since=NEWER_COMMANDS_SEMANTICS)  # fmt: skip
+         since=NEWER_COMMANDS_SEMANTICS, size=LITTLE)  # fmt: skip
 def xcfgset(keyspace: Keyspace, argv: Argv) -> str:
     stream = existing_stream(keyspace, argv[1])
     settings = _parse_settings(argv)
@@ -41,7 +42,7 @@ def xcfgset(keyspace: Keyspace, argv: Argv) -> str:
 
 
 @command(arity=5, flags=WRITE | DENYOOM | FAST, group="stream", keys=(1, 1, 1), access="RW update",
-         since=NEWER_COMMANDS_SEMANTICS)  # fmt: skip
+         since=NEWER_COMMANDS_SEMANTICS, size=LITTLE)  # fmt: skip
 def xidmprecord(keyspace: Keyspace, argv: Argv) -> str:
     producer, message, entry_id = argv[2], argv[3], parse_id(argv[4])
     if not producer:

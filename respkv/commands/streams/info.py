@@ -4,11 +4,22 @@ from typing import Final
 
 from respkv.commands.arguments import parse_int64
 from respkv.commands.introspection.help import declare_help
+from respkv.commands.sizes.rules import (
+    COUNTED,
+    LOWER_COUNT,
+    MEASURED,
+    UNPREDICTABLE,
+    Keys,
+    SizeRule,
+)
+from respkv.commands.sizes.selections import option
+from respkv.commands.sizes.values import Size, Sizes
 from respkv.commands.streams.entries import ALL, format_entries
 from respkv.commands.streams.ids import format_id
 from respkv.commands.streams.lookup import existing_stream
 from respkv.commands.streams.radix_count import count_radix_nodes
 from respkv.commands.streams.seen_times import seen_ms
+from respkv.commands.streams.sizes import entries_between
 from respkv.commands.table import READONLY, VARIES, Argv, command, container
 from respkv.errors import BadSubcommand, NoSuchGroupOfKey
 from respkv.keyspace.keyspace import Keyspace
@@ -22,8 +33,14 @@ FULL_COUNT: Final = 10
 container("XINFO", group="stream")
 
 
+def _described(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
+    count = option(argv, b"COUNT", FULL_COUNT) or ALL
+    return entries_between(sizes.of(keys[0]), 0, MAX_ID, count)
+
+
 @command(name="XINFO|STREAM", arity=-3, flags=READONLY, group="stream", keys=(2, 2, 1),
-         access="RO access")  # fmt: skip
+         access="RO access",
+         size=SizeRule(_described, LOWER_COUNT, COUNTED | MEASURED, words_min=6, copies=2))  # fmt: skip
 def xinfo_stream(keyspace: Keyspace, argv: Argv) -> Reply:
     stream = existing_stream(keyspace, argv[2])
     if len(argv) == 3:
@@ -49,9 +66,8 @@ def xinfo_stream(keyspace: Keyspace, argv: Argv) -> Reply:
     }
 
 
-@command(
-    name="XINFO|GROUPS", arity=3, flags=READONLY, group="stream", keys=(2, 2, 1), access="RO access"
-)
+@command(name="XINFO|GROUPS", arity=3, flags=READONLY, group="stream", keys=(2, 2, 1),
+         access="RO access", size=UNPREDICTABLE)  # fmt: skip
 def xinfo_groups(keyspace: Keyspace, argv: Argv) -> Reply:
     stream = existing_stream(keyspace, argv[2])
     return [
@@ -66,7 +82,7 @@ def xinfo_groups(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 @command(name="XINFO|CONSUMERS", arity=4, flags=READONLY, group="stream", keys=(2, 2, 1),
-         access="RO access", tips=VARIES)  # fmt: skip
+         access="RO access", tips=VARIES, size=UNPREDICTABLE)  # fmt: skip
 def xinfo_consumers(keyspace: Keyspace, argv: Argv) -> Reply:
     stream = existing_stream(keyspace, argv[2])
     group = stream.groups.get(argv[3])

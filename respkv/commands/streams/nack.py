@@ -3,6 +3,7 @@
 from typing import Final
 
 from respkv.commands.arguments import int64_or_none, parse_int64
+from respkv.commands.sizes.rules import LITTLE
 from respkv.commands.streams.ids import parse_id
 from respkv.commands.streams.pending import stream_and_group
 from respkv.commands.table import FAST, WRITE, Argv, command
@@ -15,7 +16,7 @@ _COUNT_CHANGES: Final = {b"SILENT": -1, b"FAIL": 0, b"FATAL": DELIVERIES_MAX}
 
 
 @command(arity=-7, flags=WRITE | FAST, group="stream", keys=(1, 1, 1), access="RW update",
-         since=NEWER_COMMANDS_SEMANTICS)  # fmt: skip
+         since=NEWER_COMMANDS_SEMANTICS, size=LITTLE)  # fmt: skip
 def xnack(keyspace: Keyspace, argv: Argv) -> int:
     stream, group = stream_and_group(keyspace, argv)
     options = NackOptions(argv)

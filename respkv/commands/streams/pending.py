@@ -4,10 +4,23 @@ from functools import partial
 from typing import Final
 
 from respkv.commands.arguments import INT64_MAX, int64_or_none, parse_int64
+from respkv.commands.sizes.rules import (
+    COUNTED,
+    KEEPS_IDS,
+    LOWER_COUNT,
+    MEASURED,
+    SMALLER_RANGE,
+    STREAMED,
+    Keys,
+    SizeRule,
+)
+from respkv.commands.sizes.selections import option
+from respkv.commands.sizes.values import ELEMENT_BYTES, Size, Sizes
 from respkv.commands.streams.delivered import Delivered
 from respkv.commands.streams.groups import consumer_of, has_newer_groups
 from respkv.commands.streams.ids import format_id, parse_end, parse_id, parse_start
 from respkv.commands.streams.lookup import check_pending_kept, lookup_stream
+from respkv.commands.streams.sizes import entries_among, group_in
 from respkv.commands.table import FAST, READONLY, VARIES, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, InvalidStreamId, NoSuchGroup, quoted
 from respkv.keyspace.keyspace import Keyspace
@@ -17,13 +30,26 @@ from respkv.keyspace.types.streams.stream import Stream
 from respkv.steps import Steps, finish
 from respkv.wire.reply import NULL_ARRAY, Reply, SteppedReply
 
+ROW_BYTES: Final = 250  # in the reply of XPENDING
 ATTEMPTS_PER_CLAIM: Final = 10  # pending entries that XAUTOCLAIM scans per unit of COUNT
 AUTOCLAIM_MAX: Final = INT64_MAX // 16
 BATCH_IDS: Final = 128
 BATCHES_AT_ONCE: Final = 16  # XPENDING goes on in steps, if the entries are paged
 
 
-@command(arity=-3, flags=READONLY, group="stream", keys=(1, 1, 1), access="RO access", tips=VARIES)
+def _pending_count(size: Size, argv: Argv, count: int) -> int:
+    group = group_in(size, argv[2])
+    return max(min(count, size.count if group is None else len(group.pending)), 0)
+
+
+def _rows(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
+    asked = parse_int64(argv[5 if len(argv) < 8 else 7])
+    count = _pending_count(sizes.loaded(keys[0]), argv, asked)
+    return Size(count, count * ROW_BYTES)
+
+
+@command(arity=-3, flags=READONLY, group="stream", keys=(1, 1, 1), access="RO access", tips=VARIES,
+         size=SizeRule(_rows, LOWER_COUNT, COUNTED | MEASURED, words_min=6))  # fmt: skip
 def xpending(keyspace: Keyspace, argv: Argv) -> Reply:
     if len(argv) == 3:
         return _summary(stream_and_group(keyspace, argv)[1])
@@ -86,9 +112,16 @@ class _PendingScan:
         return True
 
 
-@command(
-    arity=-6, flags=WRITE | FAST, group="stream", keys=(1, 1, 1), access="RW update", tips=VARIES
-)
+def _named(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
+    options = ClaimOptions(argv, 0)
+    count = len(options.ids)
+    if options.just_id:
+        return Size(count, count * ELEMENT_BYTES)
+    return entries_among(sizes.of(keys[0]), count, lambda first: options.ids[:first])
+
+
+@command(arity=-6, flags=WRITE | FAST, group="stream", keys=(1, 1, 1), access="RW update",
+         tips=VARIES, size=SizeRule(_named, SMALLER_RANGE, STREAMED | KEEPS_IDS, words_min=16))  # fmt: skip
 def xclaim(keyspace: Keyspace, argv: Argv) -> Reply:
     stream, group = stream_and_group(keyspace, argv)
     options = ClaimOptions(argv, keyspace.to_unix_ms(keyspace.now_ms))
@@ -124,9 +157,28 @@ def xclaim(keyspace: Keyspace, argv: Argv) -> Reply:
     return claimed.reply()
 
 
-@command(
-    arity=-6, flags=WRITE | FAST, group="stream", keys=(1, 1, 1), access="RW delete", tips=VARIES
-)
+def _asked(sizes: Sizes, keys: Keys, argv: Argv) -> int:
+    return option(argv, b"COUNT", 1)
+
+
+def _claimed(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
+    size = sizes.loaded(keys[0])
+    count = _pending_count(size, argv, option(argv, b"COUNT", 100))
+    if b"JUSTID" in [word.upper() for word in argv[6:]]:
+        return Size(count, count * ELEMENT_BYTES)
+    entries = entries_among(size, count, partial(_claimable_ids, group_in(size, argv[2]), argv))
+    entries.total_bytes += count * ELEMENT_BYTES
+    return entries
+
+
+def _claimable_ids(group: Group | None, argv: Argv, count: int) -> list[int]:
+    attempts = count * (ATTEMPTS_PER_CLAIM if parse_int64(argv[4]) > 0 else 1)
+    return [] if group is None else group.pending.not_below(parse_start(argv[5]), attempts)
+
+
+@command(arity=-6, flags=WRITE | FAST, group="stream", keys=(1, 1, 1), access="RW delete",
+         tips=VARIES,
+         size=SizeRule(_claimed, LOWER_COUNT, COUNTED | STREAMED | KEEPS_IDS, elements=_asked))  # fmt: skip
 def xautoclaim(keyspace: Keyspace, argv: Argv) -> Reply:
     min_idle_ms = _parse_ms(argv[4], b"min-idle-time argument for XAUTOCLAIM")
     start = parse_start(argv[5])

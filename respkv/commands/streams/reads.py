@@ -1,5 +1,7 @@
 """XREAD and XREADGROUP: read new stream entries, optionally blocking until they arrive."""
 
+from functools import partial
+from itertools import islice
 from typing import Final
 
 from respkv.commands.arguments import INT64_MAX, int64_or_none, parse_int64
@@ -7,6 +9,17 @@ from respkv.commands.common.blocking import NOT_SERVED, block, parse_timeout_ms,
 from respkv.commands.common.semantics import accepts_newer_option
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.long_reads import serves_many
+from respkv.commands.sizes.rules import (
+    COUNTED,
+    KEEPS_IDS,
+    LOWER_COUNT,
+    STREAMED,
+    Keys,
+    SizeRule,
+    Work,
+)
+from respkv.commands.sizes.selections import option
+from respkv.commands.sizes.values import Size, Sizes, total_of
 from respkv.commands.streams.delivered import READ_BYTES, Delivered
 from respkv.commands.streams.entries import ALL, format_entries
 from respkv.commands.streams.groups import consumer_of, has_newer_groups
@@ -17,6 +30,7 @@ from respkv.commands.streams.incremental import (
     is_long_range,
 )
 from respkv.commands.streams.lookup import check_no_gap, check_pending_kept, lookup_stream
+from respkv.commands.streams.sizes import entries_among, entries_between, group_in, may_be_large
 from respkv.commands.table import BLOCKING, READONLY, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, NoSuchGroup
 from respkv.keyspace.keyspace import Keyspace
@@ -25,6 +39,7 @@ from respkv.keyspace.types.streams.groups import PIECE_ENTRIES, Consumer, Group,
 from respkv.keyspace.types.streams.stream import MAX_ID, Stream
 from respkv.wire.reply import LARGE_BYTES, NULL_ARRAY, PairMap, Reply
 
+AGE_INDEX_BYTES: Final = 150  # for a pending entry
 BLOCKED_COUNT: Final = b"1000"  # default COUNT for a call that has blocked
 NEW: Final = MAX_ID  # the ID ">": entries not yet delivered to any consumer of the group
 
@@ -131,8 +146,71 @@ def _only_for_groups(option: bytes) -> CommandError:
     )
 
 
+def _selected(grouped: bool, sizes: Sizes, keys: Keys, argv: Argv) -> Size:
+    count = option(argv[: -2 * len(keys)], b"COUNT", 0) or INT64_MAX
+    streams = [sizes.of(key) for key in keys]
+    if not any([may_be_large(size, count) for size in streams]):
+        return total_of([size.part(count) for size in streams])
+    options = ReadOptions(argv, grouped)
+    parts: list[Size] = []
+    for at, key in enumerate(options.keys):
+        size, after = sizes.loaded(key), options.ids[at]
+        group = group_in(size, options.group)
+        if not grouped:
+            if after == b"+":
+                parts.append(entries_between(size, 0, MAX_ID, 1, True))
+            elif after != b"$":
+                parts.append(entries_between(size, parse_id(after) + 1, MAX_ID, count))
+        elif group is None:
+            parts.append(size.part(count))
+        elif after == b">":
+            new = entries_between(size, group.last_id + 1, MAX_ID, count)
+            idle = min(len(group.pending), count) if options.min_idle_ms >= 0 else 0
+            both = total_of([new, entries_among(size, idle, partial(_idle_ids, group))])
+            both.count = min(both.count, count)
+            parts.append(both)
+        elif options.consumer in group.consumers:
+            own = group.consumers[options.consumer].pending
+            later = partial(own.not_below, parse_id(after) + 1)
+            parts.append(entries_among(size, min(len(own), count), later))
+    return total_of(parts)
+
+
+def _idle_ids(group: Group, count: int) -> list[int]:
+    """Without the index by age, assume that the lowest IDs were delivered first."""
+    if group.has_index():
+        return list(islice(group.oldest_first(), count))
+    return group.pending.not_below(0, count)
+
+
+def _age_indexes(sizes: Sizes, keys: Keys, argv: Argv) -> Work:
+    """CLAIM builds an index of each group's pending entries."""
+    work = Work()
+    work.advice = b"Use XAUTOCLAIM instead of the CLAIM option"
+    for key in keys if option(argv, b"CLAIM", -1) >= 0 else ():
+        group = group_in(sizes.of(key), ReadOptions(argv, True).group)
+        if group is not None and not group.has_index():
+            work.kept_bytes += AGE_INDEX_BYTES * len(group.pending)
+    return work
+
+
+def _delivered(sizes: Sizes, keys: Keys, argv: Argv) -> int:
+    options = ReadOptions(argv, True)
+    return options.count * len(keys) or _selected(True, sizes, keys, argv).count
+
+
+def _group_reads(flags: int) -> SizeRule:
+    select, flags = partial(_selected, True), flags | COUNTED | STREAMED
+    return SizeRule(select, LOWER_COUNT, flags, work=_age_indexes, elements=_delivered)
+
+
+_NEW_ENTRIES: Final = _group_reads(0)
+_HISTORY: Final = _group_reads(KEEPS_IDS)
+
+
 @command(arity=-4, flags=READONLY | BLOCKING, group="stream",
-         specs=(KeySpec("RO access", (1, -1, 1), keyword="STREAMS", limit=2),))  # fmt: skip
+         specs=(KeySpec("RO access", (1, -1, 1), keyword="STREAMS", limit=2),),
+         size=SizeRule(partial(_selected, False), LOWER_COUNT, COUNTED))  # fmt: skip
 def xread(keyspace: Keyspace, argv: Argv) -> Reply:
     options = ReadOptions(argv, grouped=False, keyspace=keyspace)
     streams: list[Stream | None] = []
@@ -193,7 +271,8 @@ def _new_entries_reply(new: list[tuple[bytes, Stream, int]], count: int) -> Repl
 
 
 @command(arity=-7, flags=WRITE | BLOCKING, group="stream",
-         specs=(KeySpec("RO access", (4, -1, 1), keyword="STREAMS", limit=2),))  # fmt: skip
+         specs=(KeySpec("RO access", (4, -1, 1), keyword="STREAMS", limit=2),),
+         size=SizeRule(variant=lambda argv: _NEW_ENTRIES if argv[-1] == b">" else _HISTORY))  # fmt: skip
 def xreadgroup(keyspace: Keyspace, argv: Argv) -> Reply:
     options = ReadOptions(argv, grouped=True, keyspace=keyspace)
     streams: list[Stream] = []

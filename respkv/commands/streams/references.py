@@ -8,6 +8,7 @@ group refers to it.
 from typing import Final
 
 from respkv.commands.arguments import int64_or_none
+from respkv.commands.sizes.rules import LITTLE
 from respkv.commands.streams.ids import parse_id
 from respkv.commands.streams.lookup import lookup_stream
 from respkv.commands.table import FAST, WRITE, Argv, command
@@ -86,7 +87,7 @@ class Policy:
 
 
 @command(arity=-5, flags=WRITE | FAST, group="stream", keys=(1, 1, 1), access="RW delete",
-         since=NEWER_COMMANDS_SEMANTICS)  # fmt: skip
+         since=NEWER_COMMANDS_SEMANTICS, size=LITTLE)  # fmt: skip
 def xdelex(keyspace: Keyspace, argv: Argv) -> list[int]:
     stream = lookup_stream(keyspace, argv[1])
     options = DeleteOptions(argv, 2)
@@ -96,7 +97,7 @@ def xdelex(keyspace: Keyspace, argv: Argv) -> list[int]:
 
 
 @command(arity=-6, flags=WRITE | FAST, group="stream", keys=(1, 1, 1), access="RW update delete",
-         since=NEWER_COMMANDS_SEMANTICS)  # fmt: skip
+         since=NEWER_COMMANDS_SEMANTICS, size=LITTLE)  # fmt: skip
 def xackdel(keyspace: Keyspace, argv: Argv) -> list[int]:
     stream = lookup_stream(keyspace, argv[1])
     options = DeleteOptions(argv, 3)

@@ -7,7 +7,17 @@ from respkv.commands.algebra.results import ZSetResult, store
 from respkv.commands.algebra.scans import SEPARATE_MAX, common_count
 from respkv.commands.common.operands import are_long, filtered
 from respkv.commands.key_specs import KeySpec
-from respkv.commands.table import DENYOOM, EXPANDS, READONLY, WRITE, Argv, command
+from respkv.commands.sizes.rules import LITTLE
+from respkv.commands.sizes.selections import (
+    DIFFERENCE,
+    INTERSECTION,
+    UNION,
+    difference,
+    intersection,
+    stores,
+    union,
+)
+from respkv.commands.table import DENYOOM, READONLY, WRITE, Argv, command
 from respkv.commands.zsets.aggregate import Compute, Operation
 from respkv.commands.zsets.long_algebra import long_reply, long_union
 from respkv.keyspace.event_classes import SORTED_SET
@@ -17,7 +27,7 @@ from respkv.wire.reply import Pairs, Reply
 
 
 @command(arity=-3, flags=READONLY, group="sorted-set",
-         specs=(KeySpec("RO access", (1, 0, 1), counted=True),))  # fmt: skip
+         specs=(KeySpec("RO access", (1, 0, 1), counted=True),), size=UNION)  # fmt: skip
 def zunion(keyspace: Keyspace, argv: Argv) -> Reply:
     operation = Operation(keyspace, argv, 1)
     if are_long(scanned := operation.operands()):
@@ -26,7 +36,7 @@ def zunion(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 @command(arity=-3, flags=READONLY, group="sorted-set",
-         specs=(KeySpec("RO access", (1, 0, 1), counted=True),))  # fmt: skip
+         specs=(KeySpec("RO access", (1, 0, 1), counted=True),), size=INTERSECTION)  # fmt: skip
 def zinter(keyspace: Keyspace, argv: Argv) -> Reply:
     operation = Operation(keyspace, argv, 1)
     if are_long(scanned := [min(operation.operands(), key=attrgetter("size"))]):
@@ -35,7 +45,7 @@ def zinter(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 @command(arity=-3, flags=READONLY, group="sorted-set",
-         specs=(KeySpec("RO access", (1, 0, 1), counted=True),))  # fmt: skip
+         specs=(KeySpec("RO access", (1, 0, 1), counted=True),), size=DIFFERENCE)  # fmt: skip
 def zdiff(keyspace: Keyspace, argv: Argv) -> Reply:
     operation = Operation(keyspace, argv, 1)
     first, *others = operation.operands()
@@ -49,8 +59,9 @@ def zdiff(keyspace: Keyspace, argv: Argv) -> Reply:
     return _reply(operation, {member: by_member[member] for member in left})
 
 
-@command(arity=-4, flags=WRITE | DENYOOM | EXPANDS, group="sorted-set",
-         specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, 0, 1), counted=True)))  # fmt: skip
+@command(arity=-4, flags=WRITE | DENYOOM, group="sorted-set",
+         specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, 0, 1), counted=True)),
+         size=stores(union))  # fmt: skip
 def zunionstore(keyspace: Keyspace, argv: Argv) -> int:
     operation = Operation(keyspace, argv, 2)
     with ZSetResult(keyspace) as result:
@@ -62,20 +73,22 @@ def zunionstore(keyspace: Keyspace, argv: Argv) -> int:
     return store(keyspace, argv[1], union, SORTED_SET, b"zunionstore")
 
 
-@command(arity=-4, flags=WRITE | DENYOOM | EXPANDS, group="sorted-set",
-         specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, 0, 1), counted=True)))  # fmt: skip
+@command(arity=-4, flags=WRITE | DENYOOM, group="sorted-set",
+         specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, 0, 1), counted=True)),
+         size=stores(intersection))  # fmt: skip
 def zinterstore(keyspace: Keyspace, argv: Argv) -> int:
     return _store(keyspace, argv[1], Operation(keyspace, argv, 2).intersection, b"zinterstore")
 
 
-@command(arity=-4, flags=WRITE | DENYOOM | EXPANDS, group="sorted-set",
-         specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, 0, 1), counted=True)))  # fmt: skip
+@command(arity=-4, flags=WRITE | DENYOOM, group="sorted-set",
+         specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, 0, 1), counted=True)),
+         size=stores(difference))  # fmt: skip
 def zdiffstore(keyspace: Keyspace, argv: Argv) -> int:
     return _store(keyspace, argv[1], Operation(keyspace, argv, 2).difference, b"zdiffstore")
 
 
 @command(arity=-3, flags=READONLY, group="sorted-set",
-         specs=(KeySpec("RO access", (1, 0, 1), counted=True),))  # fmt: skip
+         specs=(KeySpec("RO access", (1, 0, 1), counted=True),), size=LITTLE)  # fmt: skip
 def zintercard(keyspace: Keyspace, argv: Argv) -> Reply:
     operation = Operation(keyspace, argv, 1)
     operands = sorted(dict.fromkeys(operation.operands()), key=attrgetter("size"))

@@ -6,10 +6,12 @@ from typing import Any, Final, cast
 
 from respkv.commands.arguments import glance_at
 from respkv.commands.common.random_picks import parse_picks, pick_one, picks_from
-from respkv.commands.common.scan_options import scan_options
+from respkv.commands.common.scan_options import SCANNED, scan_options
 from respkv.commands.common.scores import LexRange, Range, ScoreRange, parse_score, parse_scores
 from respkv.commands.common.semantics import accepts_newer_option
 from respkv.commands.long_reads import by_rank, having, is_long_read, members_by_rank, reply_of
+from respkv.commands.sizes.rules import LITTLE
+from respkv.commands.sizes.selections import RANDOM_PICKS
 from respkv.commands.table import DENYOOM, FAST, KEY_ONLY, READONLY, VARIES, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, WrongArity, WrongType
 from respkv.keyspace.event_classes import GENERIC, SORTED_SET
@@ -30,9 +32,8 @@ INCR: Final = 32
 _OPTIONS: Final = {b"NX": NX, b"XX": XX, b"GT": GT, b"LT": LT, b"CH": CH, b"INCR": INCR}
 
 
-@command(
-    arity=-4, flags=WRITE | DENYOOM | FAST, group="sorted-set", keys=(1, 1, 1), access="RW update"
-)
+@command(arity=-4, flags=WRITE | DENYOOM | FAST, group="sorted-set", keys=(1, 1, 1),
+         access="RW update", size=LITTLE)  # fmt: skip
 def zadd(keyspace: Keyspace, argv: Argv) -> float | int | None:
     if len(argv) == 4 and (short_number(argv[2]) >= 0 or argv[2].upper() not in _OPTIONS):
         return _add_one(keyspace, argv[1], parse_score(argv[2]), argv[3])
@@ -40,12 +41,13 @@ def zadd(keyspace: Keyspace, argv: Argv) -> float | int | None:
 
 
 @command(arity=4, flags=WRITE | DENYOOM | FAST, group="sorted-set", keys=(1, 1, 1),
-         access="RW access update")  # fmt: skip
+         access="RW access update", size=LITTLE)  # fmt: skip
 def zincrby(keyspace: Keyspace, argv: Argv) -> float | int | None:
     return _add(keyspace, argv, INCR)
 
 
-@command(arity=-3, flags=WRITE | FAST, group="sorted-set", keys=(1, 1, 1), access="RW delete")
+@command(arity=-3, flags=WRITE | FAST, group="sorted-set", keys=(1, 1, 1), access="RW delete",
+         size=LITTLE)  # fmt: skip
 def zrem(keyspace: Keyspace, argv: Argv) -> int:
     zset = lookup_any_zset(keyspace, argv[1])
     if zset is None:
@@ -59,13 +61,15 @@ def zrem(keyspace: Keyspace, argv: Argv) -> int:
     return removed
 
 
-@command(arity=3, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO access")
+@command(arity=3, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO access",
+         size=LITTLE)  # fmt: skip
 def zscore(keyspace: Keyspace, argv: Argv) -> float | None:
     zset = lookup_any_zset(keyspace, argv[1])
     return None if zset is None else zset.score(argv[2])
 
 
-@command(arity=-3, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO access")
+@command(arity=-3, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO access",
+         size=LITTLE)  # fmt: skip
 def zmscore(keyspace: Keyspace, argv: Argv) -> list[float | None]:
     zset = lookup_any_zset(keyspace, argv[1])
     if zset is None:
@@ -73,30 +77,33 @@ def zmscore(keyspace: Keyspace, argv: Argv) -> list[float | None]:
     return [zset.score(member) for member in argv[2:]]
 
 
-@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="sorted-set", keys=(1, 1, 1), access="RO")
+@command(arity=2, flags=READONLY | FAST | KEY_ONLY, group="sorted-set", keys=(1, 1, 1), access="RO",
+         size=LITTLE)  # fmt: skip
 def zcard(keyspace: Keyspace, argv: Argv) -> int:
     zset = glance_at(keyspace, argv[1], "zset")
     return 0 if zset is None else len(zset)
 
 
-@command(arity=4, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO access")
+@command(arity=4, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO access",
+         size=LITTLE)  # fmt: skip
 def zcount(keyspace: Keyspace, argv: Argv) -> int:
     return _count(keyspace, argv[1], ScoreRange(argv[2], argv[3]))
 
 
-@command(arity=4, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO access")
+@command(arity=4, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO access",
+         size=LITTLE)  # fmt: skip
 def zlexcount(keyspace: Keyspace, argv: Argv) -> int:
     return _count(keyspace, argv[1], LexRange(argv[2], argv[3]))
 
 
 @command(arity=-3, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO access",
-         since=NEWER_COMMANDS_SEMANTICS, former_arity=3)  # fmt: skip
+         since=NEWER_COMMANDS_SEMANTICS, former_arity=3, size=LITTLE)  # fmt: skip
 def zrank(keyspace: Keyspace, argv: Argv) -> Reply:
     return _rank(keyspace, argv, reverse=False)
 
 
 @command(arity=-3, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO access",
-         since=NEWER_COMMANDS_SEMANTICS, former_arity=3)  # fmt: skip
+         since=NEWER_COMMANDS_SEMANTICS, former_arity=3, size=LITTLE)  # fmt: skip
 def zrevrank(keyspace: Keyspace, argv: Argv) -> Reply:
     return _rank(keyspace, argv, reverse=True)
 
@@ -308,9 +315,8 @@ def _count(keyspace: Keyspace, key: bytes, wanted: Range) -> int:
 # Random members and iteration
 
 
-@command(
-    arity=-2, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access", tips=VARIES
-)
+@command(arity=-2, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access",
+         tips=VARIES, size=RANDOM_PICKS)  # fmt: skip
 def zrandmember(keyspace: Keyspace, argv: Argv) -> Reply:
     key = argv[1]
     if len(argv) == 2:
@@ -327,9 +333,8 @@ def zrandmember(keyspace: Keyspace, argv: Argv) -> Reply:
     return picks_from(keyspace.rng(), count, zset, with_scores)
 
 
-@command(
-    arity=-3, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access", tips=VARIES
-)
+@command(arity=-3, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access",
+         tips=VARIES, size=SCANNED)  # fmt: skip
 def zscan(keyspace: Keyspace, argv: Argv) -> Reply:
     options = scan_options(argv)
     zset = lookup_zset(keyspace, argv[1])

@@ -10,9 +10,10 @@ from respkv.commands.common.blocking import (
     serve_or_block,
     serves,
 )
-from respkv.commands.common.mpop import MultiPopOptions
+from respkv.commands.common.mpop import MultiPopOptions, pops_many
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.long_reads import pops_in_parts
+from respkv.commands.sizes.selections import pops_counted, pops_one
 from respkv.commands.table import BLOCKING, FAST, NOSCRIPT, WRITE, Argv, command
 from respkv.commands.zsets.basic import lookup_zset, remove_ranks
 from respkv.errors import BadSyntax
@@ -33,22 +34,21 @@ from respkv.wire.reply import (
 )
 
 
-@command(
-    arity=-2, flags=WRITE | FAST, group="sorted-set", keys=(1, 1, 1), access="RW access delete"
-)
+@command(arity=-2, flags=WRITE | FAST, group="sorted-set", keys=(1, 1, 1),
+         access="RW access delete", size=pops_counted(is_last=False))  # fmt: skip
 def zpopmin(keyspace: Keyspace, argv: Argv) -> Reply:
     return _pop(keyspace, argv, lowest=True)
 
 
-@command(
-    arity=-2, flags=WRITE | FAST, group="sorted-set", keys=(1, 1, 1), access="RW access delete"
-)
+@command(arity=-2, flags=WRITE | FAST, group="sorted-set", keys=(1, 1, 1),
+         access="RW access delete", size=pops_counted(is_last=True))  # fmt: skip
 def zpopmax(keyspace: Keyspace, argv: Argv) -> Reply:
     return _pop(keyspace, argv, lowest=False)
 
 
 @command(arity=-4, flags=WRITE, group="sorted-set",
-         specs=(KeySpec("RW access delete", (1, 0, 1), counted=True),))  # fmt: skip
+         specs=(KeySpec("RW access delete", (1, 0, 1), counted=True),),
+         size=pops_many(1, b"MIN", b"MAX"))  # fmt: skip
 def zmpop(keyspace: Keyspace, argv: Argv) -> Reply:
     wanted = MultiPopOptions(argv, 1, b"MIN", b"MAX")
     reply = first_served(wanted.keys, lambda key: _pop_many(keyspace, wanted, key))
@@ -56,19 +56,20 @@ def zmpop(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 @command(arity=-3, flags=WRITE | NOSCRIPT | BLOCKING | FAST, group="sorted-set", keys=(1, -2, 1),
-         access="RW access delete")  # fmt: skip
+         access="RW access delete", size=pops_one(is_last=False))  # fmt: skip
 def bzpopmin(keyspace: Keyspace, argv: Argv) -> Reply:
     return _pop_or_block(keyspace, argv)
 
 
 @command(arity=-3, flags=WRITE | NOSCRIPT | BLOCKING | FAST, group="sorted-set", keys=(1, -2, 1),
-         access="RW access delete")  # fmt: skip
+         access="RW access delete", size=pops_one(is_last=True))  # fmt: skip
 def bzpopmax(keyspace: Keyspace, argv: Argv) -> Reply:
     return _pop_or_block(keyspace, argv)
 
 
 @command(arity=-5, flags=WRITE | BLOCKING, group="sorted-set",
-         specs=(KeySpec("RW access delete", (2, 0, 1), counted=True),))  # fmt: skip
+         specs=(KeySpec("RW access delete", (2, 0, 1), counted=True),),
+         size=pops_many(2, b"MIN", b"MAX"))  # fmt: skip
 def bzmpop(keyspace: Keyspace, argv: Argv) -> Reply:
     wanted = MultiPopOptions(argv, 2, b"MIN", b"MAX")
     timeout_ms = parse_timeout(argv[1])

@@ -1,17 +1,23 @@
 """Sorted set ranges by rank, score or lex order: the ZRANGE and ZREMRANGEBY families."""
 
+from functools import partial
 from typing import Final
 
 from respkv.commands.algebra.results import copy_of_ranks, store
-from respkv.commands.arguments import parse_int64
+from respkv.commands.arguments import INT64_MAX, parse_int64
 from respkv.commands.common.scores import LexRange, Range, RankRange, ScoreRange
 from respkv.commands.key_specs import KeySpec
-from respkv.commands.table import DENYOOM, EXPANDS, READONLY, WRITE, Argv, command
+from respkv.commands.sizes.rules import SMALLER_RANGE, STEPPED, Keys, SizeRule
+from respkv.commands.sizes.selections import option, stores
+from respkv.commands.sizes.values import EXACT_BYTES, Size, Sizes
+from respkv.commands.table import DENYOOM, READONLY, WRITE, Argv, command
 from respkv.commands.zsets.basic import lookup_any_zset, lookup_zset, range_reply, remove_ranks
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.event_classes import SORTED_SET
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.paged.zset import PagedZSet
 from respkv.keyspace.types.collection import IndexedContainer
+from respkv.keyspace.types.list import bounds
 from respkv.keyspace.types.zset import PackedZSet, ZSet, zset_of
 from respkv.semantics import LEX_SCAN_SEMANTICS
 from respkv.wire.reply import Reply
@@ -23,50 +29,95 @@ SCORE: Final = 2
 LEX: Final = 3
 
 
-@command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access")
+def _selected(
+    source: int, kind: int, is_reversed: bool, sizes: Sizes, keys: Keys, argv: Argv
+) -> Size:
+    """Select the range of the key at position `source`."""
+    size = sizes.collection(argv[source])
+    limited = size.part(option(argv, b"LIMIT", INT64_MAX, 2))
+    if limited.total_bytes < EXACT_BYTES and not isinstance(size.value, PagedZSet):
+        return limited
+    options = RangeOptions(argv, source, kind, is_reversed)
+    if options.kind == RANK:
+        start, end = bounds(
+            size.count, parse_int64(argv[source + 1]), parse_int64(argv[source + 2])
+        )
+        return size.from_end(start, end, options.reverse)
+    size = sizes.loaded(argv[source])
+    zset = size.value
+    if not isinstance(zset, ZSet):
+        return limited
+    start, stop = options.range.ranks(zset)
+    skipped = (size.count - stop if options.reverse else start) + options.offset
+    count = min(limited.count, stop - start - options.offset)
+    return size.from_end(skipped, skipped + count, options.reverse)
+
+
+def _reads(kind: int, is_reversed: bool = False) -> SizeRule:
+    return SizeRule(partial(_selected, 1, kind, is_reversed), SMALLER_RANGE, STEPPED)
+
+
+def _removed(kind: int, sizes: Sizes, keys: Keys, argv: Argv) -> int:
+    return _selected(1, kind, False, sizes, keys, argv).count
+
+
+def _removes(kind: int) -> SizeRule:
+    return SizeRule(elements=partial(_removed, kind))
+
+
+@command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access",
+         size=_reads(ANY))  # fmt: skip
 def zrange(keyspace: Keyspace, argv: Argv) -> Reply:
     return RangeOptions(argv, 1, ANY).reply(keyspace, argv[1])
 
 
-@command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access")
+@command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access",
+         size=_reads(RANK, is_reversed=True))  # fmt: skip
 def zrevrange(keyspace: Keyspace, argv: Argv) -> Reply:
     return RangeOptions(argv, 1, RANK, backwards=True).reply(keyspace, argv[1])
 
 
-@command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access")
+@command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access",
+         size=_reads(SCORE))  # fmt: skip
 def zrangebyscore(keyspace: Keyspace, argv: Argv) -> Reply:
     return RangeOptions(argv, 1, SCORE).reply(keyspace, argv[1])
 
 
-@command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access")
+@command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access",
+         size=_reads(SCORE, is_reversed=True))  # fmt: skip
 def zrevrangebyscore(keyspace: Keyspace, argv: Argv) -> Reply:
     return RangeOptions(argv, 1, SCORE, backwards=True).reply(keyspace, argv[1])
 
 
-@command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access")
+@command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access",
+         size=_reads(LEX))  # fmt: skip
 def zrangebylex(keyspace: Keyspace, argv: Argv) -> Reply:
     return RangeOptions(argv, 1, LEX).reply(keyspace, argv[1])
 
 
-@command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access")
+@command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access",
+         size=_reads(LEX, is_reversed=True))  # fmt: skip
 def zrevrangebylex(keyspace: Keyspace, argv: Argv) -> Reply:
     return RangeOptions(argv, 1, LEX, backwards=True).reply(keyspace, argv[1])
 
 
-@command(arity=-5, flags=WRITE | DENYOOM | EXPANDS, group="sorted-set",
-         specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, 2, 1))))  # fmt: skip
+@command(arity=-5, flags=WRITE | DENYOOM, group="sorted-set",
+         specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, 2, 1))),
+         size=stores(partial(_selected, 2, ANY, False), SMALLER_RANGE))  # fmt: skip
 def zrangestore(keyspace: Keyspace, argv: Argv) -> int:
     value = RangeOptions(argv, 2, ANY, store=True).copied(keyspace, argv[2])
     return store(keyspace, argv[1], value, SORTED_SET, b"zrangestore")
 
 
-@command(arity=4, flags=WRITE, group="sorted-set", keys=(1, 1, 1), access="RW delete")
+@command(arity=4, flags=WRITE, group="sorted-set", keys=(1, 1, 1), access="RW delete",
+         size=_removes(RANK))  # fmt: skip
 def zremrangebyrank(keyspace: Keyspace, argv: Argv) -> int:
     key, wanted = argv[1], RankRange(argv[2], argv[3], reverse=False)
     return _remove(keyspace, key, lookup_zset(keyspace, key), wanted, b"zremrangebyrank")
 
 
-@command(arity=4, flags=WRITE, group="sorted-set", keys=(1, 1, 1), access="RW delete")
+@command(arity=4, flags=WRITE, group="sorted-set", keys=(1, 1, 1), access="RW delete",
+         size=_removes(SCORE))  # fmt: skip
 def zremrangebyscore(keyspace: Keyspace, argv: Argv) -> int:
     key, wanted = argv[1], ScoreRange(argv[2], argv[3])
     zset = lookup_any_zset(keyspace, key)
@@ -78,7 +129,8 @@ def zremrangebyscore(keyspace: Keyspace, argv: Argv) -> int:
     return removed
 
 
-@command(arity=4, flags=WRITE, group="sorted-set", keys=(1, 1, 1), access="RW delete")
+@command(arity=4, flags=WRITE, group="sorted-set", keys=(1, 1, 1), access="RW delete",
+         size=_removes(LEX))  # fmt: skip
 def zremrangebylex(keyspace: Keyspace, argv: Argv) -> int:
     key, wanted = argv[1], LexRange(argv[2], argv[3])
     return _remove(keyspace, key, lookup_zset(keyspace, key), wanted, b"zremrangebylex")

@@ -1,16 +1,29 @@
 """Divides a pipeline whose replies are large, so that they are produced as fast as they are read.
 
-A read that has been submitted cannot be taken back, and may be answered turns later. So the size of
-its reply is estimated beforehand, from the cache and the index. The estimate decides only when a
-command runs, and never its result.
+A command that has been submitted cannot be taken back, and may be answered turns later. So the size
+of its reply is estimated beforehand, from its declaration. Where that predicts nothing, as for a
+script, the pipeline begins with a short part, whose measured replies size the next one. All this
+decides only when a command runs, and never its result.
 """
 
 from typing import Final
 
-from respkv.commands.table import MAY_STORE, READONLY, SCRIPT, WRITE, lookup
-from respkv.keyspace.database import Database
+from respkv.commands.estimates import CALL_ERRORS
+from respkv.commands.sizes.rules import MEASURED, MULTIPLIES, SizeRule
+from respkv.commands.sizes.selections import whole
+from respkv.commands.sizes.values import Sizes
+from respkv.commands.table import (
+    INTERNAL,
+    MAY_STORE,
+    READONLY,
+    SCRIPT,
+    WRITE,
+    keys_of,
+    lookup,
+)
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.positions.requests import unwrapped
 from respkv.keyspace.slots import slot_of
-from respkv.keyspace.types.hash import Hash
 from respkv.node.routing.router import ClusterRouter
 from respkv.replica.pipeline import COMMANDS_MAX
 from respkv.replica.replica import Replica
@@ -19,28 +32,15 @@ from respkv.wire.run import Argv, Run
 PART_BYTES: Final = 2 << 20  # estimated replies to a client's commands in flight
 UNREAD_BYTES_MAX: Final = 4 << 20  # with more unsent output, further reads wait
 LARGE_REPLY_BYTES: Final = 4 << 10
+UNKNOWN_BYTES: Final = PART_BYTES // COMMANDS_MAX  # assumed of a reply before any is measured
+# Small replies may be followed by large ones. So the clients' budget must hold a part whose MEASURED
+# replies all have this size.
+SURPRISE_BYTES: Final = 512 << 10
+BUDGET_SHARE: Final = 4  # of that budget, for one client's small replies in flight
 SAMPLE_INTERVAL: Final = 11  # commands; a prime, so that it meets each one of a repeated group
-DISCOUNT_STEP: Final = 16
-DISCOUNT_MAX: Final = 1 << 24
+UNLIMITED: Final = 1 << 60
 
 _EFFECTS: Final = READONLY | WRITE | MAY_STORE | SCRIPT
-_WHOLE: Final = 1  # the reply is the value of the first argument
-_EACH: Final = 2  # of every argument
-_SOME: Final = 3  # an unknown share of the first argument's value
-_SCRIPT: Final = 4  # likewise, of a script's first key
-_FIELDS: Final = 5  # like `_SOME`, with one element of a hash for each further argument
-_KINDS: Final[dict[bytes, int]] = {
-    **dict.fromkeys(b"DUMP GET GETDEL GETEX GETSET HGETALL HVALS SMEMBERS".split(), _WHOLE),
-    **dict.fromkeys(b"JSON.MGET MGET SUNION".split(), _EACH),
-    **dict.fromkeys(b"HGET HMGET".split(), _FIELDS),
-    **dict.fromkeys(
-        b"GETRANGE HKEYS HRANDFIELD HSCAN JSON.GET LINDEX LPOP LRANGE RPOP SDIFF SINTER "
-        b"SORT SORT_RO SRANDMEMBER SSCAN SUBSTR XRANGE XREVRANGE ZRANDMEMBER ZRANGE ZRANGEBYLEX "
-        b"ZRANGEBYSCORE ZREVRANGE ZREVRANGEBYLEX ZREVRANGEBYSCORE ZSCAN".split(),
-        _SOME,
-    ),
-    **dict.fromkeys(b"EVAL EVALSHA EVALSHA_RO EVAL_RO FCALL FCALL_RO".split(), _SCRIPT),
-}
 
 
 class Pacer:
@@ -49,38 +49,65 @@ class Pacer:
     def __init__(self) -> None:
         self.is_active = False  # every request is examined
         self.is_dividing = False  # the next requests are the rest of a long pipeline
+        self.calls_max = UNLIMITED  # that are MEASURED, in one part
         self._until_sample = 0
-        self._expected_bytes = 0  # since the client was last idle
-        self._sent_before = 0  # its output until then
+        self._measured_bytes = UNKNOWN_BYTES  # the mean reply of the last MEASURED calls
+        self._least_bytes = 0  # of an estimate
+        self._sizes: Sizes | None = None  # during one pass over some requests
+        # Since the client was last idle:
+        self._expected_bytes = 0  # of the examined requests
+        self._sampled_bytes = 0  # of the others
+        self._measured_calls = 0
+        self._produced_before = 0  # its output until then
         self._written_bytes = 0  # a large write that may be in flight, and so is not visible yet
-        self._discount = 1  # divides a value's size where the reply is only a share of it
 
-    def sample(self, router: Replica | ClusterRouter, db: int, runs: list[Run]) -> bool:
-        """Return whether these requests must go through `first_excess`."""
+    def begin_long(self, budget_bytes: int, may_lag: bool) -> None:
+        """Begin a long pipeline with a short part, unless the data predicts its replies.
+
+        A pooled connection may serve another caller now. A replica that lags has caught up once it
+        has answered that part.
+        """
+        self._measured_bytes = UNKNOWN_BYTES
+        self.calls_max = max(budget_bytes // SURPRISE_BYTES, COMMANDS_MAX)
+        self._least_bytes = UNKNOWN_BYTES if may_lag else 0
+
+    def sample(
+        self, router: Replica | ClusterRouter, db: int, runs: list[Run], budget_bytes: int
+    ) -> bool:
+        """Return whether these requests must go through `first_excess`. A budget of 0 is none."""
         if self.is_active:
             return True
-        at = self._until_sample
+        at, calls_before, is_large = self._until_sample, self._measured_calls, False
         for argvs, raw in runs:
             if len(raw) >= LARGE_REPLY_BYTES * len(argvs):
                 self._written_bytes = len(raw) // len(argvs)
             elif len(argvs[0]) == 2 and len(argvs[0][0]) == 6:
                 db = _selected(argvs[-1], db)
-            while at < len(argvs):
-                if self._reply_bytes(router, db, argvs[at]) >= LARGE_REPLY_BYTES:
-                    return True
+            while at < len(argvs) and not is_large:
+                size = self._reply_bytes(router, db, argvs[at], SAMPLE_INTERVAL)
+                self._sampled_bytes += SAMPLE_INTERVAL * size
+                is_large = (
+                    size >= LARGE_REPLY_BYTES
+                    or 0 < budget_bytes < BUDGET_SHARE * self._sampled_bytes
+                    or self._measured_calls > self.calls_max
+                )
                 at += SAMPLE_INTERVAL
             at -= len(argvs)
-        self._until_sample = at
-        return False
+        self._sizes = None
+        if is_large:
+            self._measured_calls = calls_before
+        else:
+            self._until_sample = at
+        return is_large
 
-    def note_answered(self, sent_bytes: int) -> None:
-        """Correct the estimates by the output so far; call it while nothing is in flight."""
-        actual = sent_bytes - self._sent_before
-        if self._expected_bytes > max(DISCOUNT_STEP * actual, PART_BYTES // 2):
-            self._discount = min(self._discount * DISCOUNT_STEP, DISCOUNT_MAX)
-        elif actual > 2 * max(PART_BYTES, self._expected_bytes):
-            self._discount = 1
-        self._expected_bytes, self._written_bytes, self._sent_before = 0, 0, sent_bytes
+    def note_answered(self, produced_bytes: int) -> None:
+        """Measure the replies so far; call it while nothing is in flight."""
+        if self._measured_calls:
+            self._measured_bytes = (produced_bytes - self._produced_before) // self._measured_calls
+        if self._expected_bytes:
+            self._least_bytes = 0
+        self._expected_bytes = self._sampled_bytes = self._measured_calls = self._written_bytes = 0
+        self._produced_before = produced_bytes
 
     def first_excess(
         self, router: Replica | ClusterRouter, db: int, runs: list[Run], is_full: bool
@@ -90,6 +117,13 @@ class Pacer:
         `is_full`: the client has too much unread output. A request still runs if it takes more
         memory than its reply, so a client that only writes need never read.
         """
+        position = self._first_excess(router, db, runs, is_full)
+        self._sizes = None
+        return position
+
+    def _first_excess(
+        self, router: Replica | ClusterRouter, db: int, runs: list[Run], is_full: bool
+    ) -> int:
         is_whole = not self.is_dividing and sum([len(run[0]) for run in runs]) <= COMMANDS_MAX
         before = self._expected_bytes
         self.is_active = False
@@ -100,37 +134,70 @@ class Pacer:
                 self._written_bytes = request_bytes
             for argv in argvs:
                 position += 1
-                size = self._reply_bytes(router, db, argv)
-                if size <= request_bytes:
+                calls_before = self._measured_calls
+                size = self._reply_bytes(router, db, argv, 1)
+                is_too_many = not is_whole and self._measured_calls > self.calls_max
+                if size <= request_bytes and not is_too_many:
                     continue
-                if is_full or (before if is_whole else self._expected_bytes) >= PART_BYTES:
+                in_flight_bytes = before if is_whole else self._expected_bytes
+                if is_full or is_too_many or in_flight_bytes >= PART_BYTES:
                     self.is_active, self.is_dividing = True, not is_whole
+                    self._measured_calls = calls_before
                     return 0 if is_whole else position
                 self._expected_bytes += size
                 self.is_active |= size >= LARGE_REPLY_BYTES
         self.is_dividing = False
         return -1
 
-    def _reply_bytes(self, router: Replica | ClusterRouter, db: int, argv: Argv) -> int:
+    def _reply_bytes(
+        self, router: Replica | ClusterRouter, db: int, argv: Argv, stride: int
+    ) -> int:
+        """`stride` is the number of calls for which this one stands."""
         command = lookup(argv[0])
-        kind = 0 if command is None or len(argv) < 2 else _KINDS.get(command.name, 0)
-        if kind == _WHOLE:
-            return _value_bytes(router, db, argv[1]) or self._written_bytes
-        if kind == _EACH:
-            return sum([_value_bytes(router, db, key) for key in argv[1:]])
-        if kind == _SOME or (kind == _SCRIPT and len(argv) > 3):
-            return _value_bytes(router, db, argv[1 if kind == _SOME else 3]) // self._discount
-        return self._fields_bytes(_database(router, db, argv[1]), argv) if kind == _FIELDS else 0
-
-    def _fields_bytes(self, database: Database | None, argv: Argv) -> int:
-        if database is None:
+        if command is not None and command.flags & INTERNAL:
+            argv = unwrapped(argv)
+            command = lookup(argv[0])
+        if command is not None and command.subcommands and len(argv) > 1:
+            command = command.subcommands.get(argv[1].upper())
+        if command is None or not command.accepts(len(argv)):
             return 0
-        value = database.get_cached(argv[1])
-        if isinstance(value, Hash):
-            bound = max(value.peak_item_bytes, self._written_bytes) * (len(argv) - 2)
-            if bound < LARGE_REPLY_BYTES:
-                return bound
-        return database.likely_bytes(argv[1]) // self._discount
+        rule = command.size.of(argv)
+        if rule.flags & MEASURED:
+            self._measured_calls += stride
+            return self._measured_bytes
+        if rule.reply is None:
+            return 0
+        try:
+            keys = keys_of(command, argv)
+            keyspace = _keyspace(router, db, keys[0])
+            size = 0 if keyspace is None else self._select(keyspace, db, rule, keys, argv, stride)
+        except CALL_ERRORS:
+            return 0
+        return max(size, self._least_bytes)
+
+    def _select(
+        self,
+        keyspace: Keyspace,
+        db: int,
+        rule: SizeRule,
+        keys: list[bytes],
+        argv: Argv,
+        stride: int,
+    ) -> int:
+        database, select, size = keyspace.databases[db], rule.reply, 0
+        for key in keys:
+            size += LARGE_REPLY_BYTES if keyspace.is_feed(key) else database.likely_bytes(key)
+        if not size:
+            return self._written_bytes
+        if select is None or select is whole:
+            return size
+        if size * (len(argv) - 1) < LARGE_REPLY_BYTES and not rule.flags & MULTIPLIES:
+            return size
+        sizes = self._sizes
+        if sizes is None:
+            sizes = self._sizes = Sizes(keyspace, db, {})
+        sizes.keyspace, sizes.db, sizes.stride = keyspace, db, stride
+        return select(sizes, keys, argv).total_bytes
 
 
 def without_reads(runs: list[Run]) -> list[Run]:
@@ -145,16 +212,11 @@ def without_reads(runs: list[Run]) -> list[Run]:
     return kept
 
 
-def _value_bytes(router: Replica | ClusterRouter, db: int, key: bytes) -> int:
-    database = _database(router, db, key)
-    return 0 if database is None else database.likely_bytes(key)
-
-
-def _database(router: Replica | ClusterRouter, db: int, key: bytes) -> Database | None:
+def _keyspace(router: Replica | ClusterRouter, db: int, key: bytes) -> Keyspace | None:
     replica = router.replica_of(slot_of(key)) if isinstance(router, ClusterRouter) else router
     if replica is None or replica.refusals.busy or db >= len(replica.keyspace.databases):
         return None
-    return replica.keyspace.databases[db]
+    return replica.keyspace
 
 
 def _selected(argv: Argv, db: int) -> int:

@@ -8,9 +8,20 @@ from respkv.node.node import Node
 from respkv.replica.apply.transaction import error_reply
 from respkv.storage.damage import RecordDamaged
 from respkv.storage.prefetch import Probe
-from respkv.wire.streamed_reply import Encoded, StreamedReply
+from respkv.wire.streamed_reply import Encoded, StreamedReply, in_pieces
 
 SLICE_BYTES: Final = 2 << 20  # passing on large strings takes no time, so size ends a slice too
+ONE_REPLY_PIECES: Final = 3
+
+
+def is_too_large_to_join(pieces: list[bytes]) -> bool:
+    """Return whether replies are better sent in slices: large values among them need no copy."""
+    if len(pieces) <= ONE_REPLY_PIECES:
+        return False
+    size = 0
+    for piece in pieces:
+        size += len(piece)
+    return size > 2 * SLICE_BYTES
 
 
 class StreamedOutput:
@@ -41,13 +52,20 @@ class StreamedOutput:
         self.is_pending = True
 
     def begin(self, buffer: list[Encoded]) -> list[bytes]:
-        """Make the first streamed reply `current`. Remove and return the replies before it."""
+        """Make the first streamed reply `current`. Remove and return the replies before it.
+
+        If those are too large to join, they become `current` themselves.
+        """
         before: list[bytes] = []
         for reply in buffer:
             if isinstance(reply, StreamedReply):
                 self.current = reply
                 break
             before.append(reply)
+        if is_too_large_to_join(before):
+            self.current = in_pieces(before)
+            del buffer[: len(before)]
+            return []
         del buffer[: len(before) + 1]
         return before
 

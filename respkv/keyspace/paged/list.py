@@ -109,8 +109,10 @@ class PagedList(List):
         return items
 
     def size_below(self, index: int) -> int:
-        """Return the size of the items before an index, without those at the loose ends."""
-        return self._tree.size_below(index - len(self._left))
+        """Return the size of the items before an index."""
+        in_tree = index - len(self._left)
+        loose = self._left[max(-in_tree, 0) :] + self._right[: max(in_tree - self._tree.count, 0)]
+        return self._tree.size_below(in_tree) + total_size(loose)
 
     def _positions_of(self, item: bytes, left: bool, within: int, passed: int = 0) -> Iterator[int]:
         step, step_max = KEPT_ITEMS, self.part_items()

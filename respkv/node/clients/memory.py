@@ -91,7 +91,8 @@ class ClientMemory:
                     break
                 client = self._clients[number]
                 is_sender = self._is_default and 2 * client.read_ahead_bytes() > sizes[number]
-                if not (client.no_evict or is_sender):
+                is_reader = self._is_default and client.reads_write_replies()
+                if not (client.no_evict or is_sender or is_reader):
                     evicted.append((client, sizes[number]))
                     self._used_bytes -= sizes.pop(number)
         self._recount_above = max(limit, self._used_bytes + limit // RECOUNT_SHARE)

@@ -209,6 +209,10 @@ class Session(Client):
         """Return the part of `buffer_bytes` that the server need not have read yet."""
         return 0
 
+    def reads_write_replies(self) -> bool:
+        """Return whether closing the client would lose replies to writes that it is reading."""
+        return False
+
     def unfinished_bytes(self) -> int:
         """Return the size of the command or transaction that the client is still sending."""
         return 0

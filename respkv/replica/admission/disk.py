@@ -1,13 +1,13 @@
 """Estimates the disk space of writes, while little of it is left."""
 
-from functools import partial
 from typing import Final
 
 from respkv.commands.common.value_keys import value_keys
-from respkv.commands.cost import estimate_cost, padded_length, renamed_key
-from respkv.commands.table import EXPANDS, FREES, READONLY
+from respkv.commands.estimates import Need
+from respkv.commands.sizes.values import Sizes
+from respkv.commands.table import FREES, READONLY
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.admission.cost import Call, held_bytes
+from respkv.replica.admission.in_flight import Call, add_calls
 
 NO_ROOM: Final = (
     b"MISCONF No disk space is left for this write. It needs about %d KiB, because changed values are "
@@ -21,19 +21,15 @@ def disk_bytes(keyspace: Keyspace, calls: list[Call]) -> int:
     Each value that they look up gets a new record, however little of it changes. The exception is
     a string that is only read.
     """
-    padded: dict[tuple[int, bytes], int] = {}  # by each key whose value is used
-    total = 0
+    keys: set[tuple[int, bytes]] = set()  # whose values are used
+    need, total = Need(Sizes(keyspace, 0, {})), 0
     for db, command, argv in calls:
         if command.flags & FREES:
             continue
         if command.flags & READONLY and command.group in ("string", "bitmap"):
             continue
         total += sum([len(word) for word in argv])
-        for key in value_keys(command, argv):
-            padded[db, key] = max(padded.get((db, key), 0), padded_length(command, argv))
-        if command.flags & EXPANDS and renamed_key(command, argv) is None:
-            total += estimate_cost(command, argv, partial(held_bytes, keyspace, db))[0]
-    for (db, key), length in padded.items():
-        total += keyspace.databases[db].disk_bytes(key)
-        total += max(length - held_bytes(keyspace, db, key), 0) if length else 0
-    return total
+        keys.update([(db, key) for key in value_keys(command, argv)])
+        add_calls(need, [(db, command, argv)])
+    rewritten_bytes = sum([keyspace.databases[db].disk_bytes(key) for db, key in keys])
+    return total + need.disk_bytes + rewritten_bytes

@@ -3,7 +3,7 @@
 import logging
 from typing import Final
 
-from respkv.commands.memory.sizes import Sizes
+from respkv.commands.sizes.values import Sizes
 from respkv.commands.table import Argv
 from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts.shebang import sha_of

@@ -1,9 +1,10 @@
 """The write path: a write joins the current batch at once, or is refused."""
 
+from typing import Final
+
 from respkv.commands.common.blocking import is_blocking, unblock_reply
-from respkv.commands.cost import estimate_elements
+from respkv.commands.estimates import ALWAYS_FITS_BYTES, Need, estimate_elements
 from respkv.commands.generic.once import recaller
-from respkv.commands.memory.needs import ALWAYS_FITS_BYTES, Need
 from respkv.commands.routing import count_cross_slot
 from respkv.commands.table import (
     BLOCKING,
@@ -12,19 +13,19 @@ from respkv.commands.table import (
     SPECULATIVE,
     WRITE,
     Command,
+    keys_of,
     resolve_logged,
 )
 from respkv.consensus.election_timer import TICK_MS
 from respkv.errors import CommandError, Discarded, HugeCommand
-from respkv.replica.admission.cost import (
+from respkv.replica.admission.disk import NO_ROOM, disk_bytes
+from respkv.replica.admission.in_flight import (
     RECORDED_WRITE_BYTES,
     Call,
-    CostEstimator,
-    has_all_keys,
-    written_bytes,
+    ResultsInFlight,
+    may_need_much,
+    written_by,
 )
-from respkv.replica.admission.disk import NO_ROOM, disk_bytes
-from respkv.replica.admission.memory import ONCE_REFUSAL, MemoryEstimator, may_need_much
 from respkv.replica.admission.refusals import (
     BATCH_BYTES_MAX,
     PENDING_BYTES_MAX,
@@ -47,8 +48,14 @@ from respkv.replica.core.late_writes import is_late
 from respkv.replica.core.reads import ReadPath
 from respkv.replica.node_storage import AMPLE
 from respkv.replica.room import Claim, calls_of, loss_in, memory_room
+from respkv.storage.damage import RecordDamaged
 from respkv.wire.run import EXEC, MULTI, encode_command
 from respkv.wire.streamed_reply import LONG_ITEMS
+
+# It has no numbers, because each text takes a `recaller`.
+ONCE_REFUSAL: Final = (
+    b"OOM %b does not fit into the memory limit of the server. %b, or raise that limit."
+)
 
 
 class WritePath(ReadPath):
@@ -57,8 +64,7 @@ class WritePath(ReadPath):
     def __init__(self, parts: ReplicaParts) -> None:
         super().__init__(parts)
         self._blocked = BlockedClients(self.proposals)
-        self._cost_estimator = CostEstimator()
-        self._memory_estimator = MemoryEstimator()
+        self._in_flight = ResultsInFlight()
         self._storage = parts.runtime.storage
 
     def submit_write(self, client: Client, command: Command, argvs: list[Argv], raw: bytes) -> None:
@@ -72,9 +78,9 @@ class WritePath(ReadPath):
             self.answer(client, unblock_reply(b"GONE"))
             return
         need: Need | None = None
-        if node.memory_room is not None and may_need_much(command, argvs):
+        if flags & EXPANDS or (node.memory_room is not None and may_need_much(command, argvs)):
             calls = [(client.db, command, argv) for argv in argvs]
-            need = self._estimate_memory(client, calls, command.is_speculative(argvs))
+            need = self._estimate(client, calls, command.is_speculative(argvs))
         is_huge = node.refuses_huge and any(
             [self._is_huge([(client.db, command, argv)]) for argv in argvs]
         )
@@ -99,8 +105,11 @@ class WritePath(ReadPath):
         batch.items.append(Item(client, command.handler, argvs, client.db, kind, principal))
         batch.payload_bytes += len(raw)
         client.batch_serial = batch.serial
-        if flags & EXPANDS or len(raw) > RECORDED_WRITE_BYTES:
-            self._charge_cost(client.db, command, argvs, len(raw))
+        if need is not None:
+            batch.cost += need.cost_bytes
+        elif len(raw) > RECORDED_WRITE_BYTES and len(argvs[0]) > command.inner_at + 1:
+            key, written = argvs[0][command.inner_at + 1], written_by(argvs[0], len(raw))
+            self._in_flight.record_written(key, written, batch.serial, self.proposals.done_serial)
         if len(batch.items) == 1:
             self._date(batch)
             self.log_writer.touch(self)
@@ -136,7 +145,7 @@ class WritePath(ReadPath):
         need: Need | None = None
         if self.keyspace.node.memory_room is not None:
             calls = calls_of(transaction, client.db, len(self.keyspace.databases))
-            need = self._estimate_memory(client, calls, transaction.is_speculative)
+            need = self._estimate(client, calls, transaction.is_speculative)
         if self.keyspace.node.refuses_huge or self._may_refuse(client, flags, size, need):
             refusal = self._refusal(
                 client, calls_of(transaction, client.db, len(self.keyspace.databases)), flags, size
@@ -173,7 +182,7 @@ class WritePath(ReadPath):
         if need is not None:
             batch.memory_bytes += need.kept_bytes
             batch.has_reply_in_parts = batch.has_reply_in_parts or need.has_reply_in_parts
-            self._memory_estimator.record(need, batch.serial)
+            self._in_flight.record(need, batch.serial)
         if client.arrived_ms < self.runtime.awake_ms - TICK_MS:
             batch.note_arrival(client)
         return batch
@@ -214,7 +223,11 @@ class WritePath(ReadPath):
     def _is_exempt(self, client: Client, command: Command, argv: Argv) -> bool:
         if not self.refusals.refuses_only_new_keys():
             return self.refusals.exempts(command.flags)
-        return has_all_keys(self.keyspace, client.db, command, argv)
+        keys, database = keys_of(command, argv), self.keyspace.databases[client.db]
+        try:
+            return bool(keys) and all([database.glance(key) is not None for key in keys])
+        except RecordDamaged:
+            return False
 
     def _refusal(self, client: Client, calls: list[Call], flags: int, size: int) -> bytes:
         """Return the error line for a write or a transaction, or take its disk space."""
@@ -290,41 +303,23 @@ class WritePath(ReadPath):
 
     def claim(self, is_short: bool, has_scripts: bool, has_writes_in_flight: bool) -> Claim:
         """Return an empty claim for the writes of a client's next segment."""
-        proposals, estimator = self.proposals, self._memory_estimator
-        claim = Claim(self.keyspace, self._storage, self._cost_estimator, is_short)
+        proposals, logs_replies = self.proposals, has_scripts and not self.leading_term
+        need = self._in_flight.estimate(self.keyspace, proposals.done_serial, [], logs_replies)
+        claim = Claim(need, self._storage, is_short)
         claim.cost_in_flight = proposals.pending_cost()
         claim.has_writes_in_flight = has_writes_in_flight
         if self.keyspace.node.memory_room is not None:
-            logs_replies = has_scripts and not self.leading_term
-            claim.need = estimator.estimate(self.keyspace, proposals.done_serial, [], logs_replies)
             claim.memory_in_flight = proposals.pending_memory()
-            claim.has_estimates_in_flight = estimator.serial > proposals.done_serial
+            claim.has_estimates_in_flight = self._in_flight.serial > proposals.done_serial
         return claim
 
-    def _estimate_memory(self, client: Client, calls: list[Call], is_speculative: bool) -> Need:
+    def _estimate(self, client: Client, calls: list[Call], is_speculative: bool) -> Need:
         """A follower's replies pass through the log if their batch has a script."""
-        pipeline, estimator, done_serial = (
-            client.pipeline,
-            self._memory_estimator,
-            self.proposals.done_serial,
-        )
+        pipeline, estimator = client.pipeline, self._in_flight
+        done_serial = self.proposals.done_serial
         has_scripts = pipeline is not None and pipeline.is_short and pipeline.has_scripts
         if not self.leading_term and (is_speculative or has_scripts):
             need = estimator.estimate(self.keyspace, done_serial, calls, True)
             if is_speculative or not self._memory_refusal(need):
                 return need  # otherwise it gets a batch without the pipeline's scripts
         return estimator.estimate(self.keyspace, done_serial, calls, False)
-
-    def _charge_cost(self, db: int, command: Command, argvs: list[Argv], size: int) -> None:
-        costs, batch, done_serial = (
-            self._cost_estimator,
-            self.proposals.current,
-            self.proposals.done_serial,
-        )
-        if command.flags & EXPANDS:
-            for argv in argvs:
-                cost, key = costs.estimate(self.keyspace, db, command, argv, {})
-                batch.cost += cost
-                costs.record(batch.serial, done_serial, db, key, cost)
-        elif written := written_bytes(command, argvs[0], size):
-            costs.record(batch.serial, done_serial, db, argvs[0][command.inner_at + 1], written)

@@ -6,6 +6,7 @@ from respkv import REDIS_VERSION
 from respkv.acl.user import DEFAULT
 from respkv.commands.arguments import parse_int64
 from respkv.commands.common.blocking import parse_timeout_ms
+from respkv.commands.sizes.rules import LITTLE
 from respkv.commands.table import (
     AFTER_REPLIES,
     ALLOW_BUSY,
@@ -151,7 +152,7 @@ def multi(session: ClientSession, argv: Argv) -> Reply:
     return OK
 
 
-@command(arity=1, flags=_ALWAYS | SKIP_SLOWLOG, group="transactions")
+@command(arity=1, flags=_ALWAYS | SKIP_SLOWLOG, group="transactions", size=LITTLE)
 def exec(session: ClientSession, argv: Argv) -> Reply:  # noqa: A001
     """Declare EXEC; the connection runs the transaction itself."""
     raise CommandError(b"ERR EXEC without MULTI")

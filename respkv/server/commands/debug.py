@@ -16,6 +16,8 @@ from respkv.commands.common.glob import matcher
 from respkv.commands.common.lost_values import lost_error
 from respkv.commands.generic.objects import encoding_of
 from respkv.commands.introspection.help import help_lines
+from respkv.commands.sizes.rules import Keys, SizeRule
+from respkv.commands.sizes.values import Sizes
 from respkv.commands.table import (
     ADMIN,
     AFTER_REPLIES,
@@ -32,6 +34,7 @@ from respkv.frontend.dispatch import NO_REPLY
 from respkv.keyspace.cache.cache import PAGE_BYTES
 from respkv.keyspace.cache.value_records import ATTACHED_ELEMENTS
 from respkv.keyspace.debug_digest import EMPTY, dataset_digest, shown, value_digest
+from respkv.keyspace.eviction import sum_keys
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import slot_of
 from respkv.keyspace.types.values import Container, Value
@@ -74,8 +77,13 @@ def _debug_in_transaction(session: ClientSession, argv: Argv) -> Reply:
     return frozen(_reply_to(session, argv))
 
 
+def _digested_keys(sizes: Sizes, keys: Keys, argv: Argv) -> int:
+    """A transaction with writes cannot compute the digest in steps."""
+    return sum_keys(sizes.keyspace) if argv[1].upper() == b"DIGEST" else 0
+
+
 @command(arity=-2, flags=CONNECTION | ADMIN | NOSCRIPT | LOADING | STALE | AFTER_REPLIES, group="server",
-         in_transaction=_debug_in_transaction)  # fmt: skip
+         in_transaction=_debug_in_transaction, size=SizeRule(elements=_digested_keys))  # fmt: skip
 def debug(session: ClientSession, argv: Argv) -> Reply:
     """Run a DEBUG subcommand once all earlier commands have been answered."""
     name = argv[1].upper()

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 
 from respkv.commands import table
-from respkv.commands.cost import estimate_elements
+from respkv.commands.estimates import estimate_elements
 from respkv.replica.prefetch import CommandProbe
 from respkv.storage.records import RecordFile
 from tests.commands.large.complexity_table import ALGEBRA, LINEAR, NEEDS_LFU, TABLE

@@ -5,7 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from respkv.commands.cost import estimate_cost
+from respkv.commands.estimates import Need
+from respkv.commands.sizes.values import Sizes
 from respkv.commands.table import EXPANDS, resolve
 from respkv.keyspace.type_table.table import estimate_payload_memory
 from respkv.keyspace.types.memory_estimate import unpacked_memory_of
@@ -64,10 +65,23 @@ def test_command_estimate_is_close_to_the_size_of_its_result(line: str, handlers
     argv = line.encode().split()
     command = resolve(argv)
     assert command.flags & EXPANDS
-    estimate, key = estimate_cost(command, argv, lambda key: used_bytes(handlers, key))
+    need = Need(Sizes(handlers.keyspace, 0, {}))
+    need.add(command, argv)
+    estimate = need.cost_bytes
     assert handlers.call(argv)[:1] == b":"
-    assert key == b"to"
+    assert list(need.sizes.expected) == [b"to"]
     assert estimate / 5 < used_bytes(handlers, b"to") < 2 * estimate
+
+
+@pytest.mark.parametrize("line", ["BITOP OR total total text", "SUNIONSTORE total total total a"])
+def test_a_pipeline_that_accumulates_in_one_key_needs_few_entries(line: str) -> None:
+    with SimulatedServer("--memory-limit", "128mb") as server:
+        node = server.leader()
+        node.pipeline(["SET", "text", bytes(20_000)], "SADD a 1 2 3")
+        before = int(node.info("respkv")["applied_index"])
+        assert len(set(node.pipeline(*[line, "EXISTS total"] * 100)[::2])) == 1
+        assert int(node.info("respkv")["applied_index"]) - before <= 3
+        assert len(set(node.pipeline("MULTI", *[line] * 2_000, "EXEC")[-1])) == 1
 
 
 @pytest.mark.slow

@@ -129,6 +129,42 @@ def test_large_fields_members_and_entries_among_small_ones_are_estimated():
         assert len(run(client, "XREADGROUP GROUP new c COUNT 20 STREAMS x >")[0][1]) == 20
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "line",
+    [
+        "ZRANGEBYSCORE z 1 2",
+        "ZREVRANGEBYLEX lex [2 (1999",
+        "XRANGE x 5 6",
+        "XREAD STREAMS x 1998",
+        "SINTER a b",
+        "SDIFF a a",
+        "SORT a LIMIT 0 2",
+        "HKEYS h",
+        "LPOS l 7 COUNT 0",
+        "LINDEX l 0",
+        "RPOP l",
+    ],
+)
+def test_a_transaction_with_many_small_replies_from_large_values_runs(line):
+    numbers = [str(number) for number in range(1, 2_000)]
+    with SimulatedServer(*LIMITED) as server:
+        server.use_default_page_limits()
+        node, scored = server.leader(), [word for at in numbers for word in (at, at)]
+        node.pipeline(
+            ["ZADD", "z", *scored],
+            ["ZADD", "lex", *[word for at in numbers for word in ("0", at)]],
+            ["SADD", "a", *numbers],
+            ["SADD", "b", *[f"-{at}" for at in numbers]],
+            ["HSET", "h", "one", ITEMS[0], "other", ITEMS[1]],
+            ["RPUSH", "l", *numbers, ITEMS[0] * 10],
+            *[f"XADD x {at} f v" for at in numbers if line[0] == "X"],
+        )
+        *_, replies = node.pipeline("MULTI", *[line] * 300, "INCR n", "EXEC")
+        assert isinstance(replies, list), replies
+        assert replies[-1] == 1
+
+
 def test_writes_that_fit_only_one_after_another_all_run():
     with SimulatedServer(*LIMITED, "--maxmemory-clients", "0") as server:
         clients = [raw(server.nodes[0]) for _ in range(5)]

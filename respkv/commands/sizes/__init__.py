@@ -1,0 +1,1 @@
+"""How a command declares its size: the rules, and the selections that several types share."""
