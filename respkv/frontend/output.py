@@ -46,7 +46,7 @@ COUNTED_BYTES_MIN: Final = (
 PIECES_MAX: Final = 64
 _BEFORE_LOGIN: Final = "the output buffer limit of a client that has not logged in"
 
-PATIENCE: Final = 10  # seconds: the kernel's buffers hide the progress of a slow worker
+SPARED_SECONDS: Final = 10  # without progress, which the kernel's buffers may hide
 
 FLOWING: Final = 0
 SLOW: Final = 1
@@ -78,7 +78,7 @@ class Output:
         self._over_soft_since = 0.0  # when the output exceeded the soft limit; 0 while below it
         self.sent_bytes = 0  # passed to the transport
         self._has_write_replies = False  # may be among the unread output
-        self._patience = 0  # checks of the reader that may find no progress; see `is_spared`
+        self._spared_seconds = 0  # that are left; see `is_spared`
 
     def open(self) -> None:
         """Begin to write to the socket."""
@@ -381,25 +381,27 @@ class Output:
         return self._reader == SLOW and self.awaits_reader(session) and self.size(session) > room
 
     def note_write(self, session: Session) -> None:
-        """Record that writes are dispatched. Those that outrun the reader end its patience."""
+        """Record that writes are dispatched. A client that outruns its own reading is not spared."""
         self._has_write_replies = True
         is_paced = self._reader == FLOWING or self.size(session) <= UNREAD_BYTES_MAX
-        self._patience = PATIENCE if is_paced else 0
+        self._spared_seconds = SPARED_SECONDS if is_paced else 0
 
     def is_spared(self, session: Session) -> bool:
         """Return whether the client is reading the replies to its writes, which it cannot repeat."""
-        return self._patience > 0 and self.reads_slowly and session.subscriptions is None
+        return self._spared_seconds > 0 and self.reads_slowly and session.subscriptions is None
 
     def check_reader(self, session: Session) -> None:
         """Note whether a slow reader has advanced. Called once a second."""
         if self._reader == FLOWING or self._socket.is_lost:
             if self._has_write_replies and self._node.router.is_idle(session):
                 self._has_write_replies = self.has_pending(session)
-                self._patience = PATIENCE * self._has_write_replies
+                self._spared_seconds = SPARED_SECONDS * self._has_write_replies
             return
         drained = self.sent_bytes - int(self._socket.transport.get_write_buffer_size())
         has_advanced = drained != self._drained_bytes
-        self._patience = PATIENCE * self._has_write_replies if has_advanced else self._patience - 1
+        self._spared_seconds = (
+            SPARED_SECONDS * self._has_write_replies if has_advanced else self._spared_seconds - 1
+        )
         if has_advanced:
             self._drained_bytes, session.activity.last_waited = drained, self._node.turn_time
         elif self.streamed.current is not None:
