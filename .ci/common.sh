@@ -48,10 +48,18 @@ finish() {
     return "$status"
 }
 
-# A job either leads a process group, or its child is a `timeout` that signals its own group.
+descendants() {
+    local child
+    for child in $(cat "/proc/$1"/task/*/children); do
+        echo "$child"
+        descendants "$child"
+    done
+}
+
+# A job's servers have sessions of their own, so a signal to its process group would miss them.
 stop_jobs() {
     for job in "${running[@]}"; do
-        kill -- "$job" "-$job" $(cat "/proc/$job/task/$job/children") || true
+        kill -- "$job" "-$job" $(descendants "$job") || true
     done 2>/dev/null
 }
 

@@ -21,7 +21,7 @@ background seeds "simulated" 'echo seeds >>$RAN'
 foreground fragile "needs a file" 'echo fragile >>$RAN; cat mended'
 foreground tool "lacks a tool" 'needs no-such-program; echo tool >>$RAN'
 foreground part "skips a test" 'echo "no browser" >>$skips'
-alone last "can hang" 'echo last >>$RAN; [[ ! -v HANG ]] || { echo $$ >$HANG; exec tail -f /dev/null; }'
+alone last "can hang" 'echo last >>$RAN; [[ ! -v HANG ]] || { setsid tail -f /dev/null & echo $! >$HANG; wait; }'
 """
 
 
