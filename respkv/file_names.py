@@ -33,6 +33,13 @@ PROCESS_DIRECTORY: Final = re.compile("process-([1-9][0-9]*)")
 SHARED_DIRECTORY: Final = ".respkv-shared"  # see `embedded/shared/files.py`
 SHARED_USER: Final = re.compile(f"user-{_HEX_16}")  # in that directory
 
+# The files that a start relies on, apart from the WAL segments.
+DURABLE: Final = re.compile(
+    f"{_STATE}|(?:records|value|(?:mirror-)?index)-{_NUMBER}-{_HEX_16}|{KEPT_LOG.pattern}"
+    rf"|diverged-{_NUMBER}(?:\.respkv)?|identity|log-end|users|backup-state|redis-import\.json"
+    r"|cluster(?:\.respkv-journal)?|settings|rollback-guard"
+)
+
 # A state that is being written, received or deleted. Each drop of its partition adds a suffix.
 UNFINISHED_STATE: Final = re.compile(rf"{_STATE}(?:(?:\.(?:old|export|{_HEX}))?\.new)+")
 UNFINISHED_SEGMENT: Final = re.compile(rf"{_SEGMENT}\.new")

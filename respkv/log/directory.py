@@ -11,6 +11,7 @@ from respkv.log.files import FileSystem, join, replace_file
 from respkv.log.records import SEGMENT_MAGIC
 from respkv.log.segment import segment_name, segment_names
 from respkv.log.snapshot import CHECKPOINT_PREFIX, SNAPSHOT_PREFIX, SnapshotName, original_names
+from respkv.steps import Steps
 
 _FORMAT: Final = b"respkv log format "
 _VERSION: Final = b"1"
@@ -122,6 +123,18 @@ def state_file(fs: FileSystem, directory: str, state: SnapshotName) -> str:
             return name
     why = f"the log starts after {state.checkpoint} or {state.name}, which is missing"
     raise LogDamaged(directory, 0, why)
+
+
+def syncing_files(fs: FileSystem, directory: str) -> Steps[None]:
+    """Sync the files that the log builds on. They may be a copy that is only in the page cache."""
+    for name in filter(file_names.DURABLE.fullmatch, fs.names(directory)):
+        try:
+            file = fs.open(join(directory, name))
+        except OSError:
+            continue  # whatever needs the file reports that
+        with closing(file):
+            file.datasync()
+        yield 0
 
 
 def remove_unfinished(fs: FileSystem, directory: str) -> None:

@@ -14,6 +14,7 @@ from respkv.frontend.timeouts import close_due
 from respkv.keyspace.keyspace import Keyspace
 from respkv.log.apply_marks import ApplyMarks
 from respkv.log.damage import LogDamaged, MemberDamaged
+from respkv.log.directory import syncing_files
 from respkv.log.files import FileSystem, join, replace_file
 from respkv.log.script_mark import IN_SERVER, ScriptMark
 from respkv.log.spares import Result, Spares, is_disk_full
@@ -250,6 +251,7 @@ class LifeCycle:
 
     def opening_log(self) -> Steps[None]:
         """Recover the WAL."""
+        yield from syncing_files(self._fs, self._directory)
         try:
             self._install_wal((yield from self._opening))
         except LogDamaged as damage:

@@ -83,6 +83,12 @@ class System(ABC):
         """Make a file's data durable, with the metadata needed to read it."""
         os.fsync(fd)
 
+    def sync_file(self, path: str) -> None:
+        """Make a file durable that this process has not opened. Windows needs write access for it."""
+        if os.access(path, os.W_OK):
+            with open(path, "rb+") as file:
+                os.fsync(file.fileno())
+
     def sync_directory(self, directory: str) -> None:
         """Make creations, renames and removals durable, where a directory can be opened."""
 

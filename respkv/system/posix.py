@@ -1,6 +1,7 @@
 """POSIX implementations shared by Linux, macOS and other Unix systems."""
 
 import contextlib
+import errno
 import faulthandler
 import fcntl
 import os
@@ -27,6 +28,14 @@ class Posix(System):
         return os.pread(fd, size, offset)
 
     write_at = staticmethod(os.pwrite)  # without a wrapper: each turn calls it
+
+    def sync_file(self, path: str) -> None:
+        with open(path, "rb") as file:
+            try:
+                os.fsync(file.fileno())
+            except OSError as error:
+                if error.errno not in (errno.EINVAL, errno.EROFS):  # a read-only file system
+                    raise
 
     def sync_directory(self, directory: str) -> None:
         fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)

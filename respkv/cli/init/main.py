@@ -9,6 +9,7 @@ import re
 import secrets
 import shlex
 import sys
+from collections.abc import Iterable
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Final
@@ -19,6 +20,8 @@ from respkv.config.file import file_text
 from respkv.config.option import ConfigError
 from respkv.config.secrets import read_secret, whitespace_warning
 from respkv.config.tokenizer import to_bytes, to_text
+from respkv.log.filesystem import RealFileSystem
+from respkv.system import system
 
 TEMPLATES: Final = Path(__file__).with_name("templates")
 LOCAL_BACKUP: Final = "/var/lib/respkv-backup/production"
@@ -96,6 +99,7 @@ def init(arguments: list[str]) -> int:
                 _write(options.dir, name, to_bytes(text), state.digests)
         finally:
             _replace(path, json.dumps(asdict(state), indent=2).encode())
+        _sync_folders(options.dir, files)
     except (json.JSONDecodeError, TypeError) as error:
         print(f"respkv init: {path} is damaged; restore it: {error}", file=sys.stderr)
         return 1
@@ -200,7 +204,18 @@ def _replace(path: Path, content: bytes) -> None:
     temporary = path.with_name(f".{path.name}.tmp")
     temporary.write_bytes(content)
     temporary.chmod(0o700 if path.suffix == ".sh" else 0o600)
+    system.sync_file(str(temporary))
     temporary.replace(path)
+
+
+def _sync_folders(directory: Path, files: Iterable[str]) -> None:
+    """Sync the secrets, some of which openssl has written, and the names of all files."""
+    private = directory / "secrets"
+    for path in filter(Path.is_file, private.iterdir()):
+        system.sync_file(str(path))
+    for folder in {private, directory, *[(directory / name).parent for name in files]}:
+        system.sync_directory(str(folder))
+    RealFileSystem().sync_parents(str(directory))
 
 
 def _print_steps(directory: Path, state: State, before: list[str]) -> None:

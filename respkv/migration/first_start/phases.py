@@ -20,6 +20,7 @@ from respkv.server.rdb_file.record import (
     changed_files,
     fingerprints,
     redis_files,
+    sync_files,
     write_record,
 )
 from respkv.system import system
@@ -89,6 +90,7 @@ def _import(config: Config, source: Source, unfinished: str, progress: LoadingPr
                 f"{os.path.join(config['dir'], changed[0])} has changed during the import: stop "
                 "the Redis server that uses it, and start again"
             )
+        sync_files(config["dir"], before)
         write_record(unfinished, before)
     except (MigrationError, OSError):
         _discard(unfinished)

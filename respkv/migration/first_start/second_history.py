@@ -12,6 +12,7 @@ from respkv.server.rdb_file.record import (
     fingerprints,
     read_record,
     settled,
+    sync_files,
     write_record,
 )
 
@@ -47,6 +48,7 @@ def refuse_second_history(config: Config) -> None:
             f"{shlex.quote(other)} to import Redis' data instead. In that case change dir for good, "
             "also in your backup script: the old directory keeps respkv's history"
         )
+    sync_files(directory, now)  # the directory may be a fresh copy
     if before | now != stored:  # a copy of the directory has new times
         try:
             write_record(directory, before | now)

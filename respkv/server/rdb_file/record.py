@@ -7,12 +7,14 @@ a path, so releases that do not know them keep them and ignore them.
 import hashlib
 import json
 import os
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, Final, TypeAlias
 
 from respkv.config import Config
 from respkv.log.files import replace_file
 from respkv.log.filesystem import RealFileSystem
+from respkv.system import system
 
 RECORD: Final = "redis-import.json"
 SAVED: Final = "/saved"  # after a name: the last file that respkv has put there
@@ -52,6 +54,16 @@ def fingerprints(config: Config, known: Fingerprints) -> Fingerprints:
         name = path.relative_to(directory).as_posix()
         found[name] = fingerprint(path, known.get(name), known.get(name + NEXT))
     return found
+
+
+def sync_files(directory: str, names: Iterable[str]) -> None:
+    """Make the files of a record durable: an empty one after a power loss would count as changed."""
+    paths = [os.path.join(directory, name) for name in names]
+    for path in paths:
+        system.sync_file(path)
+    for folder in set(map(os.path.dirname, paths)):
+        if os.access(folder, os.W_OK):
+            system.sync_directory(folder)
 
 
 def is_same(one: Fingerprint | None, other: Fingerprint | None) -> bool:
