@@ -73,7 +73,9 @@ def test_an_emptied_secret_does_not_replace_its_copies(tmp_path, name):
     assert changed == [f"secrets/{name}"]
 
 
-@pytest.mark.parametrize("line", ["a b", "a b b", "a b ../c", "a b c:6379", "a b c --backup here"])
+@pytest.mark.parametrize(
+    "line", ["a b", "a b b", "a b ../c", "a b c:6379", "a b c --backup here", "a b c --renew"]
+)
 def test_a_mistake_writes_nothing(tmp_path, line):
     assert respkv("init", "--dir", str(tmp_path), *line.split()).returncode == 2
     assert list(tmp_path.iterdir()) == []

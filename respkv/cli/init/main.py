@@ -84,6 +84,11 @@ def init(arguments: list[str]) -> int:
         state = State([], options.hosts, options.cluster)
         if path.exists():
             state = State(**json.loads(path.read_bytes()))
+        elif options.renew:
+            parser.error(
+                f"there is nothing to renew, because {path} does not exist; give --dir the folder "
+                "that the first `respkv init` wrote"
+            )
         before, state.backup = state.hosts, options.backup or state.backup
         hosts = options.hosts or before
         if len(set(hosts)) < max(3, len(hosts)):
