@@ -38,6 +38,8 @@ class HttpCertificates:
         """Reload the certificate files; new connections use the new certificates."""
         for context, identity in self._identities:
             try:
+                # A failure would leave a context with the new certificate and no key.
+                load_key_pair(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), identity)
                 load_key_pair(context, identity)
             except OSError as error:
                 print(

@@ -72,6 +72,22 @@ def test_a_tls_only_server_serves_https(
         assert "secret" not in server.log.read_text().replace(str(tmp_path), "")
 
 
+def test_a_failed_reload_keeps_the_certificate(authority: Authority, tmp_path: Path) -> None:
+    own, port = authority.issue("renewed"), listening_port()
+    options = "--http-port", str(port), "--http-tls", "yes"
+
+    def is_served() -> bool:
+        with httpx.Client(verify=ssl.create_default_context(cafile=authority.cert)) as client:
+            return is_ready(client, f"https://localhost:{port}")
+
+    with TlsServer(tmp_path / "data", *options, authority=authority, own=own) as server:
+        wait_until(is_served, server.log.read_text)
+        Path(own.cert).write_text(Path(authority.issue("next").cert).read_text())
+        server.process.send_signal(signal.SIGHUP)
+        wait_until(lambda: "respkv http: reload failed" in server.log.read_text())
+        assert is_served()
+
+
 def _replace(old: Issued, new: Issued) -> None:
     for old_path, new_path in zip(old, new, strict=True):
         Path(old_path).write_text(Path(new_path).read_text())
