@@ -16,10 +16,11 @@ from respkv.cli.suggestions import unknown_option
 from respkv.cluster.info_parser import parse_info
 from respkv.network.backlog_probe import is_backlogged
 from respkv.node.host.container_address import recorded_options
-from respkv.remote.client import Refused, RespClient, Unreachable
+from respkv.remote.client import Refused, RespClient, Unreachable, UntrustedServer
 from respkv.remote.refusals import is_leaderless
 
 _QUIET_SECONDS = 5.0  # until `wait-ready` says what it waits for; an ordinary start is quicker
+_SHORT_OPTIONS = {"-h": "--host", "-p": "--port"}
 _USAGE = """\
 respkv ping | wait-ready [--timeout S] | healthcheck [--live | --ready]
        [--host H] [--port P] [--user U] [--password P] [--tls --cacert FILE [--cert FILE --key FILE]]
@@ -154,6 +155,9 @@ def _health_without_login(options: _Options) -> tuple[bool, str] | None:
         with RespClient(options.host, options.port, "", timeout, options.context) as client:
             fields = parse_info(client.call_text("RESPKV.PROBE"))
     except Unreachable as error:
+        # A renewal may have replaced the CA's file before the server has read its new certificate.
+        if options.check == "--live" and isinstance(error, UntrustedServer):
+            return True, f"alive, but its state is unknown: {error}"
         return False, str(error)
     except Refused:  # by a release before 0.3.0, or for a reason that PING will show
         return None
@@ -199,8 +203,19 @@ def _health(options: _Options) -> tuple[bool, str]:
 _CHECKS = {"ping": _ping, "wait-ready": _ready, "healthcheck": _health}
 
 
+def _with_long_options(arguments: list[str]) -> list[str]:
+    """Spell out `-h HOST` and `-p PORT`, as redis-cli has them. Without a value, `-h` is help."""
+    words = arguments.copy()
+    for at, word in enumerate(words[:-1]):
+        is_password = at > 0 and words[at - 1] == "--password"
+        if word in _SHORT_OPTIONS and not (is_password or words[at + 1].startswith("-")):
+            words[at] = _SHORT_OPTIONS[word]
+    return words
+
+
 def probe(command: str, arguments: list[str]) -> int:
     """Return 0 if the server passes the command's check, 1 if it fails, and 2 for a usage error."""
+    arguments = _with_long_options(arguments)
     if "--help" in arguments or "-h" in arguments:
         print(_USAGE)
         return 0

@@ -34,6 +34,10 @@ class TlsFailure(Unreachable):
     """The server accepted the connection, but the TLS settings of the two sides do not match."""
 
 
+class UntrustedServer(TlsFailure):
+    """The server has answered the handshake, with a certificate that no trusted CA has signed."""
+
+
 class RespClient:
     """A connection to one server, over TLS if `tls` is given. Use it as a context manager.
 
@@ -131,12 +135,16 @@ class RespClient:
 
     def _unreachable(self, error: OSError | EOFError) -> Unreachable:
         if self._has_tls:
-            from ssl import SSLError
+            from ssl import SSLCertVerificationError, SSLError
 
             from respkv.network.tls.client import failure_of
 
             if isinstance(error, SSLError):
-                return TlsFailure(f"TLS connection to {self.address} failed: {failure_of(error)}")
+                message = f"TLS connection to {self.address} failed: {failure_of(error)}"
+                is_untrusted = (
+                    isinstance(error, SSLCertVerificationError) and "expired" not in message
+                )
+                return UntrustedServer(message) if is_untrusted else TlsFailure(message)
         message = f"no response from {self.address}: {error}"
         if isinstance(error, EOFError) and not (self._has_tls or self._has_received):
             return TlsFailure(f"{message}; if the server requires TLS, add --tls")

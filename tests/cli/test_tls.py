@@ -63,6 +63,21 @@ def test_probes_use_the_servers_environment(server: TlsServer) -> None:
     assert run("healthcheck", **environment) == (0, "ready")
 
 
+def test_only_the_liveness_probe_passes_with_an_unknown_ca(
+    server: TlsServer, tmp_path: Path
+) -> None:
+    options = "--port", str(server.tls_port), "--tls", "--cacert", Authority(tmp_path, "new").cert
+    checks = ["--live"], [], ["--ready"]
+    assert [run("healthcheck", *check, *options)[0] for check in checks] == [0, 1, 1]
+
+
+def test_a_probe_takes_its_host_as_redis_cli_does(server: TlsServer) -> None:
+    port = str(server.tls_port)
+    assert run("wait-ready", "-h", "127.0.0.1", "-p", port, *tls_options(server)) == (0, "ready")
+    assert run("wait-ready", "-h", "127.0.0.1", "-p", port, "--timeout", "0.1")[0] == 1
+    assert "liveness probes" in run("wait-ready", "-h")[1]
+
+
 def test_tls_errors_give_the_next_step(server: TlsServer, tmp_path: Path) -> None:
     port = ("ping", "--port", str(server.tls_port))
     untrusted_ca = Authority(tmp_path, "stranger")
