@@ -2,7 +2,8 @@
 
 A log object keeps its number for ever, so a merge changes no head. A merged object is durable before
 its originals are deleted, and it is never merged again. So a reader that misses an original finds
-the merged object in the next listing.
+the merged object in the next listing. Some stores omit objects from their listings; the reader then
+tries the names that the merged object can have.
 """
 
 import json
@@ -49,13 +50,36 @@ class LogReader:
                 try:
                     originals = _originals(span, next(objects))
                 except Damaged:
-                    self._merged = merged_spans(stored_objects(store, number))
+                    listed = merged_spans(stored_objects(store, number))
+                    self._merged = sorted({*self._merged, *listed})
+                    if log_spans(number, self._merged, first, first) == [span]:
+                        self._find_unlisted(first)
                     if log_spans(number, self._merged, first, first) == [span]:
                         raise
                     break
                 for header, *blocks in originals[first - span.first : last + 1 - span.first]:
                     yield LogHeader.decode(header), blocks
                 first = span.last + 1
+
+    def _find_unlisted(self, wanted: int) -> None:
+        """Look for merged objects by name, from the last known one up to a log object."""
+        store, number = self._store, self._head.number
+        first = max([span.last for span in self._merged if span.first <= wanted], default=1) + 1
+        while first <= wanted:
+            if store.get(log_name(number, first)) is None:
+                span = _merged_from(store, number, first)
+                if span is None:
+                    return
+                self._merged, first = sorted([*self._merged, span]), span.last
+            first += 1
+
+
+def _merged_from(store: Store, number: int, first: int) -> LogSpan | None:
+    for last in range(first + MERGED_OBJECTS - 1, first, -1):
+        name = merged_name(number, first, last)
+        if store.get(name) is not None:
+            return LogSpan(first, last, name)
+    return None
 
 
 def _originals(span: LogSpan, records: _Records) -> list[_Records]:

@@ -77,6 +77,23 @@ class Interrupted(DirectoryStore):
             super().delete([name])
 
 
+class Unlisted(DirectoryStore):
+    """A store whose listings end early, as those of SeaweedFS do at many delete markers."""
+
+    def objects(self, folder):
+        return [name for name in super().objects(folder) if name.endswith("/head")]
+
+
+def test_the_log_is_read_although_listings_omit_the_merged_objects(source, url):
+    record(url, source, MERGED_OBJECTS + 5)
+    store = DirectoryStore(str(url))
+    head = read_head(store, 1)
+    log = list(LogReader(store, head).read())
+    assert merge(store) == []
+    for first in (1, 30, head.log_objects):
+        assert list(LogReader(Unlisted(str(url)), head).read(first)) == log[first - 1 :]
+
+
 def test_follow_merges_ended_and_current_generations_and_keeps_each_moment(source, target, url):
     moments = record(url, source, 5) + record(url, source, MERGED_OBJECTS + 3)
     writes = logged_writes(url, "--since", moments[20])
