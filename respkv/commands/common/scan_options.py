@@ -9,7 +9,7 @@ from respkv.commands.arguments import parse_int64
 from respkv.commands.common.glob import matcher
 from respkv.commands.long_reads import reply_of
 from respkv.commands.sizes.rules import COUNTED, LOWER_COUNT, MEASURED, Keys, SizeRule
-from respkv.commands.sizes.selections import option, row_bytes
+from respkv.commands.sizes.selections import extrapolated, row_bytes, sampled
 from respkv.commands.sizes.values import STRING_BYTES, Size, Sizes
 from respkv.commands.table import Argv
 from respkv.errors import BadSyntax, InvalidCursor
@@ -24,6 +24,7 @@ _CURSOR: Final = re.compile(rb"[+-]?[0-9]{1,40}|")  # as strtoul, which also acc
 _TAGGED_PATTERN: Final = re.compile(rb"[^*?[\\{]*\{[^*?[\\}]+\}")
 _CURSOR_END: Final = 1 << 64
 STEP_MEMBERS: Final = 1_000
+_OMISSIONS: Final = (b"NOVALUES", b"NOSCORES")
 
 
 def parse_cursor(raw: bytes) -> int:
@@ -169,17 +170,27 @@ def scan_options(argv: Argv) -> ScanOptions:
 
 
 def _page(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
-    size, options = sizes.of(keys[0]), scan_options(argv)
-    options.count = option(argv, b"COUNT", options.count)
-    mean, value = size.part(options.count), size.value
-    if not isinstance(value, IndexedContainer) or not value.is_paged():
-        return mean
-    names: Subtable = value.subtables()[0]
+    """A value with a compact encoding is one page. A sample tells how much of a page matches."""
+    size, options = sizes.loaded(keys[0]), scan_options(argv)
+    options.parse([word for word in argv if word.upper() not in _OMISSIONS], 3)
+    value = size.value
+    if not isinstance(value, IndexedContainer):
+        return size
     start, end = options.page(size.count)
-    rows = [
-        row_bytes(names.by_position.get(at), names.table.address(at)) for at in range(start, end)
-    ]
-    return mean.corrected(sum(rows), 2 * STRING_BYTES)
+    if value.encoding(sizes.keyspace.node.limits) not in (b"hashtable", b"skiplist"):
+        start, end = 0, size.count
+    page, matches = size.part(end - start), options.matches
+    if value.is_paged():  # all its rows are read, whatever matches
+        names: Subtable = value.subtables()[0]
+        rows = [
+            row_bytes(names.by_position.get(at), names.table.address(at))
+            for at in range(start, end)
+        ]
+        return page.corrected(sum(rows), 2 * STRING_BYTES)
+    if matches is None:
+        return page
+    found = [value.rows(start + at, start + at + 1)[0][0] for at in sampled(page.count)]
+    return page.part(extrapolated(len(list(filter(matches, found))), page.count))
 
 
 SCANNED: Final = SizeRule(_page, LOWER_COUNT, COUNTED | MEASURED)

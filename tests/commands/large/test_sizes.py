@@ -32,6 +32,9 @@ OTHER_CASES = [
         ).split("|")
     ],
     Case("SET string x GET"),
+    Case("HSCAN hash 0 COUNT 2"),
+    Case("SSCAN intset 0"),
+    Case("HSCAN hash 0 MATCH m:1 COUNT {n} NOVALUES"),
     Case("ZRANGEBYSCORE zset 1 3"),
     Case("ZREVRANGEBYLEX lex [m:11 [m:1 LIMIT 0 2"),
     Case("XRANGE stream 2 3"),
@@ -44,7 +47,7 @@ OTHER_CASES = [
 # Their replies are measured, and they store nothing that their requests do not bound.
 WITHOUT_CASE = (b"EVAL", b"FCALL", b"FUNCTION", b"FT.", b"RESPKV.", b"CLUSTERSCAN", b"PFSELFTEST")
 # Only the command itself can tell how much smaller its reply is.
-BOUNDS = ("SUNION {sets}", "SSCAN set 0 COUNT {n} MATCH *7")
+BOUNDS = ("SUNION {sets}",)
 CASES = [case for case in [*COMMANDS, *OTHER_CASES] if case.sizes]
 
 
@@ -107,7 +110,8 @@ def mistakes(case, form, size, width):
     assert not isinstance(reply, Exception), (case.line, reply)
     returned, requested = object_bytes(reply), REQUEST_FACTOR * object_bytes(argv)
     after = sum(size_of(keyspace.databases[0].peek(key)).total_bytes for key in set(keys))
-    if is_estimated and expected > FACTOR_MAX * returned + SLACK_BYTES and case.line not in BOUNDS:
+    is_bound = case.line in BOUNDS or (form == "paged" and " MATCH " in case.line)
+    if is_estimated and expected > FACTOR_MAX * returned + SLACK_BYTES and not is_bound:
         yield f"it returns only {returned} bytes, not {expected}"
     is_predicted = is_estimated or not rule.flags & MEASURED
     if is_predicted and returned > FACTOR_MAX * expected + requested + SLACK_BYTES:
