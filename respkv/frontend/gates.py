@@ -14,6 +14,7 @@ from respkv.acl.prepared import PreparedPermissions
 from respkv.commands.table import (
     BLOCKING,
     CONNECTION,
+    EXPANDS,
     MAY_REPLICATE,
     NO_AUTH,
     NOT_ORDINARY,
@@ -25,7 +26,7 @@ from respkv.commands.table import (
 )
 from respkv.frontend import once
 from respkv.frontend.admission import await_admission
-from respkv.frontend.buffers.pacing import LARGE_REPLY_BYTES, UNLIMITED, Pacer
+from respkv.frontend.buffers.pacing import LARGE_REPLY_BYTES, Pacer
 from respkv.frontend.checks import NEVER_FAST, needs_acl, principal_suits, will_run
 from respkv.frontend.client_session import ClientSession
 from respkv.frontend.prefetch import probe_requests
@@ -89,7 +90,9 @@ class Gates:
             if wait is None and flags & (SCRIPT | CONNECTION) and node.cluster is not None:
                 wait = self._await_peers(segment)
             if wait is None and flags & WRITE and may_lack_room(session, segment):
-                wait = await_room(session, segment)
+                wait = self._await_next_part(segment) or await_room(session, segment)
+            if flags & EXPANDS and node.client_memory.limit_bytes:  # as RENAME before pops
+                self._pacer.await_values()
             if wait is None and self._may_have_large_replies(segment):
                 wait = self._await_reader(segment)
             if wait is None and flags & WRITE:
@@ -105,7 +108,7 @@ class Gates:
         inbox, output = session.inbox, session.output
         self._is_new_pipeline = is_idle and not self._has_more_input
         if self._is_new_pipeline:
-            self._pacer.calls_max = UNLIMITED
+            self._pacer.begin_pipeline()
         self._has_more_input = inbox.unparsed_bytes() > 0
         if is_idle and not (session.replies or output.streamed.is_pending):
             self._pacer.note_answered(output.produced_bytes)
@@ -247,6 +250,17 @@ class Gates:
                 calls.append((command, argv, request.sent))
         return node.mode.ask_peers(session, calls) if calls else None
 
+    def _await_next_part(self, segment: Segment) -> Wait | None:
+        """Leave out what the next part will hardly reach, or each part would estimate all the rest."""
+        if not self._pacer.is_dividing:
+            return None
+        if not self._node.router.is_idle(self._session):
+            return self._await_part()
+        calls_max = 2 * self._pacer.part_calls + 2
+        if sum([len(run[0]) for run in segment.runs]) > calls_max:
+            segment.cut(calls_max)
+        return None
+
     def _may_have_large_replies(self, segment: Segment) -> bool:
         session, is_long = self._session, not segment.is_short
         if session.output.reads_slowly:
@@ -256,8 +270,9 @@ class Gates:
         router, budget_bytes = self._node.router, self._node.client_memory.limit_bytes
         if budget_bytes and is_long and self._is_new_pipeline:
             self._is_new_pipeline = False
-            may_lag = not (isinstance(router, ClusterRouter) or router.serving)
-            self._pacer.begin_long(budget_bytes, may_lag)
+            self._pacer.forget_measured(budget_bytes)
+            if not (isinstance(router, ClusterRouter) or router.serving):  # it may lag
+                self._pacer.await_values()
         return self._pacer.sample(router, session.db, segment.runs, budget_bytes)
 
     def _await_reader(self, segment: Segment) -> Wait | None:
@@ -272,8 +287,10 @@ class Gates:
             segment.cut(position)
         if position:
             return None
-        if is_full:
-            return session.inbox.begin_wait(reasons.READER)
+        return session.inbox.begin_wait(reasons.READER) if is_full else self._await_part()
+
+    def _await_part(self) -> Wait:
+        session = self._session
         wait = session.inbox.begin_wait(reasons.REPLIES)
         session.when_answered(partial(self._send_part, wait))
         return wait

@@ -49,7 +49,8 @@ class Pacer:
     def __init__(self) -> None:
         self.is_active = False  # every request is examined
         self.is_dividing = False  # the next requests are the rest of a long pipeline
-        self.calls_max = UNLIMITED  # that are MEASURED, in one part
+        self._calls_max = UNLIMITED  # that are MEASURED, in one part
+        self.part_calls = 0  # of the last part that was cut off a long pipeline
         self._until_sample = 0
         self._measured_bytes = UNKNOWN_BYTES  # the mean reply of the last MEASURED calls
         self._least_bytes = 0  # of an estimate
@@ -61,15 +62,18 @@ class Pacer:
         self._produced_before = 0  # its output until then
         self._written_bytes = 0  # a large write that may be in flight, and so is not visible yet
 
-    def begin_long(self, budget_bytes: int, may_lag: bool) -> None:
-        """Begin a long pipeline with a short part, unless the data predicts its replies.
+    def begin_pipeline(self) -> None:
+        """Drop the caution that the last pipeline needed."""
+        self._calls_max, self._least_bytes = UNLIMITED, 0
 
-        A pooled connection may serve another caller now. A replica that lags has caught up once it
-        has answered that part.
-        """
+    def forget_measured(self, budget_bytes: int) -> None:
+        """Forget the measured replies: a pooled connection may serve another caller now."""
         self._measured_bytes = UNKNOWN_BYTES
-        self.calls_max = max(budget_bytes // SURPRISE_BYTES, COMMANDS_MAX)
-        self._least_bytes = UNKNOWN_BYTES if may_lag else 0
+        self._calls_max = max(budget_bytes // SURPRISE_BYTES, COMMANDS_MAX)
+
+    def await_values(self) -> None:
+        """Keep the next part short, because the keyspace has its values only once it is answered."""
+        self._least_bytes = UNKNOWN_BYTES
 
     def sample(
         self, router: Replica | ClusterRouter, db: int, runs: list[Run], budget_bytes: int
@@ -89,7 +93,7 @@ class Pacer:
                 is_large = (
                     size >= LARGE_REPLY_BYTES
                     or 0 < budget_bytes < BUDGET_SHARE * self._sampled_bytes
-                    or self._measured_calls > self.calls_max
+                    or self._measured_calls > self._calls_max
                 )
                 at += SAMPLE_INTERVAL
             at -= len(argvs)
@@ -136,13 +140,16 @@ class Pacer:
                 position += 1
                 calls_before = self._measured_calls
                 size = self._reply_bytes(router, db, argv, 1)
-                is_too_many = not is_whole and self._measured_calls > self.calls_max
+                is_too_many = not is_whole and self._measured_calls > self._calls_max
                 if size <= request_bytes and not is_too_many:
                     continue
                 in_flight_bytes = before if is_whole else self._expected_bytes
                 if is_full or is_too_many or in_flight_bytes >= PART_BYTES:
                     self.is_active, self.is_dividing = True, not is_whole
-                    self._measured_calls = calls_before
+                    self._measured_calls, self.part_calls = (
+                        calls_before,
+                        position or self.part_calls,
+                    )
                     return 0 if is_whole else position
                 self._expected_bytes += size
                 self.is_active |= size >= LARGE_REPLY_BYTES

@@ -116,6 +116,14 @@ def test_large_jobs_may_follow_small_ones(tmp_path, take):
         assert_delivered(server, client, [take] * (300 + JOBS), JOBS * len(job(0)))
 
 
+def test_a_worker_may_claim_its_queue_in_the_same_pipeline(tmp_path):
+    with ServerProcess(tmp_path, *OPTIONS) as server, Client(server.port) as client:
+        for number in range(JOBS):
+            client.call("RPUSH", "q", job(number))
+        takes = ["RENAME q mine", *["LPOP mine"] * JOBS]
+        assert_delivered(server, client, takes, JOBS * len(job(0)))
+
+
 def test_the_replies_of_a_server_command_are_measured(tmp_path):
     with ServerProcess(tmp_path, *OPTIONS) as server, Client(server.port) as client:
         sha = client.call("SCRIPT", "LOAD", b"--" + b"x" * 500_000)
