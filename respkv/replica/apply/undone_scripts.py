@@ -15,8 +15,8 @@ LARGE_KEY_BYTES_MIN: Final = 1 << 20  # a smaller key is not why a script was to
 LOGGED_KEYS_MAX: Final = 4
 _ADVICE: Final = (
     b" The script was undone, so nothing was changed. Move its data in portions, with plain commands "
-    b"or another script. This one is refused for these keys for %d s, or until the largest of them "
-    b"has lost half of its size; see docs/troubleshooting.md#a-script-was-undone"
+    b"or another script. With any arguments, this one is refused for these keys for %d s, or until a "
+    b"large one has lost half of its size; see docs/troubleshooting.md#a-script-was-undone"
 ) % (REFUSED_MS // 1000)
 
 # The database, the script's source or the function's name, and the keys. The other arguments often
