@@ -51,7 +51,7 @@ def _write(server: ServerProcess) -> Any:
             change(["a", "list"], [50, 51], client=pipeline)
             pipeline.get("a")
             assert pipeline.execute() == [1, b"51"]
-        assert int(client.get("half")) > 1_000  # then the script was aborted, deterministically
+        assert client.get("half") == b"written"  # the endless script was undone
         return client.execute_command("DEBUG", "DIGEST")
 
 

@@ -183,19 +183,21 @@ def test_only_a_result_that_does_not_fit_is_refused(large_documents, hello):
 @linux
 @pytest.mark.system
 @pytest.mark.parametrize("query", [SEARCH, f"{LOAD} LIMIT 0 %d"])
-def test_a_result_is_refused_only_before_any_effect(large_documents, query):
+def test_a_script_whose_result_is_refused_has_no_effect(large_documents, query):
     server, client = large_documents
     read, delete = "local r = redis.pcall(unpack(ARGV))", "redis.call('DEL', 'd0')"
     for count in (800, 2_000):  # the first fits only without its copy in Lua
         words = (query % count).split()
         assert client.call("EVAL", f"{read} {delete}", "0", *words).startswith(TOO_LARGE)
     assert client("EXISTS d0") == 1
+    assert "was undone" in client.call("EVAL", f"{delete} {read} return r[1]", "0", *words)
     assert peak_mebibytes(server) < 128
-    assert client.call("EVAL", f"{delete} {read} return r[1]", "0", *words) == 1_999
+    assert client("DEL d0") == 1
+    wait_until(lambda: client("FT.SEARCH idx * LIMIT 0 0") == [1_999], server.log_text)
 
     def has_run():
         _, queued, _, replies = client.pipeline("MULTI", words, "DEL d1", "EXEC")
-        if queued != b"QUEUED":  # the script has exceeded the limit, until its garbage is freed
+        if queued != b"QUEUED":  # until the script's garbage is freed
             assert queued.startswith("OOM")
             assert replies.startswith("EXECABORT")
             return False
