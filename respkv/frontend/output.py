@@ -205,7 +205,7 @@ class Output:
         if not session.replies:
             return
         replies: list[Any] = session.replies
-        if is_too_large_to_join(replies):
+        if is_too_large_to_join(replies) and not self.limit_of(session).hard:
             self.streamed.note_queued()
             self._begin_long(session)
             return
