@@ -175,10 +175,11 @@ class ReplicaBase(LogClient):
             self.runtime.replies_ready(client)
         client.reply_all(replies)
 
-    def _note_refusal(self, client: Client, error_line: bytes) -> None:
+    def _note_refusal(self, client: Client, argv: Argv, error_line: bytes) -> None:
         """Refuse the rest of the client's pipeline too, if this node's disk may soon work again."""
         if error_line == DataUnreadable.default_text:  # the next command may have another key
-            client.refuse_rest(client.pipeline is not None)
+            pipeline = client.pipeline
+            client.refuse_rest(pipeline is not None and pipeline.last_run[-1] is not argv)
         elif error_line.startswith(b"MASTERDOWN "):
             client.refuse_rest()
 

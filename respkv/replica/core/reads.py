@@ -237,7 +237,7 @@ class ReadPath(ReplicaBase):
         if self.refusals.busy:
             for argv in argvs:
                 self.answer(client, refusal_of(argv, self.refusals.busy))
-            self._note_refusal(client, self.refusals.busy)
+            self._note_refusal(client, argvs[-1], self.refusals.busy)
         elif self.redirects:
             self._redirect_all(client, argvs)
         elif pipeline is not None and not is_watch and self._belongs_in_batch(client, pipeline):

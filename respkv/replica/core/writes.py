@@ -153,7 +153,7 @@ class WritePath(ReadPath):
             if refusal := refusal or self._memory_refusal(need):
                 is_huge = refusal == HugeCommand.default_text
                 self.answer(client, Discarded(refusal) if is_huge else refusal_of(argv, refusal))
-                self._note_refusal(client, refusal)
+                self._note_refusal(client, argv, refusal)
                 return
         self._enter_batch(client, size)
         batch = self._batch_for_write(client, transaction.is_speculative, need)
@@ -217,7 +217,7 @@ class WritePath(ReadPath):
                 return True
         if refusal:
             self.answer(client, CommandError(refusal))
-            self._note_refusal(client, refusal)
+            self._note_refusal(client, argv, refusal)
         return bool(refusal)
 
     def _is_exempt(self, client: Client, command: Command, argv: Argv) -> bool:
