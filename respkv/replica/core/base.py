@@ -178,8 +178,8 @@ class ReplicaBase(LogClient):
     def _note_refusal(self, client: Client, argv: Argv, error_line: bytes) -> None:
         """Refuse the rest of the client's pipeline too, if this node's disk may soon work again."""
         if error_line == DataUnreadable.default_text:  # the next command may have another key
-            pipeline = client.pipeline
-            client.refuse_rest(pipeline is not None and pipeline.last_run[-1] is not argv)
+            last_run = None if client.pipeline is None else client.pipeline.last_run
+            client.refuse_rest(last_run is not None and last_run[-1] is not argv)
         elif error_line.startswith(b"MASTERDOWN "):
             client.refuse_rest()
 
