@@ -63,8 +63,10 @@ def _sorted(sizes: Sizes, keys: Keys, argv: Argv) -> Work:
 
 
 def _mean_found_bytes(sizes: Sizes, key: bytes, pattern: Pattern) -> int:
-    value = sizes.loaded(key).value
-    if pattern.is_fixed or not isinstance(value, Container):
+    """Only a memory limit is worth reading the records of a sample."""
+    is_sampled = sizes.keyspace.node.memory_room is not None and not pattern.is_fixed
+    value = sizes.loaded(key).value if is_sampled else None
+    if not isinstance(value, Container):
         return 32
     source, total = value.unpacked(), 0
     for at in sampled(len(source), PATTERN_SAMPLES):
