@@ -109,7 +109,8 @@ def test_copies_stay_pinned_and_evict_nothing(group) -> None:
     stop(first)
     third.kill()
     assert exists(second, NEW, *sources) == [0] + [1] * len(sources)
-    second.pipeline(*[["EVAL_RO", f"{source} ", "0"] for source in sources])
+    for at in range(0, len(sources), 25):  # without a quorum, the rest of a long one is refused
+        second.pipeline(*[["EVAL_RO", f"{source} ", "0"] for source in sources[at : at + 25]])
     assert exists(second, OLD, sources[-1]) == [1, 0]
 
 

@@ -45,7 +45,7 @@ OTHER_LIMITS = {
 
 @pytest.fixture(autouse=True)
 def low_limits(monkeypatch):
-    monkeypatch.setattr("respkv.replica.apply.effects_log.COMMANDS_MAX", 20)
+    monkeypatch.setattr("tests.simulation.model.limits.SCRIPT_CALLS", 20)
 
 
 @pytest.fixture(params=MODES)
