@@ -62,13 +62,14 @@ class ConnectionGrowth(AcceptLimit):
         self._runtime.notice_stall()
         now_ms = self._runtime.monotonic_ms()
         other_ms = now_ms - self._runtime.clients_work_ms
+        earned = self._queue.admitted // COMMANDS_PER_CONNECTION + now_ms // MS_PER_CONNECTION
         if self._stalls.queued_since_ms:  # only an empty queue separates old connections from new
             self._is_slow, growth = False, super().allowed()
         elif len(self._queue):
-            earned = self._queue.admitted // COMMANDS_PER_CONNECTION + now_ms // MS_PER_CONNECTION
             self._spent = min(max(self._spent, earned - SAVED_MAX), earned)
             self._is_slow, growth = True, max(earned - self._spent, 0 if self._paced else GROWTH)
         else:
+            self._spent = earned  # savings would all be accepted at once when writers begin to wait
             self._is_slow = self._has_slow_batch(now_ms)
             growth = 1 if self._is_slow else GROWTH
             if not (self._is_slow or self._queue.is_active):  # reads may make the turns long
