@@ -1,4 +1,7 @@
-"""`respkv backup prune`: deletes the generations that a retention no longer needs."""
+"""Records a backup's retention in its store, and deletes the generations that it no longer needs."""
+
+import json
+from typing import Final
 
 from respkv.backup.errors import Damaged
 from respkv.backup.generation import (
@@ -9,8 +12,41 @@ from respkv.backup.generation import (
     read_head,
     require_generations,
 )
+from respkv.backup.objects import read_object, write_object
 from respkv.backup.store.interface import Store
 from respkv.backup.times import now_ms
+
+RECORD: Final = "respkv-retention"  # the directory may also hold the user's files
+
+
+def recorded_retention(store: Store) -> int | None:
+    """Return the recorded retention in milliseconds, or None if no intact record exists."""
+    try:
+        return int(json.loads(read_object(store, RECORD)[0])["keep_ms"])
+    except Damaged:
+        return None
+
+
+def record_retention(store: Store, keep_ms: int) -> None:
+    """Store the retention, for a `follow` that starts with other settings. This needs no lock."""
+    if recorded_retention(store) != keep_ms:
+        write_object(store, RECORD, [json.dumps({"keep_ms": keep_ms}).encode()])
+
+
+def retention_at_least(store: Store, keep_ms: int) -> int | None:
+    """Return the longer of `keep_ms` and the backup's retention, or None if that is unknown.
+
+    Without a record, a generation that `keep_ms` would delete shows that the previous retention was
+    longer, but not by how much.
+
+    Raises:
+        Damaged: there is no record, and the oldest head cannot be read.
+    """
+    recorded_ms = recorded_retention(store)
+    if recorded_ms is not None:
+        return max(keep_ms, recorded_ms)
+    oldest, *others = require_generations(store)
+    return None if others and read_head(store, oldest).end_ms < now_ms() - keep_ms else keep_ms
 
 
 def prune(store: Store, keep_ms: int, keep_last: int, is_dry_run: bool) -> list[Head]:

@@ -101,3 +101,12 @@ def format_duration(duration_ms: int) -> str:
         if duration_ms >= 2000 * _UNIT_SECONDS[unit]:
             return f"{duration_ms / 1000 / _UNIT_SECONDS[unit]:.1f} {name}"
     return f"{duration_ms / 1000:.1f} s"
+
+
+def format_exact_duration(duration_ms: int) -> str:
+    """Return a duration as `parse_duration` reads it, such as `90d` or `36h`."""
+    for unit in "dhm":
+        count, rest = divmod(duration_ms, 1000 * _UNIT_SECONDS[unit])
+        if count and not rest:
+            return f"{count}{unit}"
+    return f"{Decimal(duration_ms) / 1000}s"

@@ -19,7 +19,7 @@ from respkv.backup.capture.recorder import (
     RolledBack,
     Unavailable,
 )
-from respkv.backup.capture.upkeep import Report, Upkeep
+from respkv.backup.capture.upkeep import Keep, Report, Upkeep
 from respkv.backup.errors import BackupError, Damaged, StoreFull
 from respkv.backup.generation import (
     Head,
@@ -44,10 +44,10 @@ _NOT_STORED: Final = "the backup lacks the current state: run respkv backup crea
 
 @dataclass
 class FollowOptions:
-    """When to take a base, and what to keep. Durations are in milliseconds."""
+    """When to take a base, and what to keep."""
 
     base_every_ms: int
-    keep_ms: int | None  # None: nothing is pruned
+    keep: Keep | None  # None: nothing is pruned
     timeout: float  # in seconds; a base without progress begins again
 
 
@@ -101,7 +101,7 @@ class Follower:
         self._presence = PresenceCheck(store, threads)
         self._stop = stop
         self._cancel = threading.Event()  # ends the work of the other threads
-        self.upkeep = Upkeep(store, options.keep_ms, self._cancel, report)
+        self.upkeep = Upkeep(store, options.keep, self._cancel, report)
         self._report = report
         self._newest = newest_head(store)
         self._current: Recorder | None = None  # None while no generation can be continued

@@ -1,34 +1,43 @@
 """Prunes and merges a backup for `follow`, on a thread, so that neither delays the capture."""
 
+import shlex
 import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
-from typing import Final
+from typing import Final, NamedTuple
 
 from respkv.backup import generation
 from respkv.backup.errors import BackupError, Damaged, StoreFull
 from respkv.backup.generation import Head
 from respkv.backup.merging import MERGED_OBJECTS, merging
-from respkv.backup.retention import prune
+from respkv.backup.retention import prune, record_retention, retention_at_least
 from respkv.backup.store.interface import Store
-from respkv.backup.times import now_ms
+from respkv.backup.times import format_exact_duration, now_ms
 
 PRUNE_SECONDS: Final = 60
 
 Report = Callable[[str, str], None]  # takes the kind of an event, and a message
 
 
+class Keep(NamedTuple):
+    """The retention that `follow` was given."""
+
+    duration_ms: int
+    is_minimum: bool  # a longer recorded retention wins
+
+
 class Upkeep:
     """The clean-up of one `Follower`, which holds the lock. Merging ends once `cancel` is set."""
 
     def __init__(
-        self, store: Store, keep_ms: int | None, cancel: threading.Event, report: Report
+        self, store: Store, keep: Keep | None, cancel: threading.Event, report: Report
     ) -> None:
         self._store = store
-        self._keep_ms = keep_ms
+        self._keep = keep
+        self._effective_ms = keep.duration_ms if keep else None  # None: nothing is pruned
         self._cancel = cancel
         self._report = report
         self._job: Future[None] | None = None
@@ -65,8 +74,8 @@ class Upkeep:
         return self._has_freed
 
     def _work(self, head: Head) -> None:
-        if self._keep_ms is not None and time.monotonic() >= self._prunes_at:
-            self._prunes_at = time.monotonic() + min(PRUNE_SECONDS, self._keep_ms / 1000)
+        if self._keep is not None and time.monotonic() >= self._prunes_at:
+            self._prunes_at = time.monotonic() + min(PRUNE_SECONDS, self._keep.duration_ms / 1000)
             self._prune()
         if not head.allows_merging:
             return
@@ -82,16 +91,32 @@ class Upkeep:
 
     def _prune(self) -> None:
         store = self._store
-        if self._keep_ms is None or self._oldest_end_ms >= now_ms() - self._keep_ms:
-            return
         try:
-            for head in prune(store, self._keep_ms, 1, is_dry_run=False):
+            keep_ms = self._update_retention()
+            if keep_ms is None or self._oldest_end_ms >= now_ms() - keep_ms:
+                return
+            for head in prune(store, keep_ms, 1, is_dry_run=False):
                 self._has_freed = True
                 self._report("pruned", f"deleted generation {head.number}")
             oldest = generation.require_generations(store)[0]
             self._oldest_end_ms = generation.read_head(store, oldest).end_ms
         except Damaged as damage:  # no reason to stop storing writes
             self._report("damaged", f"cannot prune: {damage}; run respkv backup verify")
+
+    def _update_retention(self) -> int | None:
+        """Record and return the retention that applies now: `prune` may have changed the record."""
+        store, keep = self._store, self._keep
+        if keep is None:
+            return None
+        given_ms = keep.duration_ms
+        keep_ms = retention_at_least(store, given_ms) if keep.is_minimum else given_ms
+        if keep_ms != self._effective_ms:
+            self._effective_ms = keep_ms
+            self._report("retention", _explain_retention(store.url, given_ms, keep_ms))
+        if keep_ms is not None:
+            with suppress(StoreFull):  # pruning makes room for the next attempt
+                record_retention(store, keep_ms)
+        return keep_ms
 
     def _merge(self, number: int, has_ended: bool) -> None:
         try:
@@ -106,3 +131,19 @@ class Upkeep:
 
     def _note_damage(self, damage: Damaged) -> None:
         self._report("damaged", f"cannot merge: {damage}; run respkv backup verify")
+
+
+def _explain_retention(url: str, given_ms: int, keep_ms: int | None) -> str:
+    given = format_exact_duration(given_ms)
+    step = f"respkv backup prune {shlex.quote(url)} --keep"
+    if keep_ms is None:
+        return (
+            f"deleting nothing: the backup has generations older than {given}, and no record of "
+            f"its retention. To set one, run {step} DURATION"
+        )
+    if keep_ms == given_ms:
+        return f"keeping {given}"
+    return (
+        f"keeping {format_exact_duration(keep_ms)}, the backup's recorded retention, instead of "
+        f"{given}. To shorten it, run {step} {given}"
+    )

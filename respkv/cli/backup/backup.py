@@ -12,9 +12,11 @@ from respkv.admin.formatting import megabytes, plural
 from respkv.backup.capture.base import create_backup
 from respkv.backup.capture.follow import FollowOptions, follow
 from respkv.backup.capture.nodes import Nodes
+from respkv.backup.capture.upkeep import Keep
 from respkv.backup.catalog import find_missing, read_catalog, verify
+from respkv.backup.errors import BackupError
 from respkv.backup.generation import Head
-from respkv.backup.retention import prune
+from respkv.backup.retention import prune, record_retention
 from respkv.backup.store import open_store
 from respkv.backup.times import format_duration, format_time, now_ms, parse_duration
 from respkv.cli.backup import common, log
@@ -57,8 +59,15 @@ def _parser() -> argparse.ArgumentParser:
         metavar="DURATION",
         help="take a new base at least this often, if there were writes (default: 24h)",
     )
-    following.add_argument(
+    retention = following.add_mutually_exclusive_group()
+    retention.add_argument(
         "--keep", type=duration, metavar="DURATION", help="also prune, with this retention"
+    )
+    retention.add_argument(
+        "--min-keep",
+        type=duration,
+        metavar="DURATION",
+        help="like --keep, but never shorten the retention that the backup has recorded",
     )
     add("list", _list, "show the time ranges that can be restored")
     add("verify", _verify, "read every object, and check its checksum")
@@ -128,7 +137,9 @@ def _follow(options: argparse.Namespace) -> int:
         signal.signal(number, handle_signal)
     if system.sighup and signal.getsignal(system.sighup) != signal.SIG_IGN:  # as under nohup
         signal.signal(system.sighup, handle_signal)
-    settings = FollowOptions(options.base_every, options.keep, options.timeout)
+    keep_ms = options.keep if options.min_keep is None else options.min_keep
+    keep = None if keep_ms is None else Keep(keep_ms, is_minimum=options.min_keep is not None)
+    settings = FollowOptions(options.base_every, keep, options.timeout)
     follow(open_store(options.url), options.target, settings, stop, report)
     return 0
 
@@ -199,9 +210,13 @@ def _report_damage(problems: list[str]) -> int:
 
 
 def _prune(options: argparse.Namespace) -> int:
-    heads = prune(
-        open_store(options.url), options.keep or 0, options.keep_last or 1, options.dry_run
-    )
+    store = open_store(options.url)
+    heads = prune(store, options.keep or 0, options.keep_last or 1, options.dry_run)
+    if options.keep is not None and not options.dry_run:
+        try:
+            record_retention(store, options.keep)
+        except BackupError as error:  # the generations are deleted, so the result must be shown
+            print(f"respkv backup: the retention was not recorded: {error}", file=sys.stderr)
     action = "would delete" if options.dry_run else "deleted"
     lines = [
         f"{action} generation {head.number}: {format_time(head.start_ms)} to "
