@@ -52,6 +52,15 @@ def listening_host(source: str, bound: list[str]) -> str:
     return source if not bound or source in bound else bound[0]
 
 
+def is_host_name(host: str) -> bool:
+    """Return whether a host must be resolved: it is neither an IP address nor empty."""
+    try:
+        ip_address(host)
+    except ValueError:
+        return bool(host)
+    return False
+
+
 def is_loopback_host(host: str) -> bool:
     """Return whether a host is written as one that only its own machine reaches."""
     return host in ("localhost", "::1") or host.startswith("127.")

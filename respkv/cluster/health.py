@@ -106,9 +106,15 @@ class HealthReport(NamedTuple):
 class Health:
     """A snapshot of the nodes' health. A node without a report is unreachable."""
 
-    def __init__(self, reports: Mapping[int, HealthReport], unstable: Collection[int] = ()) -> None:
+    def __init__(
+        self,
+        reports: Mapping[int, HealthReport],
+        unstable: Collection[int] = (),
+        stale_names: Collection[int] = (),
+    ) -> None:
         self._reports = reports
         self._unstable = unstable
+        self._stale_names = stale_names
         self._cut: set[int] = set()
         # A quorum cannot count on both ends of a cut link. Every node rules out the same one.
         links = [{at, peer} for at, report in reports.items() for peer in report.unreached]
@@ -150,14 +156,18 @@ class Health:
     def best_leaders(
         self, partition: int, candidates: Iterable[int], members: Collection[int]
     ) -> list[int]:
-        """Return the candidates that can lead and reach most of the group, or else the least bad."""
+        """Return the candidates that can lead and reach most of the group, or else the least bad.
+
+        Among equals, one that clients cannot reach by its name yet comes last.
+        """
         reports, scores = self._reports, {}
         for at in candidates:
             condition = self.of(at, partition)
             if condition.rank > DOWN:
                 deaf = {peer for peer, report in reports.items() if at in report.unreached}
                 missed = len(deaf.union(reports[at].unreached).intersection(members))
-                scores[at] = GOOD + 1 if condition.abilities & LEAD else condition.rank, -missed
+                rank = GOOD + 1 if condition.abilities & LEAD else condition.rank
+                scores[at] = rank, -missed, at not in self._stale_names
         return [at for at, score in scores.items() if score == max(scores.values())]
 
     def failures_tolerated(self, voter_sets: Iterable[Collection[int]]) -> int:

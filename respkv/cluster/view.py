@@ -43,6 +43,7 @@ class NodeInfo:
         self.tls_port = tls_port  # 0: no TLS port
         self.up = True  # reachable; `ClusterView.health` tells what it can do
         self.report = HealthReport()
+        self.stale_names: list[int] = []  # the nodes whose names it resolves to old addresses
 
     @property
     def is_listed_as_replica(self) -> bool:
@@ -187,9 +188,12 @@ class ClusterView:
 
     def health(self) -> Health:
         """Return what the nodes can do now, by their last reports."""
-        return Health(
-            {at: node.report for at, node in self.nodes.items() if node.up}, self.unstable
-        )
+        reports = {at: node.report for at, node in self.nodes.items() if node.up}
+        return Health(reports, self.unstable, self.stale_names())
+
+    def stale_names(self) -> set[int]:
+        """Return the nodes whose names some reachable node still resolves to an old address."""
+        return {at for node in self.nodes.values() if node.up for at in node.stale_names}
 
     def expected_nodes(self) -> int:
         """Return the number of members, without those that are down and have been repaired."""

@@ -99,6 +99,16 @@ def test_the_server_accepts_a_pods_options(
     assert config["cluster-peers"] == tuple((name, 6379) for name in names)
 
 
+@pytest.mark.parametrize(
+    ("values", "seconds"),
+    [({}, 10), ({"mode": "cluster"}, 70), ({"mode": "cluster", "minReadySeconds": 0}, 0)],
+)
+def test_an_update_in_cluster_mode_waits_for_dns(
+    render: Render, values: dict[str, Any], seconds: int
+) -> None:
+    assert render(**values)["StatefulSet/respkv"]["spec"]["minReadySeconds"] == seconds
+
+
 def test_values_stay_text(render: Render, tmp_path: Path) -> None:
     objects = render(
         image=HOSTILE,

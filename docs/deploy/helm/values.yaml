@@ -63,7 +63,8 @@ priorityClassName: ""
 podAnnotations: {}
 
 # How long a restarted pod must be ready before a rolling update stops the next one.
-minReadySeconds: 10
+# auto: 10, or 70 in cluster mode, where a pod leads again once DNS has its new address.
+minReadySeconds: auto
 
 # helm upgrade refuses an update that would stop a pod while another one is down.
 updateCheck: true

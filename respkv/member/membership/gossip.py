@@ -26,6 +26,7 @@ from respkv.cluster.signing import accepted_secrets
 from respkv.cluster.topology import Topology
 from respkv.cluster.view import PORT_MAX, announced_node, bus_port, has_tls_links
 from respkv.log.files import FileSystem
+from respkv.member.membership.name_watch import NameWatch
 from respkv.member.membership.rollback_guard import REPORT, RollbackGuard
 from respkv.member.membership.version_gate import VERSION_INFO, VersionGate
 from respkv.member.multiraft.cluster_file import Membership
@@ -72,6 +73,7 @@ class Gossip:
         self.seen_at: dict[str, tuple[str, str]] = {}
         self._is_removed = False
         self._disconnect_tasks: set[asyncio.Task[None]] = set()
+        self._name_watch = NameWatch(node, view, self.announce)
         self.guard = RollbackGuard(node, membership, partitions, fs, directory, self.announce)
         self.network = self._new_network(owner.member_list.initial_cluster, self._introduction())
         self.version_gate = VersionGate(
@@ -195,6 +197,7 @@ class Gossip:
             "looks_like_cluster": self._membership.looks_like_cluster,
             "settings": self._node.settings.report(),
             "token": self._node.users.hash_logins.own_digest,
+            "stale_names": self._view.own.stale_names,
             REPORT: self.guard.report(),
         }
         self.network.announce(json.dumps(announcement).encode())
@@ -237,8 +240,13 @@ class Gossip:
     ) -> None:
         """Handle a peer's introduction; refuse a peer that runs on a copied data directory."""
         peer_info = self.guard.admit(node_id, introduction, connected)
-        self.seen_at[node_id] = listening_host(host, peer_info.pop("bound", [])), host
+        bound = peer_info.pop("bound", [])
+        self.seen_at[node_id] = listening_host(host, bound), host
         self._update_peer(node_id, peer_info)
+        number = self._owner.topology.number_of(node_id)
+        self._view.nodes[number].stale_names = []  # until it announces them again
+        reachable = [each for each in bound if not is_loopback_host(each)] or bound
+        self._name_watch.peer_connected(number, set(reachable or [host]))
 
     def leave(self) -> None:
         """Stop, because the topology no longer lists this node."""
@@ -282,6 +290,8 @@ class Gossip:
             for node_id, peer_info in announcement.get("peers", {}).items():
                 if self._has_restarted(node_id, peer_info["starts"]):
                     self._update_peer(node_id, peer_info)
+            if "stale_names" in announcement and announcement["node"] in self._view.nodes:
+                self._view.nodes[announcement["node"]].stale_names = announcement["stale_names"]
             if "copies" in announcement:
                 self.store_report(announcement["node"], announcement["copies"])
             self.consistency_check.handle_report(

@@ -78,7 +78,8 @@ class LeadershipTransfer:
     def _transfer_if_unfit(self) -> None:
         partitions, view = self._partitions, self._partitions.view
         before, self._unfit_ticks = self._unfit_ticks, {}
-        if not (view.unstable or any([any(node.report) for node in view.nodes.values()])):
+        has_reports = any([any(node.report) for node in view.nodes.values()])
+        if not (has_reports or view.unstable or view.stale_names()):
             return
         health = view.health()
         for group, replica in partitions.groups.items():

@@ -13,7 +13,11 @@ spec:
   # No node is ready without a quorum, so the pods must start together. An update then waits only
   # for pods with higher numbers: checks.yaml and update-policy.yaml cover the others.
   podManagementPolicy: Parallel
+  {{- if eq (toString .Values.minReadySeconds) "auto" }}
+  minReadySeconds: {{ ternary 70 10 (eq .Values.mode "cluster") }}
+  {{- else }}
   minReadySeconds: {{ int .Values.minReadySeconds }}
+  {{- end }}
   selector:
     matchLabels: {{- include "respkv.nodeLabels" . | nindent 6 }}
   template: {{- include "respkv.node" . | nindent 4 }}
