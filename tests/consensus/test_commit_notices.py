@@ -11,7 +11,7 @@ from respkv.consensus.messages import (
     HEARTBEAT_REPLY,
     READ,
 )
-from respkv.consensus.progress import STALLED_AFTER_TICKS
+from respkv.consensus.progress import IN_FLIGHT_BYTES_MAX, STALLED_AFTER_TICKS
 from tests.consensus.group import Group
 
 
@@ -103,9 +103,8 @@ def test_each_awaited_commit_is_reported_without_the_followers_disk() -> None:
 def test_the_notices_for_a_follower_that_is_down_do_not_pile_up() -> None:
     group = led()
     group.cut(3)
-    group.propose(1)
+    group.propose(1, bytes(IN_FLIGHT_BYTES_MAX))
     group.settle()
-    group.settle_with_ticks(1, STALLED_AFTER_TICKS + 1)
     for _ in range(10):
         group.propose(1)
         group.settle()

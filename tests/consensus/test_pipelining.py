@@ -3,7 +3,14 @@
 import pytest
 
 from respkv.consensus.entry_log import ENTRY_OVERHEAD_BYTES
-from respkv.consensus.messages import APPEND, APPEND_REPLY, VOTE, VOTE_REPLY
+from respkv.consensus.messages import (
+    APPEND,
+    APPEND_REPLY,
+    HEARTBEAT,
+    HEARTBEAT_REPLY,
+    VOTE,
+    VOTE_REPLY,
+)
 from respkv.consensus.progress import IN_FLIGHT_BYTES_MAX, STALLED_AFTER_TICKS
 from respkv.consensus.raft import APPEND_BYTES_MAX, APPEND_ENTRIES_MAX
 from tests.consensus.group import Group
@@ -53,16 +60,37 @@ def test_reordered_appends_give_the_same_log() -> None:
     assert len(group.members[2].applied) == 5
 
 
-def test_a_large_entry_gets_time_to_arrive_before_it_is_sent_again() -> None:
-    """The follower would need its memory twice."""
+@pytest.mark.parametrize("is_probing", [False, True], ids=["pipelined", "probing"])
+@pytest.mark.parametrize("size", [1, 4 * IN_FLIGHT_BYTES_MAX])
+def test_an_entry_is_sent_once_however_long_it_takes_to_arrive(size: int, is_probing: bool) -> None:
     group = led()
-    group.propose(1, bytes(4 * IN_FLIGHT_BYTES_MAX))
-    group.collect()
-    group.drop(APPEND)
-    group.settle_with_ticks(1, STALLED_AFTER_TICKS + 1)
-    assert len(group.members[2].entries) == 1
-    group.settle_with_ticks(1, 6)
-    assert len(group.members[2].entries) == 2
+    if is_probing:
+        group[1].follower_restarted(2)
+    entry = group.propose(1, bytes(size))
+    for _ in range(10 * STALLED_AFTER_TICKS):
+        group[1].tick()
+        group.deliver(HEARTBEAT)
+        group.deliver(HEARTBEAT_REPLY)
+    sent = []
+    while appends := group.deliver(APPEND, recipient=2):
+        sent += [each for append in appends for each in append.entries]
+        group.sync()
+        group.deliver(APPEND_REPLY)
+    assert sent == [entry]
+    assert group[1].commit_index == entry.index
+
+
+def test_a_lost_acknowledgement_is_replaced_without_sending_the_entry_again() -> None:
+    group = led()
+    append_at_a_time(group, 1)
+    group.deliver(APPEND)
+    group.sync()
+    group.drop(APPEND_REPLY)
+    for _ in range(STALLED_AFTER_TICKS):
+        group[1].tick()
+    assert [append.entries for append in group.deliver(APPEND)] == [[], []]
+    group.settle()
+    assert group[1].commit_index == 2
 
 
 def test_a_lost_append_is_sent_again() -> None:

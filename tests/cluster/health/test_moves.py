@@ -2,6 +2,7 @@
 
 import pytest
 
+from respkv.consensus.progress import IN_FLIGHT_BYTES_MAX
 from tests.cluster.failover.test_health import leader_first, verdict
 from tests.cluster.health.faults import cut_link, fill_disk, hang, holds_within, write_all
 from tests.cluster.membership.test_adverse_moves import order
@@ -142,6 +143,8 @@ def test_a_joining_node_whose_disk_fills_is_not_ready_until_it_has_caught_up():
         capacity, disk.capacity = disk.capacity, disk.used + 50_000
         order(leader, "ADD", node_id)
         cluster.advance(2)
+        # Up to this much waits for the disk in the node's memory, from which it can serve.
+        assert leader.call("SET", "large", bytes(IN_FLIGHT_BYTES_MAX)) == b"OK"
         write_all(cluster)
         cluster.advance(4)
         assert new.info("respkv")["ready"] == "0"
