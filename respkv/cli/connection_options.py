@@ -48,6 +48,17 @@ def password_from_environment() -> str:
     return password
 
 
+def current_file_password() -> str:
+    """Return what the password file holds now; empty if there is none, or it is unreadable."""
+    from respkv.config import ConfigError, secrets
+
+    path = password_file()
+    try:
+        return secrets.read_secret(path) if path else ""
+    except ConfigError:
+        return ""
+
+
 @cache  # a tool reads the file for each of its parsers
 def warn_of_whitespace(path: str, password: str) -> None:
     """Print a warning, once, if a file's password begins or ends with invisible characters."""
@@ -109,8 +120,10 @@ def add_tls_options(parser: "argparse.ArgumentParser") -> None:
         )
 
 
-def tls_context(options: Any) -> "ssl.SSLContext | None":
+def tls_context(options: Any, reloads: bool = False) -> "ssl.SSLContext | None":
     """Return the client TLS context for the options, or None without --tls.
+
+    With `reloads`, each new connection uses the files as they are then.
 
     Raises:
         ValueError: a file is unusable, or is given without --tls.
@@ -123,6 +136,10 @@ def tls_context(options: Any) -> "ssl.SSLContext | None":
     from respkv.network.tls.client import client_context
 
     try:
+        if reloads:
+            from respkv.remote.reloading_tls import ReloadingContext
+
+            return ReloadingContext(lambda: client_context(*files), files)
         return client_context(*files)
     except OSError as error:
         raise ValueError(str(error)) from None

@@ -59,7 +59,7 @@ def top(arguments: list[str]) -> int:
                         help="how long one report may scan the keys (default: 5)")  # fmt: skip
     options = parse_options(parser, arguments)
     try:
-        tls = tls_context(options)
+        tls = tls_context(options, reloads=True)
     except ValueError as error:
         parser.error(str(error))
     try:

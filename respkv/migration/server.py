@@ -15,6 +15,7 @@ from respkv.network.tls.client import client_context
 from respkv.remote.client import Refused, RespClient, Unreachable
 from respkv.remote.indexes import Definitions, read_indexes
 from respkv.remote.refusals import is_login_refused, is_transient
+from respkv.remote.reloading_tls import ReloadingContext
 from respkv.remote.slot_map import Address, parse_slots
 from respkv.remote.target import Target
 
@@ -185,7 +186,8 @@ def server_at(url: str, password: str, variable: str) -> Server:
     if user and not password and parts.password is None:  # as redis-cli reads PASSWORD@HOST
         user, password = "", user
     location = f"{parts.username}:@" * bool(user) + parts.netloc.rpartition("@")[2]
-    tls = _tls_context(query) if has_tls else None
+    files = [query.get(name, "") for name in _TLS_FILES]
+    tls = ReloadingContext(lambda: _tls_context(query), files) if has_tls else None
     seed = Target(parts.hostname, port, password, tls=tls, user=user or query.get("username", ""))
     kept = [
         each

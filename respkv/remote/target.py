@@ -1,9 +1,11 @@
 """The address, credentials and TLS settings that tools use to reach a node."""
 
 import json
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from respkv.remote.client import RespClient
+from respkv.remote.client import Refused, RespClient
+from respkv.remote.refusals import is_login_refused
 from respkv.remote.slot_map import parse_members
 
 if TYPE_CHECKING:
@@ -28,6 +30,7 @@ class Target:
         self.password = password
         self.timeout = timeout  # in seconds, for connecting and for each reply
         self.tls = tls  # None for plain TCP
+        self.reread_password: Callable[[], str] | None = None  # its result is empty on failure
 
     def connect(self, binary: bool = False) -> RespClient:
         """Open a connection, which the caller must close.
@@ -35,9 +38,20 @@ class Target:
         Raises:
             Refused, Unreachable: the connection or the authentication failed.
         """
-        return RespClient(
-            self.host, self.port, self.password, self.timeout, self.tls, self.user, binary
-        )
+        try:
+            return self._connect(self.password, binary)
+        except Refused as refusal:
+            # Only after a refusal, because the file may change before the nodes do.
+            reread = self.reread_password if is_login_refused(refusal) else None
+            password = reread() if reread else ""
+            if password in ("", self.password):
+                raise
+        client = self._connect(password, binary)
+        self.password = password
+        return client
+
+    def _connect(self, password: str, binary: bool) -> RespClient:
+        return RespClient(self.host, self.port, password, self.timeout, self.tls, self.user, binary)
 
     def connect_linearizable(self, binary: bool = False) -> RespClient:
         """Like `connect`, for a caller that reads data; see `linearizable.py`."""
@@ -51,11 +65,15 @@ class Target:
 
     def peer(self, host: str, port: int) -> "Target":
         """Return a target for another node of the cluster, with the same credentials."""
-        return Target(host, port, self.password, tls=self.tls, user=self.user)
+        target = Target(host, port, self.password, tls=self.tls, user=self.user)
+        target.reread_password = self.reread_password
+        return target
 
     def with_timeout(self, timeout: float) -> "Target":
         """Return a target for this node with a different timeout, in seconds."""
-        return Target(self.host, self.port, self.password, timeout, self.tls, self.user)
+        target = self.peer(self.host, self.port)
+        target.timeout = timeout
+        return target
 
     def call_json(self, *argv: str) -> dict[str, Any]:
         """Send a command on a new connection, and return its reply parsed as JSON.

@@ -7,7 +7,12 @@ import sys
 from collections.abc import Callable
 from typing import Any, Final, TypeVar
 
-from respkv.cli.connection_options import add_options, tls_context, with_next_step
+from respkv.cli.connection_options import (
+    add_options,
+    current_file_password,
+    tls_context,
+    with_next_step,
+)
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.suggestions import parse_options
 from respkv.commands.common.glob import Matcher, matcher
@@ -119,10 +124,12 @@ def parse(
     if getattr(options, "match", None):
         options.match = _any_of(options.match)
     try:
-        tls = tls_context(options)
+        tls = tls_context(options, reloads=True)
     except ValueError as error:
         parser.error(str(error))
     options.target = Target(options.host, options.port, options.password, 5.0, tls, options.user)
+    if options.password and options.password == current_file_password():
+        options.target.reread_password = current_file_password
     return options
 
 
