@@ -10,10 +10,10 @@ from respkv.backup.generation import (
     Head,
     check_objects_exist,
     find_generations,
+    find_objects,
     folder_name,
     read_head,
     require_generations,
-    stored_objects,
 )
 from respkv.backup.log_range import position_of
 from respkv.backup.merging import LogReader
@@ -152,7 +152,7 @@ def verify(store: Store, catalog: Catalog) -> tuple[int, list[str]]:
     total = sum([head.total_bytes for head in catalog.heads])
     with progress_bar("verifying", total, "B") as bar:
         for head in catalog.heads:
-            count += len(head.object_names(stored_objects(store, head.number)))
+            count += len(head.object_names(find_objects(store, head)))
             try:
                 check_snapshots(store, head, bar.update)
                 check = ContinuityCheck(store, head)
@@ -169,10 +169,10 @@ def verify(store: Store, catalog: Catalog) -> tuple[int, list[str]]:
 
 def _damaged_objects(store: Store, head: Head) -> list[str]:
     problems = {}
-    for name in head.object_names(stored_objects(store, head.number)):
+    for name in head.object_names(find_objects(store, head)):
         try:
             read_object(store, name)
         except Damaged as damage:
             problems[name] = str(damage)
-    needed = head.object_names(stored_objects(store, head.number))  # some may be merged by now
+    needed = head.object_names(find_objects(store, head))  # some may be merged by now
     return [problems[name] for name in needed if name in problems]

@@ -5,7 +5,7 @@ The format is documented in `respkv/backup/FORMAT.md`.
 """
 
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from typing import Final, NamedTuple
@@ -13,10 +13,18 @@ from typing import Final, NamedTuple
 from respkv import file_names
 from respkv.backup.errors import BackupError, Damaged
 from respkv.backup.log_range import SPLIT_OFF, LogRange, Position
-from respkv.backup.objects import MERGED_VERSION, SPLIT_VERSION, read_object, write_object
+from respkv.backup.objects import (
+    MERGED_VERSION,
+    SPLIT_VERSION,
+    NewerFormat,
+    read_object,
+    write_object,
+)
 from respkv.backup.store.interface import Store
 from respkv.keyspace.slots import Layout
 
+MERGED_OBJECTS: Final = 64  # at most, in a merged one; one a second then leaves 1,350 a day
+_NEWEST: Final = "respkv-newest"  # names a generation, in case a listing shows none
 _ROUND_MS: Final = 250  # under load, a round also fetches entries that are about this much too new
 
 
@@ -63,10 +71,10 @@ class Head:
         time_ms = max([each.to_unix_ms(each.last.time_ms) for each in self.ranges])
         return time_ms if time_ms > self.end_ms + self.skew_ms + _ROUND_MS else None
 
-    def object_names(self, listed: Iterable[str]) -> list[str]:
-        """Return the names of the objects that a restore needs, given a listing of the folder."""
+    def object_names(self, found: Iterable[str]) -> list[str]:
+        """Return the names of the objects that a restore needs, given those that were found."""
         names = [name for at in range(len(self.ranges)) for name in self.snapshot_names(at)]
-        spans = log_spans(self.number, merged_spans(listed), 1, self.log_objects)
+        spans = log_spans(self.number, merged_spans(found), 1, self.log_objects)
         return names + [span.name for span in spans]
 
     def snapshot_names(self, partition: int) -> list[str]:
@@ -176,6 +184,8 @@ def mark_incomplete(store: Store, number: int) -> None:
 def mark_complete(store: Store, number: int) -> None:
     """Publish a generation whose head has been written."""
     store.delete([_marker_name(number)])
+    with suppress(BackupError):  # the generation is published, and an older number also helps
+        write_object(store, _NEWEST, [json.dumps({"number": number}).encode()])
 
 
 def is_complete(store: Store, number: int) -> bool:
@@ -184,7 +194,7 @@ def is_complete(store: Store, number: int) -> bool:
 
 
 def stored_objects(store: Store, number: int) -> list[str]:
-    """Return the names of a generation's objects, finished or not, without the user's files."""
+    """List a generation's objects, finished or not, without the user's files; see `Inventory`."""
     names = store.objects(folder_name(number))
     return [name for name in names if _is_object(name.removesuffix(".new"))]
 
@@ -198,25 +208,124 @@ def _shows_generation(name: str) -> bool:
     return bool(file_names.BACKUP_OBJECT.fullmatch(name))
 
 
+class Inventory:
+    """Finds the objects that a head counts. A listing only saves requests: it may omit objects.
+
+    Any other object is requested by name. A merged object begins after the previous one, or at the
+    first log object that is gone, so it has one of few names.
+    """
+
+    def __init__(self, store: Store, head: Head, known: Iterable[str] = ()) -> None:
+        """`known` are objects that need not be requested."""
+        self.names = {*stored_objects(store, head.number), *known}  # all that are found so far
+        self.requests = 0  # by name
+        self._store = store
+        self._head = head
+        self._has_unlisted = False
+
+    def missing(self) -> Iterator[str]:
+        """Add objects to `names`, and yield the name of each that does not exist."""
+        head = self._head
+        for partition in range(len(head.ranges)):
+            yield from (name for name in head.snapshot_names(partition) if not self._has(name))
+        yield from self.missing_log()
+
+    def missing_log(self) -> Iterator[str]:
+        """Like `missing`, without the snapshots."""
+        if any(self._walk_log()):  # merges may have overtaken the listing, so look once more
+            self.names = {name for name in self.names if "/log-" not in name}
+            self.names.update(stored_objects(self._store, self._head.number))
+            yield from self._walk_log()
+
+    def _walk_log(self) -> Iterator[str]:
+        number, end = self._head.number, self._head.log_objects + 1
+        merged = {
+            at: span
+            for span in merged_spans(self.names)
+            for at in range(span.first, min(span.last + 1, end))
+        }
+        at, after_merged, last_missing = 1, 2, 0
+        while at < end:
+            span = merged.get(at)
+            if span is None and not self._has(log_name(number, at)):
+                # A search takes many requests, and a damaged backup may lack thousands of objects.
+                if self._has_unlisted or not last_missing:
+                    span = self._find_merged(at, after_merged, last_missing + 1)
+                if span is None:
+                    last_missing = at
+                    yield log_name(number, at)
+            if span is not None:
+                at, after_merged = span.last, span.last + 1
+            at += 1
+
+    def _find_merged(self, wanted: int, after_merged: int, after_missing: int) -> LogSpan | None:
+        """Find the merged object with a log object. A merge may be deleting the earlier ones."""
+        number, gone = self._head.number, wanted
+        earliest = max(after_merged, after_missing, wanted + 1 - MERGED_OBJECTS)
+        while gone > earliest and not self._request(log_name(number, gone - 1)):
+            gone -= 1
+        for first in sorted({earliest, gone}) if earliest <= wanted else []:
+            for last in reversed(range(max(wanted, first + 1), first + MERGED_OBJECTS)):
+                if self._has(name := merged_name(number, first, last)):
+                    return LogSpan(first, last, name)
+        return None
+
+    def _has(self, name: str) -> bool:
+        if name not in self.names and self._request(name):
+            self.names.add(name)
+            self._has_unlisted = True
+        return name in self.names
+
+    def _request(self, name: str) -> bool:
+        self.requests += 1
+        return self._store.exists(name)
+
+
+def find_objects(store: Store, head: Head, known: Iterable[str] = ()) -> set[str]:
+    """Return the names of a generation's objects, also if some are missing; see `Inventory`."""
+    inventory = Inventory(store, head, known)
+    for _ in inventory.missing():
+        pass
+    return inventory.names
+
+
+def check_objects_exist(store: Store, head: Head) -> Inventory:
+    """Find a generation's objects, or raise `Damaged` if one is missing."""
+    inventory = Inventory(store, head)
+    for name in inventory.missing():
+        raise Damaged(f"{store.url}/{name}", "is missing")
+    return inventory
+
+
 def delete_generation(store: Store, number: int) -> None:
     """Delete a generation. If that is interrupted, the next `prune` deletes the rest.
 
     A full store may refuse the marker. So the head goes last, and still shows that it has expired.
     """
     marker, head = _marker_name(number), _head_name(number)
-
-    def contents() -> list[str]:
-        return [name for name in stored_objects(store, number) if name not in (marker, head)]
-
     if store.get(marker) is None:
         try:
             mark_incomplete(store, number)
         except BackupError:  # it is full, or a second prune has just removed the folder
-            store.delete(contents()[-1:])
+            store.delete(sorted(_contents(store, number))[-1:])
             with suppress(BackupError):
                 mark_incomplete(store, number)
-    for names in (contents(), [head], [marker]):
+    for names in (_contents(store, number), [head], [marker]):
         store.delete(names)
+
+
+def _contents(store: Store, number: int) -> list[str]:
+    """Return the objects to delete: the log from its end, so that the head leads to any rest."""
+    try:
+        head = read_head(store, number)
+    except (Damaged, NewerFormat):
+        found, needed = set(stored_objects(store, number)), []
+    else:
+        inventory = Inventory(store, head)
+        next(inventory.missing_log(), None)
+        found = inventory.names.union(*map(head.snapshot_names, range(len(head.ranges))))
+        needed = [name for name in head.object_names(found) if name in found]
+    return sorted(found - {_marker_name(number), _head_name(number), *needed}) + needed[::-1]
 
 
 def delete_uncounted(store: Store, head: Head) -> None:
@@ -224,17 +333,6 @@ def delete_uncounted(store: Store, head: Head) -> None:
     last, end = log_name(head.number, head.log_objects), log_name(head.number, 10**10 - 1)
     names = stored_objects(store, head.number)
     store.delete([name for name in names if last < name <= end or name.endswith(".new")])
-
-
-def check_objects_exist(store: Store, head: Head) -> set[str]:
-    """Return the listing of a generation, or raise `Damaged` if an object is missing."""
-    listed: set[str] = set()
-    for _ in range(2):  # one listing can miss both a new merged object and its originals
-        listed.update(store.objects(folder_name(head.number)))
-        missing = [name for name in head.object_names(listed) if name not in listed]
-        if not missing:
-            return listed
-    raise Damaged(f"{store.url}/{missing[0]}", "is missing")
 
 
 def refuse_data_directory(store: Store) -> None:
@@ -248,9 +346,25 @@ def refuse_data_directory(store: Store) -> None:
 def find_generations(store: Store) -> tuple[list[int], list[int]]:
     """Return the numbers of the complete generations and of the incomplete ones, oldest first."""
     matches = map(file_names.GENERATION.fullmatch, store.folders(_shows_generation))
-    found = sorted([int(match[1]) for match in matches if match])
+    numbers = {int(match[1]) for match in matches if match}
+    # Generations are consecutive, so any one leads to those that the listing omits.
+    candidates = [at + step for at in numbers for step in (-1, 1)] or [1, _recorded_newest(store)]
+    while candidates:
+        at = candidates.pop()
+        is_new = at > 0 and at not in numbers
+        if is_new and (store.exists(_head_name(at)) or store.exists(_marker_name(at))):
+            numbers.add(at)
+            candidates += at - 1, at + 1
+    found = sorted(numbers)
     incomplete = [number for number in found if store.get(_marker_name(number)) is not None]
     return [number for number in found if number not in incomplete], incomplete
+
+
+def _recorded_newest(store: Store) -> int:
+    try:
+        return int(json.loads(read_object(store, _NEWEST)[0])["number"])
+    except Damaged:
+        return 0
 
 
 def require_generations(store: Store) -> list[int]:

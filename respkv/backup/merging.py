@@ -2,8 +2,7 @@
 
 A log object keeps its number for ever, so a merge changes no head. A merged object is durable before
 its originals are deleted, and it is never merged again. So a reader that misses an original finds
-the merged object in the next listing. Some stores omit objects from their listings; the reader then
-tries the names that the merged object can have.
+the merged object when it looks again.
 """
 
 import json
@@ -13,20 +12,20 @@ from typing import Final
 
 from respkv.backup.errors import Damaged
 from respkv.backup.generation import (
+    MERGED_OBJECTS,
     Head,
     LogHeader,
     LogSpan,
+    find_objects,
     is_complete,
     log_name,
     log_spans,
     merged_name,
     merged_spans,
-    stored_objects,
 )
 from respkv.backup.objects import MERGED_VERSION, read_object, read_objects, write_object
 from respkv.backup.store.interface import Store
 
-MERGED_OBJECTS: Final = 64  # one log object a second then leaves 1,350 a day
 MERGED_BYTES_MAX: Final = 16 << 20
 LARGE_BYTES: Final = 1 << 20  # a log whose objects average this size is not worth writing again
 
@@ -50,36 +49,14 @@ class LogReader:
                 try:
                     originals = _originals(span, next(objects))
                 except Damaged:
-                    listed = merged_spans(stored_objects(store, number))
-                    self._merged = sorted({*self._merged, *listed})
-                    if log_spans(number, self._merged, first, first) == [span]:
-                        self._find_unlisted(first)
+                    known = [each.name for each in self._merged if each != span]
+                    self._merged = merged_spans(find_objects(store, self._head, known))
                     if log_spans(number, self._merged, first, first) == [span]:
                         raise
                     break
                 for header, *blocks in originals[first - span.first : last + 1 - span.first]:
                     yield LogHeader.decode(header), blocks
                 first = span.last + 1
-
-    def _find_unlisted(self, wanted: int) -> None:
-        """Look for merged objects by name, from the last known one up to a log object."""
-        store, number = self._store, self._head.number
-        first = max([span.last for span in self._merged if span.first <= wanted], default=1) + 1
-        while first <= wanted:
-            if store.get(log_name(number, first)) is None:
-                span = _merged_from(store, number, first)
-                if span is None:
-                    return
-                self._merged, first = sorted([*self._merged, span]), span.last
-            first += 1
-
-
-def _merged_from(store: Store, number: int, first: int) -> LogSpan | None:
-    for last in range(first + MERGED_OBJECTS - 1, first, -1):
-        name = merged_name(number, first, last)
-        if store.get(name) is not None:
-            return LogSpan(first, last, name)
-    return None
 
 
 def _originals(span: LogSpan, records: _Records) -> list[_Records]:
@@ -90,23 +67,33 @@ def _originals(span: LogSpan, records: _Records) -> list[_Records]:
 
 
 def merging(
-    store: Store, head: Head, includes_rest: bool, on_damage: Callable[[Damaged], None]
+    store: Store,
+    head: Head,
+    includes_rest: bool,
+    on_damage: Callable[[Damaged], None],
+    known: set[str] | None = None,
 ) -> Iterator[bool]:
     """Merge the log that a stored head counts. Each step yields whether it has deleted objects.
 
     The caller holds the lock, and the newest head `allows_merging`. With `includes_rest`, the last
-    merged object need not be full. Large and damaged objects stay as they are.
+    merged object need not be full. Large and damaged objects stay as they are. `known` remembers the
+    generation's merged objects between calls, which saves requests if listings omit them.
     """
     if not 0 < head.total_bytes - head.base_bytes < LARGE_BYTES * head.log_objects:
         return
-    names = set(stored_objects(store, head.number))
+    known = set() if known is None else known
+    names = find_objects(store, head, known)
     merged = merged_spans(names)
+    if merged and store.exists(last_original := log_name(head.number, merged[-1].last)):
+        names.add(last_original)
     unfinished = merged_spans([name[:-4] for name in names if name.endswith(".new")])
     store.delete([f"{span.name}.new" for span in unfinished])
     for span in merged:
         if not names.isdisjoint(_original_names(head, span)):  # that merge was interrupted
             store.delete([f"{span.name}.new"])  # syncs the folder, and so the merged object's name
             yield _delete_originals(store, head, span, on_damage)
+        else:
+            known.add(span.name)
     # Object 1 is never merged, so a folder with only merged objects is no generation.
     first = max([span.last for span in merged], default=1) + 1
     while head.log_objects + 1 - first >= (2 if includes_rest else MERGED_OBJECTS):
@@ -151,6 +138,8 @@ def _delete_originals(
         read_object(store, span.name)
     except Damaged as damage:
         on_damage(damage)
+        if all(map(store.exists, _original_names(head, span))):  # readers would prefer it to them
+            store.delete([span.name])
         return False
     store.delete(_original_names(head, span))
     return True

@@ -129,7 +129,9 @@ def _read_marker(router: Router) -> tuple[str, int] | None:
 def _not_empty(keys: int) -> BackupError:
     return BackupError(
         f"the target is not empty: it has {keys:,} key{'s' * (keys != 1)}. Restore into a new "
-        "deployment, or bring keys back into this one with --match PATTERN ('*' for all)"
+        "deployment, or bring keys back into this one with --match PATTERN ('*' for all), which "
+        "leaves out users and functions. If the target is new and its keys can be discarded, stop "
+        "its clients, run FLUSHALL on it, and restore again"
     )
 
 

@@ -9,6 +9,7 @@ from respkv.backup.generation import (
     check_objects_exist,
     delete_generation,
     find_generations,
+    folder_name,
     read_head,
     require_generations,
 )
@@ -66,6 +67,8 @@ def prune(store: Store, keep_ms: int, keep_last: int, is_dry_run: bool) -> list[
             if numbers == require_generations(store):  # otherwise another prune is at work
                 raise
     if not is_dry_run:
+        if expired:
+            store.sync(folder_name(numbers[-1]))  # it may be a fresh copy
         interrupted = [number for number in find_generations(store)[1] if number < numbers[-1]]
         for number in [*interrupted, *[head.number for head in expired]]:
             delete_generation(store, number)

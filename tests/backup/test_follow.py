@@ -4,6 +4,7 @@ import shutil
 import stat
 
 import pytest
+import redis
 
 from respkv.backup.times import format_time, now_ms
 from tests.backup.deployment import Deployment
@@ -18,6 +19,8 @@ from tests.backup.tools import (
     run,
     succeed,
 )
+from tests.harness.certificates import Authority
+from tests.harness.ports import listening_port
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 from tests.processes.injection.wrong_clock import set_clock
@@ -134,11 +137,50 @@ def test_an_outdated_password_ends_follow_so_that_a_supervisor_restarts_it(url, 
         assert follow.process.returncode == 1
 
 
+def test_follow_takes_a_rotated_password_from_its_file(url, tmp_path, monkeypatch):
+    path = tmp_path / "password"
+    path.write_text("old")
+    with ServerProcess(tmp_path / "data") as server, redis.Redis(port=server.port) as client:
+        client.config_set("requirepass", "old")
+        monkeypatch.setenv("RESPKV_REQUIREPASS_FILE", str(path))
+        with Follow(url, server.port) as follow:
+            for in_file, required in (("new", "old"), ("new", "new"), ("", "new")):
+                path.write_text(in_file)
+                client.config_set("requirepass", required)
+                client.client_kill_filter(_type="normal")
+                follow.wait_current()
+
+
+def test_follow_takes_renewed_certificates_from_their_files(url, tmp_path):
+    port, names = listening_port(), ("ca.crt", "tls.crt", "tls.key")
+    ca, cert, key = files = [str(tmp_path / name) for name in names]
+
+    def renew(name):
+        authority = Authority(tmp_path, name)
+        for issued, path in zip((authority.cert, *authority.issue("node")), files, strict=True):
+            shutil.copyfile(issued, path)
+
+    renew("old")
+    tls = ("--tls-ca-cert-file", ca, "--tls-cert-file", cert, "--tls-key-file", key)
+    with (
+        ServerProcess(tmp_path / "data", "--tls-port", str(port), *tls) as server,
+        Follow(url, port, "--tls", "--cacert", ca, "--cert", cert, "--key", key) as follow,
+    ):
+        renew("new")
+        server.stop()
+        server.start()
+        follow.wait_current()
+        (tmp_path / "tls.key").write_text("half of a renewal")
+        Deployment(server).run("CLIENT KILL TYPE normal")
+        follow.wait_current()
+
+
 def test_another_deployment_is_refused(source, target, url):
+    create(url, source)
     create(url, source)
     message = "is not the deployment that this backup holds"
     assert message in fail("backup", "create", url, "--port", target.port)
-    follow = Follow(url, target.port)
+    follow = Follow(url, target.port, "--keep", "0s")
     follow.launch()
     try:
         wait_until(lambda: follow.process.poll() is not None)
@@ -146,7 +188,18 @@ def test_another_deployment_is_refused(source, target, url):
         follow.kill()
     assert follow.process.returncode == 1
     assert message in follow.log_text()
-    assert len(succeed("backup", "list", url)["generations"]) == 1
+    assert len(succeed("backup", "list", url)["generations"]) == 2
+    with Follow(url.with_name("another"), target.port) as follow:
+        follow.stop()
+
+
+def test_the_step_that_a_restore_names_after_a_stray_write_works(source, cluster, url):
+    source.run("SET order paid")
+    create(url, source)
+    cluster.run(*[f"SET stray{number} 1" for number in range(20)])
+    assert "run FLUSHALL on it" in refused_restore(cluster, url)
+    cluster.call("FLUSHALL")
+    assert restore_into(cluster, url)["keys"] == 1
 
 
 def test_a_rolled_back_directory_begins_a_new_generation(target, url, tmp_path):

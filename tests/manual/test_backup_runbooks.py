@@ -139,6 +139,7 @@ def test_each_runbook_restores_lost_data_and_keeps_live_data(
     original = contents(production)
     terminal.follow("Make a backup")
     terminal.follow("Retention")
+    terminal.follow("Copies")
     assert follow_into_new("Restore a backup") == original
     assert follow_into_new("Copy production to staging") == original
 

@@ -22,13 +22,14 @@ from respkv.backup.capture.recorder import (
 from respkv.backup.capture.upkeep import Keep, Report, Upkeep
 from respkv.backup.errors import BackupError, Damaged, StoreFull
 from respkv.backup.generation import (
+    MERGED_OBJECTS,
     Head,
     check_objects_exist,
     delete_generation,
     find_generations,
+    folder_name,
     refuse_data_directory,
 )
-from respkv.backup.merging import MERGED_OBJECTS
 from respkv.backup.store.interface import Store
 from respkv.backup.times import format_time, now_ms
 from respkv.remote.slot_map import Address
@@ -116,6 +117,7 @@ class Follower:
         if self._newest is not None:
             if self._newest.number + 1 in find_generations(self._store)[1]:
                 delete_generation(self._store, self._newest.number + 1)  # it may fill the disk
+            self._store.sync(folder_name(self._newest.number))  # it may be a fresh copy
             self._nodes.ids = self._newest.deployment_ids
             self._current = Recorder(self._store, self._nodes, self._newest)
             self._report("resumed", f"continuing {self._store.url} {_after(self._newest)}")
@@ -124,7 +126,7 @@ class Follower:
             has_backlog = self._continue()
             if self._next is not None and self._next.done():
                 self._switch(self._next)
-            if self._current is not None:
+            if self._current is not None and self._nodes.has_replied:  # only its own backup
                 self.upkeep.tick(self._current.head, self._threads)
             if self._next is None and self._needs_base():
                 self._next = self._threads.submit(self._take_base, self._nodes.addresses())

@@ -142,6 +142,11 @@ class Nodes:
         self._identified: list[NodeLink] = []  # replied to the last poll
         self._refused_since: float | None = None
 
+    @property
+    def has_replied(self) -> bool:
+        """Whether a node of this deployment replied to the last poll."""
+        return bool(self._identified)
+
     def connect(self) -> None:
         """Check that the seed node replies and can be backed up.
 
@@ -208,7 +213,7 @@ class Nodes:
         if foreign and len(foreign) == len(asked):
             raise BackupError(
                 f"the server at {foreign[0]} is not the deployment that this backup holds: back it "
-                "up to another URL"
+                "up to another URL. A deployment that was restored from this backup needs one too"
             )
         for link, reply in asked.items():
             if link.address in foreign:

@@ -8,6 +8,7 @@ from typing import Final
 from respkv.backup.errors import BackupError, Damaged
 from respkv.backup.generation import (
     Head,
+    Inventory,
     check_objects_exist,
     merged_spans,
     read_head,
@@ -16,7 +17,7 @@ from respkv.backup.generation import (
 )
 from respkv.backup.store.interface import Store
 
-OBJECTS_PER_SECOND: Final = 1000  # that are listed on average: one request to S3
+OBJECTS_PER_REQUEST: Final = 1000  # in a listing of S3; the check averages one request a second
 WAIT_SECONDS: Final = 0.2  # a longer listing goes on beside the rounds
 
 
@@ -27,9 +28,9 @@ class PresenceCheck:
         self._store = store
         self._threads = threads
         self._number = 0  # of the generation that was checked last
-        self._listing: Future[set[str]] | None = None
+        self._listing: Future[Inventory] | None = None
         self._lists_at = 0.0
-        self._count = 0  # of objects in the last listing
+        self._pause_seconds = 0.0  # between two listings
 
     def run(self, head: Head) -> None:
         """Check a published head. The first check of a generation waits for its listing.
@@ -40,18 +41,18 @@ class PresenceCheck:
         """
         if not self._is_stored(head) or head.number != self._number:
             self._number, self._listing, self._lists_at = head.number, None, 0.0
-            listed = check_objects_exist(self._store, head)
-            self._count = len(listed)
-            for span in merged_spans(listed):
+            inventory = check_objects_exist(self._store, head)
+            self._pause_seconds = _requests_of(inventory)
+            for span in merged_spans(inventory.names):
                 if span.last > head.log_objects:  # as in a copy that was made while `follow` ran
                     raise Damaged(f"{self._store.url}/{span.name}", "is newer than its head")
         elif self._listing is None and time.monotonic() >= self._lists_at:
-            self._lists_at = time.monotonic() + self._count / OBJECTS_PER_SECOND
+            self._lists_at = time.monotonic() + self._pause_seconds
             self._listing = self._threads.submit(check_objects_exist, self._store, replace(head))
             wait([self._listing], WAIT_SECONDS)
         if self._listing is not None and self._listing.done():
             listing, self._listing = self._listing, None
-            self._count = len(listing.result())
+            self._pause_seconds = _requests_of(listing.result())
 
     def _is_stored(self, head: Head) -> bool:
         try:
@@ -65,3 +66,7 @@ class PresenceCheck:
                 f"{self._store.url} was overwritten with another backup: use another URL"
             )
         return stored.log_objects == head.log_objects
+
+
+def _requests_of(inventory: Inventory) -> float:
+    return len(inventory.names) / OBJECTS_PER_REQUEST + inventory.requests

@@ -11,8 +11,8 @@ from typing import Final, NamedTuple
 
 from respkv.backup import generation
 from respkv.backup.errors import BackupError, Damaged, StoreFull
-from respkv.backup.generation import Head
-from respkv.backup.merging import MERGED_OBJECTS, merging
+from respkv.backup.generation import MERGED_OBJECTS, Head
+from respkv.backup.merging import merging
 from respkv.backup.retention import prune, record_retention, retention_at_least
 from respkv.backup.store.interface import Store
 from respkv.backup.times import format_exact_duration, now_ms
@@ -45,6 +45,7 @@ class Upkeep:
         self._oldest_end_ms = 0  # until this has expired, there is nothing to prune
         self._next_ended = 0  # the oldest generation that may need merging; 0: unknown
         self._merged_at = (0, 0)  # the current generation, and its full groups at the last merge
+        self._known: set[str] = set()  # merged objects of the current generation
         self._has_freed = False
 
     def tick(self, head: Head, threads: ThreadPoolExecutor) -> None:
@@ -74,18 +75,25 @@ class Upkeep:
         return self._has_freed
 
     def _work(self, head: Head) -> None:
+        """No failure here ends `follow`. If the whole store fails, the capture notices that."""
         if self._keep is not None and time.monotonic() >= self._prunes_at:
             self._prunes_at = time.monotonic() + min(PRUNE_SECONDS, self._keep.duration_ms / 1000)
-            self._prune()
+            try:
+                self._prune()
+            except BackupError as error:
+                self._report("unpruned", f"cannot prune: {error}")
         if not head.allows_merging:
             return
         position = head.number, (head.log_objects - 1) // MERGED_OBJECTS
         if position != self._merged_at:
+            if head.number != self._merged_at[0]:
+                self._known = set()
             self._merged_at = position
             self._merge(head.number, False)
         if not self._next_ended:
-            self._next_ended = min([head.number, *generation.find_generations(self._store)[0]])
-        if self._next_ended < head.number:
+            with suppress(BackupError):  # the next round tries again
+                self._next_ended = min([head.number, *generation.find_generations(self._store)[0]])
+        if 0 < self._next_ended < head.number:
             self._merge(self._next_ended, True)
             self._next_ended += 1
 
@@ -121,13 +129,19 @@ class Upkeep:
     def _merge(self, number: int, has_ended: bool) -> None:
         try:
             head = generation.read_head(self._store, number)
-            for has_freed in merging(self._store, head, has_ended, self._note_damage):
+            known = None if has_ended else self._known
+            for has_freed in merging(self._store, head, has_ended, self._note_damage, known):
                 self._has_freed |= has_freed
                 if self._cancel.is_set():
                     return
-        except BackupError as error:  # no reason to stop storing writes
-            if generation.is_complete(self._store, number):  # otherwise it was pruned
-                self._report("unmerged", f"cannot merge generation {number}: {error}")
+        except Exception as error:  # no reason to stop storing writes
+            # Its unfinished object is gone, and may have taken the space that the capture needed.
+            self._has_freed |= isinstance(error, StoreFull)
+            with suppress(BackupError):
+                if not generation.is_complete(self._store, number):  # it was pruned
+                    return
+            cause = error if isinstance(error, BackupError) else repr(error)
+            self._report("unmerged", f"cannot merge generation {number}: {cause}")
 
     def _note_damage(self, damage: Damaged) -> None:
         self._report("damaged", f"cannot merge: {damage}; run respkv backup verify")

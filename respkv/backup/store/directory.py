@@ -2,6 +2,7 @@
 
 import os
 import re
+import stat
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
@@ -31,6 +32,13 @@ class DirectoryStore:
         with _explained("read", path), absent, open(path, "rb") as file:
             return file.read()
         return None
+
+    def exists(self, name: str) -> bool:
+        """Return whether a file exists."""
+        path = os.path.join(self.url, name)
+        with _explained("read", path), suppress(FileNotFoundError, NotADirectoryError):
+            return not stat.S_ISDIR(os.stat(path).st_mode)
+        return False
 
     def put(self, name: str, data: bytes) -> None:
         """Write a file under a temporary name, sync it, and rename it."""
@@ -71,6 +79,16 @@ class DirectoryStore:
     def objects(self, folder: str) -> list[str]:
         """Return a subdirectory's files, including unfinished ones."""
         return sorted(self._files(folder))
+
+    def sync(self, folder: str) -> None:
+        """Sync a subdirectory's files and names."""
+        path = os.path.join(self.url, folder)
+        with _explained("sync", path):
+            for name in self._files(folder):
+                with suppress(FileNotFoundError, PermissionError):  # merged meanwhile, or not ours
+                    system.sync_file(os.path.join(self.url, name))
+            self._fs.sync_directory(path)
+            self._fs.sync_parents(path)
 
     def _files(self, folder: str) -> Iterator[str]:
         path = os.path.join(self.url, folder)

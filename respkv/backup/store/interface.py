@@ -20,6 +20,9 @@ class Store(Protocol):
     def get(self, name: str) -> bytes | None:
         """Return an object, or None if it does not exist."""
 
+    def exists(self, name: str) -> bool:
+        """Return whether an object exists, without a listing and without downloading it."""
+
     def put(self, name: str, data: bytes) -> None:
         """Create or replace an object, atomically and durably. `prune` does so without the lock."""
 
@@ -30,7 +33,10 @@ class Store(Protocol):
         """Return the names of the folders that hold an object whose full name `is_wanted`."""
 
     def objects(self, folder: str) -> list[str]:
-        """Return the full names of a folder's objects."""
+        """Return the full names of a folder's objects. Both listings may be incomplete."""
+
+    def sync(self, folder: str) -> None:
+        """Make a folder's objects durable, which another program may have copied there."""
 
     def lock(self) -> AbstractContextManager[None]:
         """Exclude other writers while the context is open; a killed process loses the lock.

@@ -25,6 +25,10 @@ class S3Store:
         found = self._bucket.get(name)
         return found.data if found else None
 
+    def exists(self, name: str) -> bool:
+        """Return whether an object exists."""
+        return self._bucket.exists(name)
+
     def put(self, name: str, data: bytes) -> None:
         """Store an object. Under the lock, this never replaces what a later writer has stored.
 
@@ -68,6 +72,9 @@ class S3Store:
     def objects(self, folder: str) -> list[str]:
         """Return the full names of a folder's objects."""
         return self._bucket.names(folder)
+
+    def sync(self, folder: str) -> None:
+        """Do nothing: a bucket has only durable objects."""
 
     @contextmanager
     def lock(self) -> Iterator[None]:

@@ -1,5 +1,6 @@
 """Requests to an S3 bucket through obstore, with timeouts, and with retries during an outage."""
 
+import math
 import os
 import sys
 import threading
@@ -60,7 +61,7 @@ class Bucket:
     """The objects under one prefix. Methods are thread-safe, and raise `BackupError`.
 
     Once an outage has outlasted the retries, all requests fail at once, so that the other threads
-    and the cleanup do not each wait again.
+    and the cleanup do not each wait again. It is no outage if the store answers other requests.
     """
 
     def __init__(self, settings: S3Settings) -> None:
@@ -70,6 +71,7 @@ class Bucket:
         self._clients: dict[tuple[int, bool], obstore.store.S3Store] = {}
         self._sends_checksums = False  # only on demand, because some stores reject them
         self._has_contact = False
+        self._answered_at = 0.0
         self._final_error = ""
         self._retrying: set[int] = set()  # threads
         self._mutex = threading.Lock()
@@ -89,6 +91,13 @@ class Bucket:
         with suppress(Missing):
             return self._request("read", name, download, is_cleanup=is_cleanup)
         return None
+
+    def exists(self, name: str) -> bool:
+        """Return whether an object exists. Unlike HEAD, GET explains its errors."""
+        with suppress(Missing):
+            self._request("read", name, lambda: self._client().get(name).meta)  # not the body
+            return True
+        return False
 
     def put(self, name: str, data: bytes) -> None:
         """Create or replace an object."""
@@ -185,7 +194,7 @@ class Bucket:
         is_cleanup = is_cleanup or isinstance(sys.exception(), KeyboardInterrupt)
         failed = f"cannot {action} {self.url}/{name}".rstrip("/")
         deadline = time.monotonic() + (OUTAGE_SECONDS if self._has_contact else FIRST_RETRY_SECONDS)
-        pause = 0.1
+        pause, failed_at = 0.1, math.inf  # of the first failure
         must_retry = self._has_contact  # at least once: a pause of this process is no outage
         while not self._final_error:
             if guard is not None:
@@ -195,6 +204,7 @@ class Bucket:
             if not isinstance(outcome, Failure):
                 self._answered()
                 return outcome
+            failed_at = min(failed_at, time.monotonic())
             message = f"{failed}: {outcome.cause}; {outcome.advice}"
             if outcome.kind is Kind.NEEDS_CHECKSUM and not had_checksum:
                 self._sends_checksums = True
@@ -205,6 +215,10 @@ class Bucket:
                 self._answered()
                 raise Missing(message) if outcome.kind is Kind.MISSING else Conflict(message)
             if is_cleanup or (time.monotonic() > deadline and not must_retry):
+                if not is_cleanup and self._answered_at > failed_at:
+                    with self._mutex:
+                        self._retrying.discard(threading.get_ident())
+                    raise BackupError(message)
                 self._final_error = message
                 break
             self._begin_retrying(outcome)
@@ -240,7 +254,7 @@ class Bucket:
 
     def _answered(self) -> None:
         with self._mutex:
-            self._has_contact = True
+            self._has_contact, self._answered_at = True, time.monotonic()
             if self._retrying == {threading.get_ident()}:
                 note(f"{self._settings.server} is available again")
             self._retrying.discard(threading.get_ident())

@@ -1,4 +1,4 @@
-"""`respkv backup`: creates, follows, inspects and prunes backups."""
+"""`respkv backup`: creates, follows, inspects, copies and prunes backups."""
 
 import argparse
 import json
@@ -14,6 +14,7 @@ from respkv.backup.capture.follow import FollowOptions, follow
 from respkv.backup.capture.nodes import Nodes
 from respkv.backup.capture.upkeep import Keep
 from respkv.backup.catalog import find_missing, read_catalog, verify
+from respkv.backup.copying import copy_backup
 from respkv.backup.errors import BackupError
 from respkv.backup.generation import Head
 from respkv.backup.retention import prune, record_retention
@@ -71,6 +72,8 @@ def _parser() -> argparse.ArgumentParser:
     )
     add("list", _list, "show the time ranges that can be restored")
     add("verify", _verify, "read every object, and check its checksum")
+    copying = add("copy", _copy, "copy a backup, also while it is being written")
+    copying.add_argument("destination", metavar="DESTINATION", help="a URL that holds no backup")
     pruning = add("prune", _prune, "delete what a retention does not need")
     pruning.add_argument(
         "--keep", type=duration, metavar="DURATION", help="keep this much of the past, such as 7d"
@@ -207,6 +210,17 @@ def _report_damage(problems: list[str]) -> int:
             file=sys.stderr,
         )
     return 1 if problems else 0
+
+
+def _copy(options: argparse.Namespace) -> int:
+    destination = open_store(options.destination)
+    heads = copy_backup(open_store(options.url), destination)
+    summary = (
+        f"copied {plural(len(heads), 'generation')} to {destination.url}, up to the state at "
+        f"{format_time(heads[-1].end_ms)}"
+    )
+    show(options, {"generations": list(map(_fields, heads))}, [summary])
+    return 0
 
 
 def _prune(options: argparse.Namespace) -> int:

@@ -9,7 +9,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from respkv.backup.errors import BackupError
-from respkv.backup.store import open_store
+from respkv.backup.store import open_store, s3_bucket
 from respkv.backup.store.s3_settings import read_settings
 from tests.backup.store.seaweedfs import SECRET, environment
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
@@ -114,6 +114,24 @@ def test_a_store_that_rejects_every_etag_is_named_by_the_first_writer(s3):
     s3.fault = lambda put: put.headers["If-Match"] and put.refuse(412, "PreconditionFailed")
     with pytest.raises(BackupError, match="rejects conditional writes"), open_store(URL).lock():
         pass
+
+
+def test_an_object_that_the_store_keeps_failing_does_not_stop_the_others(s3, monkeypatch):
+    monkeypatch.setattr(s3_bucket, "OUTAGE_SECONDS", 0)
+    store, attempts = open_store(URL), []
+
+    def fail_merged(request):
+        if request.name() == "merged":
+            attempts.append(store.exists("head"))  # as the capture does meanwhile
+            return request.refuse(500, "InternalError")
+        return False
+
+    s3.fault = fail_merged
+    store.put("head", b"1")
+    with pytest.raises(BackupError, match="cannot write"):
+        store.put("merged", b"")
+    store.put("head", b"2")
+    assert (attempts, s3.objects, store.exists("merged")) == ([True, True], {"head": b"2"}, False)
 
 
 def test_credentials_may_come_from_a_file_that_an_editor_saved(s3, monkeypatch):
