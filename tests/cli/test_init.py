@@ -1,10 +1,17 @@
 """`respkv init`: what it writes, and what a second run keeps. `tests/deploy` runs the files."""
 
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
 import pytest
 
 from respkv.cli.server import parse_arguments
 from tests.harness.certificates import openssl
 from tests.harness.dev_cluster import respkv
+from tests.harness.releases import unpack
 
 pytestmark = pytest.mark.system
 HOSTS = ("10.0.0.1", "db.example", "fd00::3")
@@ -29,11 +36,8 @@ def test_each_host_gets_private_and_valid_files(tmp_path):
         openssl(
             "verify", "-x509_strict", "-CAfile", folder / "ca.crt", check, host, folder / "node.crt"
         )
-        path = folder / "respkv.conf"
-        path.write_text(path.read_text().replace("/etc/respkv", str(folder)))
-        config = parse_arguments([str(path)])
-        assert config["cluster-enabled"]
-        assert list(config["cluster-peers"]) == [(each, 6379) for each in HOSTS]
+        is_cluster, peers = options_of(folder, "cluster-enabled cluster-peers")
+        assert (is_cluster, list(peers)) == (True, [(each, 6379) for each in HOSTS])
 
 
 def test_later_runs_keep_the_secrets_and_all_edits(tmp_path):
@@ -43,7 +47,8 @@ def test_later_runs_keep_the_secrets_and_all_edits(tmp_path):
         (tmp_path / name).write_text(first[name])
     del first["respkv-init.json"]
     added = init(tmp_path, *HOSTS, "fourth")
-    assert [name for name in first if added[name] != first[name]] == ["applications/prometheus.yml"]
+    changed = {name for name in first if added[name] != first[name]}
+    assert changed == {"applications/prometheus.yml", *(f"{host}/peers.conf" for host in HOSTS)}
     assert "fourth:6379" in added["applications/haproxy.cfg.new"]
     renewed = init(tmp_path, "--renew")
     changed = {name for name in first if renewed[name] != added[name] and "secrets" not in name}
@@ -83,3 +88,88 @@ def test_a_mistake_writes_nothing(tmp_path, line):
 
 def test_the_instructions_install_all_extras(tmp_path):
     assert "respkv[http,s3,search]" in respkv("init", "--dir", str(tmp_path), *HOSTS).stdout
+
+
+def options_of(folder, names):
+    """Return the values that a node with this folder's files gets."""
+    with tempfile.TemporaryDirectory() as scratch:
+        installed = shutil.copytree(folder, Path(scratch, "respkv"))
+        for path in installed.glob("*.conf"):
+            path.write_bytes(path.read_bytes().replace(b"/etc/respkv", bytes(installed)))
+        config = parse_arguments([str(installed / "respkv.conf")])
+    return [config[name] for name in names.split()]
+
+
+def edit(path, old, new):
+    assert old in path.read_text()
+    path.write_text(path.read_text().replace(old, new))
+
+
+@pytest.mark.parametrize("edited", ["", "10.0.0.1/", "db.example/"])
+def test_a_setting_reaches_every_host_wherever_it_was_edited(tmp_path, edited):
+    init(tmp_path, *HOSTS)
+    edit(tmp_path / f"{edited}settings.conf", "maxmemory 1gb", "maxmemory 5gb")
+    edit(tmp_path / f"{edited}backup.env", "=7d", "=90d")
+    hosts = *HOSTS[1:], "fourth"
+    files = init(tmp_path, *hosts)
+    (tmp_path / "settings.conf").unlink()
+    assert init(tmp_path) == files
+    for host in hosts:
+        peers = [(each, 6379) for each in hosts]
+        values = options_of(tmp_path / host, "maxmemory cluster-peers cluster-join")
+        assert [values[0], *map(list, values[1:])] == [5 << 30, peers, []]
+        assert "\nBACKUP_KEEP=90d" in files[f"{host}/backup.env"]
+        assert ("runs_backup=yes" in files[f"{host}/setup.sh"]) == (host == hosts[0])
+
+
+def test_of_two_different_edits_that_of_the_backup_host_wins_and_the_other_is_kept(tmp_path):
+    init(tmp_path, *HOSTS, "--backup-host", HOSTS[1])
+    edit(tmp_path / HOSTS[0] / "backup.env", "=7d", "=1d")
+    edit(tmp_path / HOSTS[1] / "backup.env", "=7d", "=90d")
+    files = init(tmp_path)
+    assert "=1d" in files[f"{HOSTS[0]}/backup.env.old"]
+    assert all("=90d" in files[f"{host}/backup.env"] for host in HOSTS)
+    assert init(tmp_path) == files
+
+
+def test_the_edits_in_a_folder_of_0_7_0_carry_over(tmp_path):
+    source, folder = unpack("0.7.0", tmp_path / "release"), tmp_path / "deploy"
+    for hosts in (("retired", *HOSTS[:2]), HOSTS):
+        command = [sys.executable, "-m", "respkv", "init", "--dir", folder, *hosts]
+        subprocess.run(command, cwd=source, check=True, capture_output=True)
+    first, second, third = [folder / host / "respkv.conf" for host in HOSTS]
+    edit(first, "dir /var/lib/respkv/data", "dir /mnt/fast\nmaxclients 500")
+    edit(first, "maxmemory 1gb", "maxmemory 2gb")
+    edit(second, "maxmemory 1gb", "maxmemory 5gb\ncluster-zone west")
+    edit(third, "loglevel notice", "loglevel notice\nMAXMEMORY  5gb")
+    for path in (first, second, third):
+        path.write_text(path.read_text() + "# for the workers\ntimeout 77\n", newline="\r\n")
+    edit(folder / HOSTS[0] / "backup.env", "=7d", "=90d")
+    names = "maxmemory dir maxclients cluster-zone timeout bind cluster-announce-ip tls-cluster"
+    before = [options_of(folder / host, names) for host in HOSTS]
+
+    files = init(folder, *HOSTS, "fourth")
+    assert init(folder) == files
+    assert [options_of(folder / host, names) for host in HOSTS] == before
+    assert options_of(folder / "fourth", "maxmemory dir timeout") == [5 << 30, before[1][1], 77]
+    for host in (*HOSTS, "fourth"):
+        peers, join = options_of(folder / host, "cluster-peers cluster-join")
+        assert ([each for each, _ in peers], list(join)) == ([*HOSTS, "fourth"], [])
+        assert "=90d" in files[f"{host}/backup.env"]
+    assert "# for the workers" in files["settings.conf"]
+    assert "job_name: respkv\n" in files["applications/prometheus.yml"]
+    assert [name for name in files if name.endswith(".new")] == []
+
+
+def test_certificates_name_their_curve_also_with_the_default_of_libressl(tmp_path, monkeypatch):
+    (wrapper := tmp_path / "openssl").write_text(
+        '#!/bin/sh\ncase "$*" in *named_curve*) ;; *ec_paramgen_curve*)\n'
+        'set -- "$@" -pkeyopt ec_param_enc:explicit ;; esac\n'
+        f'exec {shutil.which("openssl")} "$@"\n'
+    )
+    wrapper.chmod(0o700)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    init(tmp_path / "deploy", *HOSTS)
+    for name in ("ca.crt", "node.crt"):
+        command = ["openssl", "x509", "-text", "-in", tmp_path / "deploy" / HOSTS[0] / name]
+        assert b"prime256v1" in subprocess.check_output(command)

@@ -1,6 +1,6 @@
 """Runs the deployments of docs/deploy, each in namespaces of its own.
 
-python -m tests.deploy [hosts] [units] [kubernetes] [updates] [compose] [--program PATH]
+python -m tests.deploy [hosts] [life] [units] [kubernetes] [updates] [compose] [--program PATH]
 python -m tests.deploy ageing [--minutes 120] [--program PATH]
 
 `ageing` runs only if it is named. It keeps three hosts under load and failovers. No acknowledged
@@ -25,6 +25,7 @@ from tests.manual.generated import ROOT
 
 PARTS = {  # the module, and the programs that it needs
     "hosts": ("deploy.on_hosts", ["haproxy"]),
+    "life": ("deploy.life", ["haproxy"]),
     "units": ("deploy.units", ["systemd-analyze", "strace"]),
     "kubernetes": ("deploy.on_kubernetes", ["helm", "kubectl", "kube-apiserver", "etcd"]),
     "updates": ("deploy.updates", ["helm", "kubectl", "kube-apiserver", "etcd"]),

@@ -4,6 +4,7 @@ import shlex
 import shutil
 import ssl
 import subprocess
+import tempfile
 from pathlib import Path
 
 import redis
@@ -20,20 +21,23 @@ _REQUESTS = "/run/systemctl"
 
 
 def step(heading: str) -> list[str]:
-    return blocks("README.md", heading)
+    """Return the commands of a section. Those of the set-up are numbered."""
+    return blocks("README.md" if heading[0].isdigit() else "maintenance.md", heading)
 
 
 class Host:
-    """A machine after step 1 of the page, with stand-ins for apt-get and systemctl."""
+    """A machine after step 1 of the page, with stand-ins for apt-get, runuser and systemctl."""
 
     def __init__(self, machine: Machine, wrapper: tuple[str, ...] = ()) -> None:
         """`wrapper` is a command that runs the command of each unit."""
         self.machine = machine
         self.services: dict[str, Service] = {}
         self._wrapper = wrapper
+        self._haproxy: subprocess.Popen[bytes] | None = None
         machine.add_program(
             "apt-get", "mkdir -p /etc/haproxy /var/lib/haproxy; : > /etc/haproxy/haproxy.cfg"
         )
+        machine.add_program("runuser", 'shift 3; exec "$@"')
         machine.add_program("systemctl", f'echo "$@" >> {_REQUESTS}')
 
     def follow(self, script: str) -> None:
@@ -44,8 +48,16 @@ class Host:
             match request.split():
                 case ["daemon-reload"] | ["enable", _]:
                     pass
-                case ["reload-or-restart", "haproxy"]:
+                case ["reload-or-restart" | "start", "haproxy"]:
+                    self._stop_haproxy()
                     self._start_haproxy()
+                case ["stop", "haproxy"]:
+                    self._stop_haproxy()
+                case ["disable", "--now", *names]:
+                    for name in set(names) & self.services.keys():
+                        process = self.services.pop(name).process  # it may have ended with its node
+                        process.terminate()
+                        process.wait(WAIT_TIMEOUT_SECONDS)
                 case ["reload-or-restart", name] if name in self.services:
                     self.services[name].reload()
                 case ["restart" | "reload-or-restart", name]:
@@ -81,8 +93,13 @@ class Host:
     def _start_haproxy(self) -> None:
         command = [shutil.which("haproxy"), "-db", "-f", "/etc/haproxy/haproxy.cfg"]
         assert "WARNING" not in self.machine.run(shlex.join([*command, "-c"]))
-        with self.machine.root.with_name("haproxy.log").open("wb") as log:
-            subprocess.Popen(self.machine.command(command), stdout=log, stderr=log)
+        with self.machine.root.with_name("haproxy.log").open("ab") as log:
+            self._haproxy = subprocess.Popen(self.machine.command(command), stdout=log, stderr=log)
+
+    def _stop_haproxy(self) -> None:
+        if self._haproxy:
+            self._haproxy.kill()
+            self._haproxy.wait()
 
 
 class Deployment:
@@ -94,29 +111,34 @@ class Deployment:
         mounts = {str(Path(haproxy).parent): Path(haproxy).parent} if haproxy else {}
         self.own = Host(Machine(directory / "own", mounts=mounts))
         self.own.follow(step("2. Generate the files")[0])
-        self._generated = self.own.machine.path(f"{HOME}/respkv-deploy")
-        self._secrets = self._generated / "secrets"
-        self._copy("applications", self.own)
+        self.generated = self.own.machine.path(f"{HOME}/respkv-deploy")
+        self._secrets = self.generated / "secrets"
+        self.copy("applications", self.own)
+        self._directory = directory
+        self._storage = directory / "backup-storage"
+        self._storage.mkdir()
         self._password = (self._secrets / "password").read_text().strip()
-        self.nodes = [
-            Host(Machine(directory / address, address), wrapper if address == ADDRESSES[0] else ())
-            for address in ADDRESSES
-        ]
+        self.nodes = [self.new_host(each, wrapper * (each == ADDRESSES[0])) for each in ADDRESSES]
         for node in self.nodes:
             self.set_up(node)
         self.nodes[0].follow_until_it_works(step("3. Start the nodes")[1])
 
-    def _copy(self, folder: str, host: Host) -> None:
+    def new_host(self, address: str, wrapper: tuple[str, ...] = ()) -> Host:
+        """Return an empty host, on which the backup's storage is mounted."""
+        root = Path(tempfile.mkdtemp(prefix=address, dir=self._directory))
+        return Host(Machine(root, address, {"/var/lib/respkv-backup": self._storage}), wrapper)
+
+    def copy(self, folder: str, host: Host) -> None:
         shutil.copytree(
-            self._generated / folder, host.machine.path(HOME) / folder, dirs_exist_ok=True
+            self.generated / folder, host.machine.path(HOME) / folder, dirs_exist_ok=True
         )
 
     def set_up(self, node: Host) -> None:
         """Run the script of a node's folder, and wait until it presents that folder's certificate."""
         address = node.machine.address
-        self._copy(address, node)
+        self.copy(address, node)
         node.follow(step("3. Start the nodes")[0].replace(ADDRESSES[0], address))
-        certificate = (self._generated / address / "node.crt").read_text()
+        certificate = (self.generated / address / "node.crt").read_text()
         wait_until(lambda: ssl.get_server_certificate((address, 6379)) == certificate)
 
     def application(self) -> redis.Redis:

@@ -147,6 +147,10 @@ class Machine:
         self._holder.kill()
         self._holder.communicate()
 
+    def unplug(self) -> None:
+        """Remove the machine from the network at once, so that another can take its address."""
+        ip(f"link delete {self._port}")
+
 
 def output_of(command: list[str], seconds: float = WAIT_TIMEOUT_SECONDS, **options: object) -> str:
     """Return the standard output and error of a command, which must succeed."""

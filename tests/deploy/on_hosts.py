@@ -11,8 +11,8 @@ import httpx
 import redis
 import yaml
 
-from tests.deploy.hosts import ADDRESSES, Deployment, Host, step
-from tests.deploy.machines import HOME, Machine
+from tests.deploy.hosts import Deployment, Host, step
+from tests.deploy.machines import HOME
 from tests.deploy.writer import ERRORS, Writer, assert_stored
 from tests.harness.wait import TimedOut, wait_until
 
@@ -166,23 +166,6 @@ def run(directory: Path) -> None:
     assert any("\nrespkv_backup_follow_age_seconds " in page for page in pages)
     first.services["respkv-backup"].stop()
     first.follow(verify_backup)
-    config = first.machine.path("/etc/respkv/respkv.conf")
-    config.write_text(edited := config.read_text() + "maxclients 500\n")
-    deployment.own.follow(*step("Renew the certificate"))
-    wait = step("3. Start the nodes")[1]
-    with deployment.application() as client, Writer(client) as writer:
-        for node in deployment.nodes:
-            deployment.set_up(node)
-            node.follow(*step("Maintenance"))
-            node.follow(wait)
-            url = f"https://{node.machine.address}:8080/health/ready"
-            assert httpx.get(url, verify=False, trust_env=False, timeout=30).is_success
-    keys += writer.keys
-    assert config.read_text() == edited
-    deployment.own.follow(f"respkv init {' '.join(ADDRESSES)} 10.0.0.4")
-    deployment.set_up(added := Host(Machine(directory / "10.0.0.4", "10.0.0.4")))
-    first.follow_until_it_works(f"{wait}respkv cluster add 10.0.0.4:6379")
-    added.follow(wait)
-    with deployment.client_of(added) as client:
+    with deployment.client_of(first) as client:
         assert_stored(client, keys)
     print(f"all {len(keys)} acknowledged writes are stored", flush=True)

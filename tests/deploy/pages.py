@@ -1,6 +1,7 @@
 """The examples in the pages of docs/deploy."""
 
 import re
+from textwrap import dedent
 
 from tests.manual.pages import DOCS
 
@@ -12,4 +13,4 @@ def blocks(page: str, heading: str, language: str = "sh") -> list[str]:
     section = (DEPLOY / page).read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
     found = re.findall(rf"```{language}\n(.*?)```", section, re.DOTALL)
     assert found, f"{page} has no example under {heading!r}"
-    return [block.replace("\\\n", "") for block in found]
+    return [dedent(block).replace("\\\n", "") for block in found]

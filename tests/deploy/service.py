@@ -53,13 +53,14 @@ class Service:
         if self.unit["Type"] == ["notify"]:
             environment["NOTIFY_SOCKET"] = _NOTIFY_SOCKET
             self._listen()
-        state = f"/var/lib/{self.unit['StateDirectory'][0]}"
-        self._machine.path(state).mkdir(exist_ok=True)
-        sandbox = (
-            'mount --bind "$0" "$0"; mount --rbind /tmp /tmp; mount -o remount,bind,ro /; exec "$@"'
-        )
+        writable = ["/tmp", *" ".join(self.unit["ReadWritePaths"]).split()]
+        for name in self.unit["StateDirectory"]:
+            writable.append(f"/var/lib/{name}")
+            self._machine.path(writable[-1]).mkdir(exist_ok=True)
+        sandbox = "".join(f"mount --rbind {path} {path}; " for path in writable)
+        sandbox += 'mount -o remount,bind,ro /; exec "$@"'
         words = [*self._wrapper, *self._words("ExecStart", environment)]
-        command = ["unshare", "--mount", "sh", "-ec", sandbox, state, *words]
+        command = ["unshare", "--mount", "sh", "-ec", sandbox, "sandbox", *words]
         with self._log.open("ab") as log:
             self.process = subprocess.Popen(
                 self._machine.command(command, environment),

@@ -7,20 +7,19 @@ import sys
 
 import pytest
 
-from respkv.cli.init.main import TEMPLATES
+from respkv.cli.init.deployment import TEMPLATES
 from tests.deploy.__main__ import TIMED_OUT
 from tests.deploy.machines import ISOLATED
-from tests.deploy.pages import DEPLOY
+from tests.deploy.pages import DEPLOY, blocks
 from tests.harness.wait import TimedOut
 from tests.manual.generated import ROOT
 
 
-@pytest.mark.system
-def test_a_client_of_haproxy_writes_again_within_3_s_after_the_leader_fails() -> None:
+def run_part(part: str) -> None:
     has_tools = all(map(shutil.which, ("ip", "setpriv", "unshare", "nsenter")))
     if not has_tools or subprocess.run([*ISOLATED, "true"]).returncode:
         pytest.skip("network namespaces are not allowed here, or ip (iproute2) is missing")
-    command = [sys.executable, "-m", "tests.deploy", "hosts"]
+    command = [sys.executable, "-m", "tests.deploy", part]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
     print(done.stdout, done.stderr)
     if done.returncode == TIMED_OUT:
@@ -28,9 +27,23 @@ def test_a_client_of_haproxy_writes_again_within_3_s_after_the_leader_fails() ->
     assert done.returncode == 0
 
 
+@pytest.mark.system
+def test_a_client_of_haproxy_writes_again_within_3_s_after_the_leader_fails() -> None:
+    run_part("hosts")
+
+
+@pytest.mark.system
+def test_a_deployment_keeps_its_writes_through_every_step_of_the_manual() -> None:
+    run_part("life")
+
+
+def test_the_rebuild_has_at_most_10_command_lines() -> None:
+    assert "".join(blocks("maintenance.md", "Everything is lost")).count("\n") <= 10
+
+
 def test_the_recipe_has_at_most_12_command_lines() -> None:
-    blocks = re.findall(r"```sh\n(.*?)```", (DEPLOY / "README.md").read_text(), re.DOTALL)
-    assert "".join(blocks).count("\n") <= 12
+    found = re.findall(r"```sh\n(.*?)```", (DEPLOY / "README.md").read_text(), re.DOTALL)
+    assert "".join(found).count("\n") <= 12
 
 
 def test_init_writes_the_alerts_of_the_manual() -> None:

@@ -10,7 +10,11 @@ from typing import Final
 
 CA_DAYS: Final = 3650
 NODE_DAYS: Final = 825  # some clients reject certificates that are valid for longer
-_NEW_KEY: Final = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout")
+_NEW_KEY: Final = (
+    "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
+    "-pkeyopt", "ec_param_enc:named_curve",  # LibreSSL's default is a form that TLS clients reject
+    "-nodes", "-keyout",
+)  # fmt: skip
 # Python 3.13 verifies strictly, and requires the key usage and the key identifiers.
 _CONFIG: Final = """\
 [req]

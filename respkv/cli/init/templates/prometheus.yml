@@ -1,15 +1,16 @@
-# Merge this into /etc/prometheus/prometheus.yml. The alerts expect the job name respkv.
+# Merge this into /etc/prometheus/prometheus.yml. Each deployment has its own job, whose name must
+# contain "respkv". The rule file is listed once for all of them.
 rule_files:
   - /etc/prometheus/respkv/alerts.yml
 
 scrape_configs:
-  - job_name: respkv
+  - job_name: @JOB@
     scrape_interval: 15s
     scheme: https
     tls_config:
-      ca_file: /etc/prometheus/respkv/ca.crt
+      ca_file: @CREDENTIALS@/ca.crt
     authorization:
-      credentials_file: /etc/prometheus/respkv/password
+      credentials_file: @CREDENTIALS@/password
     static_configs:
       - targets: @TARGETS@
-        labels: {deployment: production} # give each deployment its own entry and name
+        labels: {deployment: @NAME@}

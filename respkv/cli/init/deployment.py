@@ -1,0 +1,146 @@
+"""What `respkv init` knows of a deployment, and the files that it generates from that."""
+
+import json
+import re
+import secrets
+import sys
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final
+
+from respkv.cli.init.certificates import create_authority, issue
+from respkv.cli.init.files import Folder
+from respkv.cli.init.old_layout import divide
+from respkv.config.file import file_text
+from respkv.config.option import ConfigError
+from respkv.config.secrets import read_secret, whitespace_warning
+from respkv.config.tokenizer import to_bytes, to_text
+
+TEMPLATES: Final = Path(__file__).with_name("templates")
+LOCAL_BACKUP: Final = "/var/lib/respkv-backup/production"
+SHARED_FILES: Final = ("settings.conf", "backup.env")  # each host gets a copy
+_SECRETS: Final = ("password", "cluster-secret")
+_HOST_FILES: Final = (
+    "setup.sh", "respkv.conf", "peers.conf", "tools.env", "respkv.service", "respkv-backup.service"
+)  # fmt: skip
+_APPLICATION_FILES: Final = ("haproxy.cfg", "prometheus.yml", "alerts.yml")
+
+
+@dataclass
+class State:
+    """What a later run needs to know, stored in `respkv-init.json`."""
+
+    hosts: list[str]
+    is_cluster: bool
+    name: str = ""  # for Prometheus; 0.7.0 gave none
+    identity: str = field(default_factory=lambda: secrets.token_hex(8))  # outlasts all secrets
+    backup: str = LOCAL_BACKUP
+    backup_host: str = ""
+    proxy_port: int = 6379
+    initial_hosts: list[str] = field(default_factory=list)  # only while the files are 0.7.0's
+    digests: dict[str, str] = field(default_factory=dict)  # of the files, as last generated
+
+
+def address_of(host: str, port: int = 6379) -> str:
+    """Return host:port, with brackets around an IPv6 address."""
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
+def create_secrets(folder: Folder, state: State, renews: bool) -> None:
+    """Only the first run creates the shared secrets: new ones would not match running nodes."""
+    directory = folder.path / "secrets"
+    if not state.digests:
+        if not folder.path.exists():
+            folder.replace(".gitignore", b"*\n")
+        for name in _SECRETS:
+            if not (directory / name).exists():
+                folder.replace(f"secrets/{name}", f"{secrets.token_hex(32)}\n".encode())
+        if not any(directory.glob("ca.*")):
+            create_authority(directory, "respkv CA")
+    for host in state.hosts:
+        if renews or not (directory / f"node-{host}.crt").exists():
+            if not (directory / "ca.key").exists():
+                raise OSError(f"a new certificate needs {directory / 'ca.key'}; put it back")
+            issue(directory, f"node-{host}", [host])
+
+
+def generate(private: Path, state: State) -> dict[str, bytes]:
+    """Return the generated files by relative path, with the defaults of the `SHARED_FILES`."""
+    is_on_local_path = state.backup[0] == "/"
+    values = {
+        "FUNCTIONS": _render("functions.sh", {"IDENTITY": state.identity}),
+        "IS_CLUSTER": "yes" if state.is_cluster else "no",
+        "PEERS": _peers(state.hosts),
+        "BACKUP_URL": state.backup,
+        "BACKUP_PATH": state.backup * is_on_local_path,
+        "OTHER_BACKUP_PATH": state.backup * (is_on_local_path and state.backup != LOCAL_BACKUP),
+        "PROXY_PORT": str(state.proxy_port),
+        "SERVERS": "\n".join(f"    server {host} {host}:6379" for host in state.hosts),
+        "TARGETS": json.dumps([address_of(host, 8080) for host in state.hosts]),
+        "NAME": json.dumps(state.name or "production"),
+        "JOB": f"respkv-{state.name}".removesuffix("-"),
+        "CREDENTIALS": f"/etc/prometheus/respkv/{state.name}".removesuffix("/"),
+    }
+    shared = {name: _read_private(private / name) for name in ("ca.crt", *_SECRETS)}
+    files = {name: _render(name, values) for name in SHARED_FILES}
+    files["applications/setup.sh"] = _render("applications.sh", values)
+    for name in _APPLICATION_FILES[state.is_cluster :]:  # cluster clients need no proxy
+        files[f"applications/{name}"] = _render(name, values)
+    for name in ("ca.crt", "password"):
+        files[f"applications/{name}"] = shared[name]
+    for host in state.hosts:
+        values |= _own_values(host)
+        values["RUNS_BACKUP"] = "yes" if host == state.backup_host else "no"
+        for name in _HOST_FILES:
+            files[f"{host}/{name}"] = _render(name, values)
+        files |= {f"{host}/{name}": text for name, text in shared.items()}
+        for suffix in ("crt", "key"):
+            files[f"{host}/node.{suffix}"] = _read_private(private / f"node-{host}.{suffix}")
+    return {name: to_bytes(text) for name, text in files.items()}
+
+
+def convert_old_layout(folder: Folder, state: State, hosts: list[str], default: bytes) -> None:
+    """Move the settings in the `hosts`' files of 0.7.0 into settings.conf, which has a `default`."""
+    names = {host: f"{host}/respkv.conf" for host in hosts}
+    old = {host: folder.read(name) for host, name in names.items() if (folder.path / name).exists()}
+    if old and not (folder.path / "settings.conf").exists():
+        for host in old:
+            if folder.is_edited(names[host]):
+                folder.replace(f"{names[host]}.old", old[host])
+        settings, own = divide(old, _peers(state.initial_hosts))
+        folder.replace("settings.conf", default.partition(b"\n\n")[0] + b"\n\n" + settings)
+        print(f"moved the hosts' settings into {folder.path / 'settings.conf'}")
+        for host, lines in own.items():
+            generated = to_bytes(_render("respkv.conf", _own_values(host)))
+            header, _, usual = generated.rpartition(b"\n\n")
+            folder.replace(names[host], b"\n".join([header, b"", *lines, b""]))
+            folder.note_generated(names[host], generated)
+            if extra := {line.split()[0] for line in lines if line not in usual.splitlines()}:
+                print(f"{host} keeps its own {to_text(b', '.join(sorted(extra)))}")
+    state.initial_hosts = []
+
+
+def _peers(hosts: list[str]) -> str:
+    return " ".join(["cluster-peers", *map(address_of, hosts)])
+
+
+def _own_values(host: str) -> dict[str, str]:
+    return {"HOST": host, "BIND": "::* *" if ":" in host else "*"}
+
+
+def _render(name: str, values: dict[str, str]) -> str:
+    template = (TEMPLATES / name).read_text("utf-8")
+    return re.sub("@([A-Z_]+)@", lambda match: values[match[1]], template)
+
+
+def _read_private(path: Path) -> str:
+    """Return a secret or a PEM file in the form that HAProxy and Prometheus also read."""
+    if path.name in _SECRETS:
+        secret = read_secret(str(path))
+        if warning := whitespace_warning(str(path), secret):
+            print(f"respkv init: {warning}", file=sys.stderr)
+        return f"{secret}\n"
+    text = to_text(file_text(str(path)))
+    if "-----END " not in text:
+        raise ConfigError(f"{path} is not a complete PEM file; restore it")
+    return "".join(f"{line.rstrip()}\n" for line in text.strip().splitlines())
