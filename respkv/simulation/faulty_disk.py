@@ -325,6 +325,11 @@ class FaultyDisk:
                     at = end
         return _Inode(content, bytearray(content))
 
+    def forget_syncs(self, path: str) -> None:
+        """Make a file like a fresh copy, which is only in the page cache."""
+        inode = self._names[path]
+        inode.durable, inode.unsynced = bytearray(), [(0, bytes(inode.content))]
+
     def flip_bit(self, path: str, bit: int) -> None:
         """Alter one durable bit of a file."""
         inode = self._names[path]

@@ -166,6 +166,11 @@ BUGS = [
         test="tests/log/test_reading_back.py",
     ),
     PlantedBug(
+        "a start does not sync a copied directory",
+        "server/life_cycle.py",
+        [("yield from syncing_files(self._fs, self._directory)", "pass")],
+    ),
+    PlantedBug(
         "entry evicted before it is durable",
         "consensus/raft.py",
         [("evict(min(self._persisted_index, self.commit_index),", "evict(self.last_index,")],

@@ -129,6 +129,16 @@ class SimulatedNode(Machine):
         if not self.is_standalone:
             self.simulation.invariants.read_back(self)
 
+    def _open(self) -> None:
+        """Every third start is on a copy of the directory that nobody has synced."""
+        disk = self.disk
+        if self.incarnation % 3 == 2 and disk.crash_at < 0 and not disk.fail_next:
+            self.world.count("starts on an unsynced copy")
+            for name in disk.names(DIRECTORY):
+                if not name.startswith("cluster"):  # this start has written those already
+                    disk.forget_syncs(f"{DIRECTORY}/{name}")
+        super()._open()
+
     def _join(self) -> None:
         if self.is_standalone:
             self.world.count("standalone starts")
