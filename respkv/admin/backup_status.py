@@ -7,6 +7,7 @@ from typing import Final
 from respkv.admin.health import Fields, Problem
 
 FOLLOW_AGE_SECONDS_MAX: Final = 60  # `backup follow` is normally less than 2 s behind
+AGE_SECONDS_MAX: Final = 25 * 3600  # a daily backup needs time to finish
 
 
 @dataclass
@@ -50,5 +51,17 @@ def backup_problems(status: BackupStatus) -> list[Problem]:
             "what": f"respkv backup follow is {status.follow_age_seconds:,.0f} s behind",
             "do": "start it again, or check its output. If you have stopped it permanently, run "
             "respkv backup release",
+        }
+    ]
+
+
+def backup_warnings(status: BackupStatus) -> list[Problem]:
+    """Return one warning if `backup create` has stopped. It may have been meant to run only once."""
+    if status.is_follow_behind or (status.age_seconds or 0) <= AGE_SECONDS_MAX:
+        return []
+    return [
+        {
+            "what": f"the newest backup is {(status.age_seconds or 0) / 3600:,.0f} hours old",
+            "do": "check the job that runs respkv backup create, or start respkv backup follow",
         }
     ]

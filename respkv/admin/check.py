@@ -1,21 +1,19 @@
-"""Diagnosis for `respkv cluster check`: a cluster's problems, each with a remedy."""
+"""Advice from the reply to RESPKV.MEMBERS: on absent members, and on unfinished changes."""
 
 from typing import Any
 
 from respkv.admin.formatting import plural
 from respkv.admin.health import Problem, member_condition
 from respkv.admin.membership import is_settled
-from respkv.admin.quorum import QUORUM_PAGE, has_all_quorums, quorum_problems
+from respkv.admin.quorum import QUORUM_PAGE, has_all_quorums
 from respkv.remote.client import Refused
 from respkv.remote.target import Target
 
 _IF_RUNNING = "If it runs, check the network, and its log for a wrong cluster secret or a TLS error"
 
 
-def diagnose(target: Target, membership: dict[str, Any], reported: list[Problem]) -> list[Problem]:
-    """Return the cluster's problems, most severe first.
-
-    `membership` is the reply to RESPKV.MEMBERS; `reported` comes from `collect_health`.
+def pending_steps(target: Target, membership: dict[str, Any]) -> list[Problem]:
+    """Return the changes of membership, placement or version that wait for the operator.
 
     Raises:
         Unreachable: `target` does not respond.
@@ -26,14 +24,6 @@ def diagnose(target: Target, membership: dict[str, Any], reported: list[Problem]
         problems.append({"what": what, "do": do})
 
     members = membership["members"]
-    down = [node for node in members if not node["up"]]
-    problems += quorum_problems(membership)
-    for node in down:
-        report(
-            f"node {node['id']} at {node['address']} is unreachable",
-            _unreachable_advice(node, membership),
-        )
-    problems += reported
     joining = [
         {
             "what": f"node {node['id']} at {node['address']} is waiting to join",
@@ -42,7 +32,7 @@ def diagnose(target: Target, membership: dict[str, Any], reported: list[Problem]
         for node in membership["waiting"]
     ]
     if not has_all_quorums(membership):  # the remedies below all need a quorum
-        return problems + joining
+        return joining
     active = [node for node in members if node["duty"] == "holding"]
     if len(active) < membership["copies"]:
         report(
@@ -91,7 +81,12 @@ def _replacement_advice(old_id: str, new_id: str) -> str:
     )
 
 
-def _unreachable_advice(node: dict[str, Any], membership: dict[str, Any]) -> str:
+def unreachable_advice(node_id: str, membership: dict[str, Any] | None) -> str:
+    """Return the next step for a node that is down; it is more specific with the membership."""
+    listed = [each for each in (membership or {}).get("members", []) if each["id"] == node_id]
+    if membership is None or not listed:
+        return f"start the node, or restart it if it is hung. {_IF_RUNNING}"
+    node = listed[0]
     if not has_all_quorums(membership):  # replace and remove need a quorum
         if node["id"] in membership.get("wiped", []):
             return "it restarted with an empty directory; start it on the original, if that exists"

@@ -18,6 +18,11 @@ def plural(count: int, noun: str) -> str:
     return f"{count} {noun}{'' if count == 1 else 's'}"
 
 
+def partitions_text(numbers: list[int]) -> str:
+    """Name partitions in a sentence, as in "partitions 1, 4"."""
+    return f"partition{'s' if len(numbers) > 1 else ''} {', '.join(map(str, numbers))}"
+
+
 def number_ranges(numbers: list[int]) -> str:
     """Return ascending numbers with consecutive ones as ranges, such as `0-3, 7`."""
     runs: list[list[int]] = []

@@ -27,7 +27,8 @@ from respkv.cluster.info_parser import (
 Fields: TypeAlias = dict[str, str]  # INFO fields by name
 Problem: TypeAlias = dict[str, str]  # "what": the description; "do": the remedy
 
-SECTIONS: Final = ("persistence", "respkv", "partitions")  # the INFO sections read here
+# The INFO sections that a verdict needs.
+SECTIONS: Final = ("clients", "memory", "persistence", "stats", "respkv", "partitions")
 
 AT_MAXCLIENTS: Final = "ERR max number of clients reached"
 
@@ -156,24 +157,6 @@ def client_warnings(infos: Collection[Fields]) -> list[Problem]:
         if name.startswith(CLIENT_WARNING_PREFIX)
     }
     return [{"what": what, "do": do} for what, do in advice.items()]
-
-
-def policy_warnings(infos: dict[str, Fields], addresses: dict[str, str]) -> list[Problem]:
-    """Name the nodes of each `appendfsync` policy, if they differ. Both arguments are by node id."""
-    nodes: dict[str, list[str]] = {}
-    for node_id, fields in infos.items():
-        if "appendfsync" in fields:
-            nodes.setdefault(fields["appendfsync"], []).append(addresses[node_id])
-    if len(nodes) < 2:
-        return []
-    policies = "; ".join(f"{name} on {', '.join(sorted(nodes[name]))}" for name in sorted(nodes))
-    return [
-        {
-            "what": f"appendfsync differs between the nodes: {policies}",
-            "do": "set the same policy on every node, because CONFIG SET changes it on only one. "
-            "Until then, writes are only as durable as under the weakest policy",
-        }
-    ]
 
 
 def failures_tolerated(infos: dict[str, Fields]) -> int | None:

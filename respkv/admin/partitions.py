@@ -4,7 +4,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from respkv.admin.cluster_health import fetch_infos
+from respkv.admin.cluster_health import survey_cluster
 from respkv.admin.formatting import format_table, megabytes, plural
 from respkv.admin.health import best_informed, member_condition, state_words
 from respkv.admin.membership import MembershipReader
@@ -40,9 +40,9 @@ def list_partitions(target: Target) -> list[dict[str, Any]]:
     Raises:
         Refused, Unreachable: the query failed.
     """
-    before, began = fetch_infos(target)[0], time.monotonic()
+    before, began = survey_cluster(target).infos, time.monotonic()
     time.sleep(RATE_SECONDS)
-    infos, membership = fetch_infos(target)[0], target.call_json("RESPKV.MEMBERS")
+    infos, membership = survey_cluster(target).infos, target.call_json("RESPKV.MEMBERS")
     if "replicas" not in membership:
         raise Refused("that node runs an older release: ask one that is upgraded")
     loads = partition_loads(before, infos, time.monotonic() - began)

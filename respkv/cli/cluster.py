@@ -8,13 +8,13 @@ from dataclasses import asdict
 from typing import Any
 
 from respkv.admin.check import joining_advice
-from respkv.admin.cluster_health import collect_health
+from respkv.admin.cluster_health import survey_cluster
 from respkv.admin.formatting import format_table
 from respkv.admin.health import member_condition, not_ready_reason, state_words, tolerance_text
-from respkv.admin.operations import without_needless_repairs
+from respkv.admin.operations import repairs_of, split_of, without_needless_repairs
 from respkv.admin.owner import confirmed_owner
-from respkv.admin.quorum import quorum_problems
 from respkv.admin.upgrade import COMMAND
+from respkv.admin.verdict import judge
 from respkv.admin.waiting import OperationTimeout
 from respkv.cli import members
 from respkv.cli.confirmation import Declined, add_yes_option
@@ -85,28 +85,24 @@ def fetch_status(client: RespClient) -> dict[str, Any]:
     }
 
 
-def fetch_health(target: Target, status: dict[str, Any]) -> dict[str, Any]:
-    """Return the health that all reachable nodes report, with the states of HTTP's `/status`.
+def fetch_health(target: Target, status: dict[str, Any]) -> tuple[dict[str, Any], bool]:
+    """Return the verdict, and whether the queried node sees a leader and a quorum for all slots.
 
     Raises:
         Refused, Unreachable: the query failed.
     """
-    report = collect_health(target)
-    problems, is_down = report.problems, status["state"] != "ok"
-    with contextlib.suppress(Refused):  # an older release
-        membership = target.call_json("RESPKV.MEMBERS")
-        problems = quorum_problems(membership) + problems
-        is_down = is_down or membership["without_majority"]
-    health = "down" if is_down else "degraded" if problems or status["down"] else "ok"
+    survey = survey_cluster(target)
+    verdict, infos = judge(survey), survey.infos.values()
+    is_served = status["state"] == "ok" and not (survey.membership or {}).get("without_majority")
     return {
-        "health": health,
-        "problems": problems,
-        "failures_tolerated": report.failures_tolerated,
-        "backup": asdict(report.backup),
-        "repairs": [each._asdict() for each in report.repairs],
-        "split": report.split,
-        "operations": report.operations,
-    }
+        "health": verdict.state if is_served else "down",
+        "problems": verdict.problems,
+        "failures_tolerated": verdict.failures_tolerated,
+        "backup": asdict(verdict.backup),
+        "repairs": [each._asdict() for each in repairs_of(infos)],
+        "split": split_of(infos),
+        "operations": verdict.operations,
+    }, is_served
 
 
 def nodes_up_if_ready(client: RespClient) -> int:
@@ -185,10 +181,7 @@ def _format_status(status: dict[str, Any], unknown_releases: set[str]) -> str:
 def _format_backup(backup: dict[str, Any]) -> list[str]:
     if backup["age_seconds"] is None:
         return []
-    line = f"backup {backup['age_seconds']:,.0f} s old"
-    if backup["is_follow_behind"]:
-        line += f"; respkv backup follow is {backup['follow_age_seconds']:,.0f} s behind"
-    return [line]
+    return [f"backup {backup['age_seconds']:,.0f} s old"]
 
 
 def _list_nodes(client: RespClient) -> tuple[list[dict[str, Any]], str]:
@@ -277,8 +270,9 @@ def cluster(arguments: list[str]) -> int:
                 result = fetch_status(client)
                 semantics, unknown = fetch_semantics(client)
                 result.update(semantics)
-                result.update(fetch_health(target, result))
-                output, is_ok = _format_status(result, unknown), result["health"] != "down"
+                health, is_ok = fetch_health(target, result)
+                result.update(health)
+                output = _format_status(result, unknown)
             elif options.subcommand == "nodes":
                 (result, output), is_ok = _list_nodes(client), True
             else:

@@ -74,6 +74,10 @@ def with_next_step(error: str) -> str:
         advice = "set RESPKV_REQUIREPASS_FILE or pass --password"
     elif error.startswith("LOADING Redis "):  # releases before 0.3.0 also say it while they wait
         advice = "see its log for the progress"
+    elif "max number of clients reached" in error:
+        advice = (
+            "ask another node, or open the dashboard; then close connections, or raise maxclients"
+        )
     elif "cluster support disabled" in error:
         advice = (
             "the server is standalone; check it with respkv healthcheck --ready, or convert it to "

@@ -4,25 +4,27 @@ import argparse
 import sys
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
-from respkv.admin.backup_status import backup_problems
-from respkv.admin.check import diagnose, unreachable_at
-from respkv.admin.cluster_health import collect_health
+from respkv.admin.check import pending_steps, unreachable_at
+from respkv.admin.cluster_health import survey_cluster, survey_nodes
 from respkv.admin.formatting import megabytes, plural
 from respkv.admin.goals import Goal
-from respkv.admin.health import tolerance_text
 from respkv.admin.members import submit_change, wait_for_goal
 from respkv.admin.membership import MembershipReader
 from respkv.admin.operations import without_needless_repairs
+from respkv.admin.option_differences import option_differences, pairs_of
 from respkv.admin.partitions import list_partitions, partition_table, plan_split, show_partitions
 from respkv.admin.replace import NodeReplacement
 from respkv.admin.shard import IRREVERSIBLE, begin_sharding, plan_sharding
 from respkv.admin.upgrade import finalize_upgrade
+from respkv.admin.verdict import judge
 from respkv.admin.waiting import POLL_SECONDS
 from respkv.cli.confirmation import add_yes_option, confirm, confirm_change
 from respkv.cluster.repair.status import REBUILDING
-from respkv.remote.client import Refused
+from respkv.config.options import OPTIONS
+from respkv.remote.client import Refused, Unreachable
 from respkv.remote.target import Target
 
 _CONNECT_SECONDS = 30.0  # how long a node that was just added may take to connect
@@ -136,6 +138,8 @@ def _change(
             _warn_of_shared_address(plan["new"], membership)
         if len(requests) > 1:  # a later request may be refused
             show(f"committed: {subcommand} {request[1]}")
+    if added:
+        plan["warnings"] = [*warnings, *_warn_of_options(reader, membership, added)]
     _show_plan(plan, membership, show)
     if plan.get("left_out"):
         show(f"some moves were left out: {plan['left_out']}")
@@ -169,6 +173,7 @@ def _replace(
     deadline = time.monotonic() + options.timeout
     replacement = NodeReplacement(reader, options.old, options.new, deadline, show)
     show("node {new} replaces node {old}".format_map(replacement.summary))
+    warnings = [*warnings, *_warn_of_options(reader, reader.read(), [replacement.summary["new"]])]
     wait_for_goal(reader, replacement.is_reached, deadline, show)
     show("partitions: {done} of {partitions} done".format_map(replacement.summary))
     return {**replacement.summary, "warnings": warnings}
@@ -306,6 +311,34 @@ def _warn_of_shared_address(new_id: str, membership: dict[str, Any]) -> None:
             )
 
 
+def _warn_of_options(
+    reader: MembershipReader, membership: dict[str, Any], new_ids: list[str]
+) -> list[str]:
+    """Print and return the options that differ, except those that the new nodes are about to adopt."""
+    nodes = [each for each in membership["members"] if each["up"]]
+    nodes += [
+        each for each in membership["members"] + membership["waiting"] if each["id"] in new_ids
+    ]
+    addresses, targets = {each["id"]: each["address"] for each in nodes}, {}
+    for node_id, address in addresses.items():
+        host, _, port = address.rpartition(":")
+        peer = reader.best.peer(host.strip("[]") or reader.best.host, int(port))
+        targets[node_id] = reader.nodes.get(node_id, peer)
+    adopted = [name for name in OPTIONS if f"initial-{name}" in OPTIONS]
+    with suppress(Refused, Unreachable), reader.best.connect() as client:
+        adopted += pairs_of(client.call("RESPKV.CONFIG", "SHARED"))
+    survey = survey_nodes(addresses, targets, with_options=True)
+    lines = [f"{each['what']}; {each['do']}" for each in option_differences(survey, adopted)]
+    lines += [
+        f"the options of {addresses[at]} could not be compared; run respkv cluster check later"
+        for at in new_ids
+        if at in survey.unchecked
+    ]
+    for line in lines:
+        print(f"warning: {line}", file=sys.stderr)
+    return lines
+
+
 def _requests(options: argparse.Namespace) -> list[list[str]]:
     """Return the arguments of each RESPKV.MEMBERS request of a subcommand."""
     if options.subcommand in ("replication-factor", "copies"):
@@ -349,28 +382,34 @@ def _show_plan(
 
 
 def _check(target: Target, show: Callable[[str], None]) -> dict[str, Any]:
-    health = collect_health(target)  # first, because its refusal identifies a standalone server
-    membership = target.call_json("RESPKV.MEMBERS")
-    problems = diagnose(target, membership, health.problems + backup_problems(health.backup))
+    """Show the verdict. What only clients suffer from does not fail the check: scripts rely on it."""
+    survey = survey_cluster(target, with_options=True)
+    if survey.leaderless:  # the nodes may have answered on either side of a leadership transfer
+        survey = survey_cluster(target, with_options=True)
+    membership = survey.membership or target.call_json("RESPKV.MEMBERS")  # raises the refusal
+    verdict, steps = judge(survey), pending_steps(target, membership)
+    problems = verdict.problems + steps
     for problem in problems:
         show(f"{problem['what']}.\n  {problem['do']}")
-    if not problems:
+    if verdict.state == "down":
+        show(f"the cluster is down. {verdict.reason}")
+    elif verdict.state == "degraded":
+        show("the cluster is degraded")
+    elif not problems:
         nodes = plural(len(membership["members"]), "node")
         show(f"no problems found: {nodes}, replication factor {membership['copies']}")
-    for warning in health.warnings:
+    for warning in verdict.warnings:
         show(f"warning: {warning['what']}.\n  {warning['do']}")
-    for line in without_needless_repairs(health.operations):
+    for line in without_needless_repairs(verdict.operations) + verdict.notes:
         show(line)
-    if health.failures_tolerated is not None and not membership["without_majority"]:
-        show(f"the cluster tolerates {tolerance_text(health.failures_tolerated)}")
-    critical_zones = membership.get("critical_zones", [])  # releases up to 0.2.0 lack the field
-    if critical_zones:
-        show(f"the cluster does not survive the loss of host or zone {' or '.join(critical_zones)}")
     return {
-        "ok": not problems,
-        "critical_zones": critical_zones,
+        "ok": not (verdict.has_faults or steps),
+        "state": verdict.state,
+        "reason": verdict.reason,
+        "critical_zones": membership.get("critical_zones", []),  # releases up to 0.2.0 lack it
         "problems": problems,
-        "warnings": health.warnings,
-        "operations": health.operations,
-        "failures_tolerated": health.failures_tolerated,
+        "warnings": verdict.warnings,
+        "notes": verdict.notes,
+        "operations": verdict.operations,
+        "failures_tolerated": verdict.failures_tolerated,
     }

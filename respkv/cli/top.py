@@ -17,7 +17,8 @@ from rich.filesize import decimal
 from rich.live import Live
 from rich.text import Text
 
-from respkv.cli.connection_options import add_options, tls_context
+from respkv.admin.health import AT_MAXCLIENTS
+from respkv.cli.connection_options import add_options, tls_context, with_next_step
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.suggestions import parse_options
 from respkv.cluster.client_ids import TOP_CLIENT_NAME
@@ -67,9 +68,11 @@ def top(arguments: list[str]) -> int:
     except Unauthorized:
         problem = "the user or the password is missing or wrong; pass --user and --password"
     except ResponseError as error:
-        problem = str(error)
+        problem = with_next_step(str(error))
     except (OSError, OverflowError) as error:
         problem = f"{options.host}:{options.port} does not answer ({str(error) or 'timeout'}); check --host, --port and --tls"
+        if AT_MAXCLIENTS in str(error):
+            problem = with_next_step(str(error))
     else:
         if options.json:
             print(json.dumps(report))
@@ -106,7 +109,8 @@ async def _show_live(view: View) -> None:
     with Live(screen=True, auto_refresh=False) as live:
         while True:
             report, height = await view.report(), live.console.height
-            live.update(draw(report, _fitting_rows(report, height), height >= 36), refresh=True)
+            rows = _fitting_rows(report, live.console)
+            live.update(draw(report, rows, height >= 36), refresh=True)
             await asyncio.sleep(PERIOD_SECONDS)
 
 
@@ -116,23 +120,17 @@ def _lines(report: Report) -> list[list[Table]]:
     return [group[at : at + 2] for group in groups for at in range(0, len(group), 2)]
 
 
-def _fitting_rows(report: Report, height: int) -> int:
+def _fitting_rows(report: Report, console: Console) -> int:
+    height, verdict = console.height, len(console.render_lines(Group(*_verdict(report))))
     *lengths, nodes = [max([len(each["rows"]) for each in line]) for line in _lines(report)]
-    free = (
-        height
-        - 1
-        - len(report["missing_nodes"])
-        - nodes
-        - (len(lengths) + 1) * (2 + (height >= 36))
-    )
+    free = height - verdict - nodes - (len(lengths) + 1) * (2 + (height >= 36))
     fitting = [rows for rows in range(height) if sum([min(each, rows) for each in lengths]) <= free]
     return max([1, *fitting])
 
 
 def draw(report: Report, rows_max: int, is_spaced: bool = True) -> Group:
     """Return the report for a console. Everything from the nodes is plain `Text`, never markup."""
-    parts: list[RenderableType] = [_line("respkv top", report["reason"], _COLOURS[report["state"]])]
-    parts += [_line(*missing, "red") for missing in report["missing_nodes"].items()]
+    parts: list[RenderableType] = [*_verdict(report)]
     for line in _lines(report):
         grid = rich.table.Table.grid(padding=(0, 3), expand=True)
         for _ in line:
@@ -141,6 +139,18 @@ def draw(report: Report, rows_max: int, is_spaced: bool = True) -> Group:
         grid.add_row(*[_table(each, shown) for each in line])
         parts += [Text(), grid] if is_spaced else [grid]
     return Group(*parts)
+
+
+def _verdict(report: Report) -> list[Text]:
+    lines = [_line("respkv top", report["reason"], _COLOURS[report["state"]])]
+    for heading, findings in ("problem", report["advice"]), ("warning", report["warnings"]):
+        for each in findings:
+            if each["what"] != report["reason"]:
+                lines.append(_line(heading, each["what"], "yellow"))
+            lines.append(_line("", each["do"], ""))
+    for line in lines:
+        line.no_wrap = False
+    return lines + [_line(*missing, "red") for missing in report["missing_nodes"].items()]
 
 
 def _line(heading: str, text: str, style: str) -> Text:

@@ -2,6 +2,7 @@
 
 from typing import Any, Final
 
+RECENT_SECONDS: Final = 30  # which the counts of `respkv_recent` cover
 ALARM_PREFIX: Final = "alarm_"  # of the INFO field that holds an alarm's message
 CLIENT_WARNING_PREFIX: Final = "client_warning_"  # likewise: how a client library will fail
 CLIENT_ADVICE_PREFIX: Final = "client_advice_"  # the next step for that warning

@@ -16,6 +16,7 @@ class Option:
     - `mutable`: CONFIG SET may change the option.
     - `is_shared`: on a node with peers, CONFIG SET changes it on all nodes, through the log. The
       value must then be valid on any machine, and it is stored in snapshots and backups.
+    - `affects_clients`: it is not shared, but clients notice if it differs between the nodes.
     - `is_inert`: the value is stored but has no effect.
     - `many`: the option takes any number of words, each passed to `parse` as an argument.
     - `adds`: a repeated line appends to the earlier ones, unless it is empty. For other options the
@@ -33,6 +34,7 @@ class Option:
         many: bool = False,
         adds: bool = False,
         is_shared: bool = False,
+        affects_clients: bool = False,
     ) -> None:
         self.name = name
         self.default = default
@@ -43,6 +45,7 @@ class Option:
         self.many = many
         self.adds = adds
         self.is_shared = is_shared
+        self.affects_clients = affects_clients
 
     def value_of(self, words: list[str]) -> Any:
         """Parse a directive's arguments.

@@ -43,7 +43,14 @@ _OPTIONS: Final = (
         "TCP port for the REST API, dashboard and metrics, served by a child process; 0 disables "
         "it",
     ),
-    Option("http-tls", "no", parsers.yes_no, True, "serve HTTPS on http-port, using tls-cert-file"),
+    Option(
+        "http-tls",
+        "no",
+        parsers.yes_no,
+        True,
+        "serve HTTPS on http-port, using tls-cert-file",
+        affects_clients=True,
+    ),
     Option("unixsocket", "", parsers.plain, False, "path of a Unix socket to listen on"),
     Option(
         "unixsocketperm", "700", parsers.octal, False, "permissions of the Unix socket, in octal"
@@ -54,6 +61,7 @@ _OPTIONS: Final = (
         parsers.yes_no,
         True,
         "accept only local connections while no password is set",
+        affects_clients=True,
     ),
     Option("requirepass", "", str, True, "password of the default user", is_shared=True),
     Option("requirepass-file", "", parsers.plain, False, "file from which to read requirepass"),
@@ -93,14 +101,23 @@ _OPTIONS: Final = (
         parsers.one_of("everysec", "always", "no"),
         True,
         "when to fsync the write-ahead log; with everysec or no, a power loss can lose writes",
+        affects_clients=True,
     ),
-    Option("databases", "16", parsers.number(1, 1 << 16), False, "number of databases"),
+    Option(
+        "databases",
+        "16",
+        parsers.number(1, 1 << 16),
+        False,
+        "number of databases",
+        affects_clients=True,
+    ),
     Option(
         "maxclients",
         "10000",
         parsers.number(1, (1 << 32) - 1),
         True,
         "maximum number of client connections",
+        affects_clients=True,
     ),
     Option(
         "timeout",
@@ -283,6 +300,7 @@ _OPTIONS: Final = (
         True,
         "memory limit for all of the server's processes together, at least 81mb; 0 sets none. The "
         "limit of its container or control group always applies too",
+        affects_clients=True,
     ),
     Option(
         "disable-thp",
@@ -306,6 +324,7 @@ _OPTIONS: Final = (
         True,
         "size limit of the write-ahead log; writes are throttled at half of it and stop at the "
         "limit; less than 48mb counts as 48mb",
+        affects_clients=True,
     ),
     Option(
         "backup-keep-bytes",
@@ -431,6 +450,7 @@ _OPTIONS: Final = (
         parsers.one_of("no", "yes", "local"),
         False,
         "allow the DEBUG command; local allows it for local connections only",
+        affects_clients=True,
     ),
     Option(
         "enable-protected-configs",
@@ -438,6 +458,7 @@ _OPTIONS: Final = (
         parsers.one_of("no", "yes", "local"),
         False,
         "allow CONFIG SET to change dbfilename; local allows it for local connections only",
+        affects_clients=True,
     ),
     Option(
         "hash-max-listpack-entries",
@@ -599,6 +620,7 @@ _OPTIONS: Final = (
         parsers.number(0, 3_600_000),
         True,
         "milliseconds a command waits for a leader before it fails",
+        affects_clients=True,
     ),
     Option(
         "late-write-ms",
@@ -607,6 +629,7 @@ _OPTIONS: Final = (
         True,
         "drop a write whose client has disconnected, once it has waited this many milliseconds at "
         "a frozen or leaderless node; 0 disables it",
+        affects_clients=True,
     ),
     Option(
         "read-consistency",
@@ -615,6 +638,7 @@ _OPTIONS: Final = (
         False,
         "how a leader serves linearizable reads: readindex confirms leadership with a quorum; "
         "lease skips that for 400 ms after a confirmation, and requires clock drift under 10%",
+        affects_clients=True,
     ),
     Option(
         "cluster-peer-queue-bytes",
@@ -631,6 +655,7 @@ _OPTIONS: Final = (
         True,
         "in replicated mode, let followers serve the reads of new connections locally, as after "
         "READONLY; the results may be stale",
+        affects_clients=True,
     ),
     Option(
         "report-cluster",
@@ -685,9 +710,21 @@ _OPTIONS: Final = (
         "TCP port for Redis Sentinel clients to discover the master; 0 disables it",
     ),
     Option(
-        "sentinel-master-name", "mymaster", str, False, "master name that Sentinel clients ask for"
+        "sentinel-master-name",
+        "mymaster",
+        str,
+        False,
+        "master name that Sentinel clients ask for",
+        affects_clients=True,
     ),
-    Option("sentinel-password", "", str, True, "password that clients of sentinel-port must send"),
+    Option(
+        "sentinel-password",
+        "",
+        str,
+        True,
+        "password that clients of sentinel-port must send",
+        affects_clients=True,
+    ),
     Option(
         "sentinel-password-file",
         "",
@@ -701,6 +738,7 @@ _OPTIONS: Final = (
         parsers.yes_no,
         True,
         "refuse plaintext clients on sentinel-port, which also accepts TLS once tls-port is set",
+        affects_clients=True,
     ),
     Option(
         "cluster-port",
@@ -740,6 +778,7 @@ _OPTIONS: Final = (
         True,
         "list all followers in CLUSTER SLOTS, for READONLY clients that accept a node as both "
         "master and replica",
+        affects_clients=True,
     ),
     Option(
         "cluster-preferred-endpoint-type",
@@ -747,11 +786,18 @@ _OPTIONS: Final = (
         parsers.one_of("ip", "hostname", "unknown-endpoint"),
         True,
         "kind of address in redirects and CLUSTER SLOTS; unknown-endpoint gives only the port",
+        affects_clients=True,
     ),
 )
 
 OPTIONS: Final = {option.name: option for option in (*_OPTIONS, *TLS_OPTIONS, *inert_options())}
 SHARED: Final = [name for name, option in OPTIONS.items() if option.is_shared]
+# The options that should be the same on all nodes. `respkv cluster check` compares them.
+UNIFORM: Final = [
+    name
+    for name, option in OPTIONS.items()
+    if option.affects_clients or (option.is_shared and not option.is_inert)
+]
 
 # The names that older versions of Redis, or Valkey, use → the name here.
 ALIASES: Final = {

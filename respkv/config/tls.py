@@ -40,6 +40,7 @@ TLS_OPTIONS: Final = (
         parsers.one_of("no", "yes", "optional"),
         True,
         "require a client certificate; optional verifies one only if the client sends it",
+        affects_clients=True,
     ),
     Option(
         "tls-protocols",
@@ -48,6 +49,7 @@ TLS_OPTIONS: Final = (
         True,
         "allowed versions, separated by spaces: TLSv1, TLSv1.1, TLSv1.2, TLSv1.3; empty means "
         "TLSv1.2 and TLSv1.3",
+        affects_clients=True,
     ),
     Option(
         "tls-ciphers",
@@ -55,6 +57,7 @@ TLS_OPTIONS: Final = (
         parsers.plain,
         True,
         "allowed ciphers for TLS 1.2 and earlier, as an OpenSSL cipher list",
+        affects_clients=True,
     ),
     Option(
         "tls-ciphersuites",
@@ -62,6 +65,7 @@ TLS_OPTIONS: Final = (
         parsers.plain,
         True,
         "allowed TLS 1.3 cipher suites, separated by colons",
+        affects_clients=True,
     ),
     Option(
         "tls-prefer-server-ciphers",

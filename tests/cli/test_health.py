@@ -98,7 +98,7 @@ def test_check_and_status_report_a_follow_that_is_behind(tmp_path: Path) -> None
         status = tool(queried, "cluster status")
         assert (status.returncode, "respkv backup follow is 3,6" in status.stdout) == (0, True)
         queried.call("RESPKV.BACKUP", "STORED", str(time.time_ns() // 10**6), "1", "0")
-        assert "backup" not in tool(queried, "cluster check").stdout  # the newest report counts
+        assert "behind" not in tool(queried, "cluster check").stdout  # the newest report counts
 
 
 def test_the_advice_without_a_quorum_is_a_restart_and_after_a_wipe_a_restore(

@@ -35,6 +35,13 @@ SERIES = {  # the first value and the step: in a failing deployment, and in a he
     "respkv_backup_age_seconds": ("99999+0", "1+0"),
     "respkv_backup_gap_age_seconds": ("1+0", "99999+0"),
     "respkv_internal_errors_total": ("0+1", "0+0"),
+    "respkv_refusals_total": ("0+1", "5+0"),
+    "redis_rejected_connections_total": ("0+1", "5+0"),
+    "redis_evicted_keys_total": ("0+1", "5+0"),
+    "redis_connected_clients": ("95+0", "50+0"),
+    "redis_max_clients": ("100+0", "100+0"),
+    "respkv_slow_subscribers": ("1+0", "0+0"),
+    "respkv_ready": ("1+0", "1+0"),
 }
 
 
@@ -71,9 +78,22 @@ def test_every_alert_fires_for_the_failing_deployment_alone(tmp_path: Path, labe
     inputs[series("respkv_backup_age_seconds", "was-down", **{label: "respkv-good"})] = "99999+0"
     for node, name, able in ("a", "respkv-bad", "0+0"), ("b", "respkv-good", "1+0"):
         inputs[series("respkv_ability", node, ability="vote", **{label: name})] = able
-    count = len(yaml.safe_load(ALERTS.read_text())["groups"][0]["rules"])
+    count = len(yaml.safe_load(ALERTS.read_text())["groups"][0]["rules"]) - 1  # it has a backup
     firing = f'count(ALERTS{{alertstate="firing",{label}="respkv-bad"}})'
     assert_results(tmp_path, inputs, {firing: count, "count(ALERTS)": count})
+
+
+def test_a_deployment_without_a_backup_alerts_unless_it_needs_none(tmp_path: Path) -> None:
+    inputs = {
+        series("respkv_ready", "a", deployment="rebuilt"): "1+0",
+        series("respkv_ready", "b", deployment="rebuilt"): "1+0",
+        series("respkv_ready", "c", deployment="cache", backup="none"): "1+0",
+        series("respkv_ready", "d", deployment="safe"): "1+0",
+        series("respkv_ready", "just-added", deployment="safe"): "1+0",
+        series("respkv_backup_age_seconds", "d", deployment="safe"): "1+0",
+    }
+    firing = 'count(ALERTS{alertname="RespkvNoBackup",alertstate="firing",deployment="rebuilt"})'
+    assert_results(tmp_path, inputs, {firing: 1, "count(ALERTS)": 1})
 
 
 def test_no_panel_merges_deployments(tmp_path: Path) -> None:

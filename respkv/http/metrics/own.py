@@ -129,6 +129,7 @@ OWN: Final = {
     "once_clients": ("gauge", "once_clients", "Client records of RESPKV.ONCE"),
     "once_bytes": ("gauge", "once_bytes", "Memory of the records and replies of RESPKV.ONCE"),
     "once_repeats": ("counter", "once_repeats_total", "Repeated RESPKV.ONCE requests"),
+    "respkv_slow_subscribers": ("gauge", "slow_subscribers", "Subscribers that fall behind"),
     "respkv_importing": ("gauge", "importing", "1 while an import is open"),
     "respkv_pending_bytes": ("gauge", "pending_bytes", "Bytes of uncommitted writes"),
     "respkv_backup_kept_bytes": (
@@ -156,6 +157,7 @@ def add_own(page: Page, fields: dict[str, str], info: str) -> None:
         help_text = "Current wait of the oldest client in the admission queue"
         page.add("gauge", "respkv_admission_longest_wait_seconds", int(wait_ms) / 1000, help_text)
     _add_health(page, fields)
+    _add_refusals(page, fields)
     for field, help_text in BACKUP_AGES.items():
         if float(fields.get(field, -1)) >= 0:
             page.add("gauge", field, fields[field], help_text)
@@ -202,6 +204,13 @@ def _add_health(page: Page, fields: dict[str, str]) -> None:
     if lag_ms := fields.get("replication_lag_ms"):
         help_text = "How far the node is behind its leaders"
         page.add("gauge", "respkv_replication_lag_seconds", int(lag_ms) / 1000, help_text)
+
+
+def _add_refusals(page: Page, fields: dict[str, str]) -> None:
+    """Unlike `redis_errors_total`, these start at 0, so that an alert sees the first errors."""
+    for code in ("OOM", "MISCONF", "BUSY"):
+        count = parse_info_value(fields.get(f"errorstat_{code}", "")).get("count", "0")
+        page.add("counter", "respkv_refusals_total", count, "Commands refused, by error", err=code)
 
 
 def _name_of(fields: dict[str, str], number: str) -> str:

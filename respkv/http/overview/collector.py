@@ -13,31 +13,25 @@ from typing import Any, Final, TypeAlias, cast
 
 from redis.exceptions import ResponseError
 
-from respkv.admin.backup_status import backup_status
-from respkv.admin.health import (
-    cluster_problems,
-    conditions_of,
-    doubt,
-    failures_tolerated,
-    members_in,
-)
-from respkv.admin.operations import operation_lines, repairs_of
+from respkv.admin.health import AT_MAXCLIENTS, doubt, members_in
 from respkv.admin.partition_loads import PartitionLoad, partition_loads
-from respkv.cluster.health import DOWN, UNREACHABLE, condition_of
+from respkv.admin.survey import Survey
+from respkv.admin.verdict import judge
+from respkv.cluster.health import UNREACHABLE, condition_of
 from respkv.cluster.info_parser import (
     parse_cluster_nodes,
     parse_info,
     parse_info_value,
     parse_partitions,
 )
-from respkv.cluster.repair.status import REPAIRED
 from respkv.http.backend.monitor import Monitor
 from respkv.http.overview.activity import Activity
 from respkv.http.overview.clock_offsets import Bounds, ClockOffsets
-from respkv.http.overview.event_log import EventLog, addresses_of, partitions_text
+from respkv.http.overview.event_log import EventLog
 from respkv.http.overview.history import History
 from respkv.http.overview.model import (
     Backup,
+    Finding,
     FollowerRow,
     NodeRow,
     Overview,
@@ -65,8 +59,6 @@ class NodeInfo:
         self.partitions = parse_partitions(info)
         clock = self.number("server_time_usec") / 1e6
         self.clock: Bounds = clock - received, clock - requested
-        self.condition = condition_of(UNREACHABLE)  # both are set once all nodes have replied
-        self.down = set(self.fields.get("unreachable_nodes", "").split("/"))  # node numbers
         self.keys = 0
         for name, value in self.fields.items():
             if name.startswith("db") and name[2:].isdigit():
@@ -74,19 +66,6 @@ class NodeInfo:
         follows = any([row["role"] != "leader" for row in self.partitions])
         if follows and self.fields.get("redis_mode") == "standalone":
             self.keys = 0  # in replicated mode the leader reports the same keys
-
-    def leads(self, partition: dict[str, Any]) -> bool:
-        """Return whether the node leads one of its partitions, and may still have a quorum.
-
-        A leader that has lost its quorum keeps the role for an election timeout, but serves nothing.
-        """
-        if partition["role"] != "leader":
-            return False
-        replicas = {str(partition["leader"]), *partition["lag"]}
-        reachable = replicas - self.down
-        voter_sets = [set(each.split("/")) for each in self.fields.get("voter_sets", "").split(",")]
-        quorums = [2 * len(each & reachable) > len(each) for each in voter_sets if each <= replicas]
-        return not quorums or any(quorums)
 
     def number(self, field: str) -> int:
         """Return an integer field, or 0 if it is missing."""
@@ -114,6 +93,7 @@ class Collector:
         self.cpu_shares: dict[str, float] = {}  # of one core, between the last two polls
         self._asked = 0.0
         self._is_denied = False  # the latest poll had no login that may run INFO
+        self._full: set[tuple[str, int]] = set()  # the nodes that refused that poll's connection
         self._idle_task: asyncio.Task[None] | None = None
         self._clocks = ClockOffsets()
         self._event_log = EventLog()
@@ -179,6 +159,8 @@ class Collector:
                 info = await self._nodes.ask(address, "INFO", *SECTIONS)
         except (OSError, ResponseError) as error:
             self._is_denied |= isinstance(error, ResponseError) and is_denial(error)
+            if AT_MAXCLIENTS in str(error):
+                self._full.add(address)
             return None
         return NodeInfo(info.decode(errors="replace"), requested, time.monotonic())
 
@@ -212,7 +194,7 @@ class Collector:
             {"id": f"{host}:{port}", "host": host, "port": port, "up": False}
         ]
         asked = time.monotonic()
-        self._is_denied = False
+        self._is_denied, self._full = False, set()
         infos: Infos = {}
         await self._ask_all(self._known or alone, infos)
         if not any(infos.values()):
@@ -241,11 +223,11 @@ class Collector:
                 self._numbers[number] = member["id"]
                 self.ring_ids[member["id"]] = member["ring_id"]
         infos = {node_id: answer.fields for node_id, answer in answers.items()}
-        conditions = conditions_of(infos)
-        down = {node_id for node_id, each in conditions.items() if each.rank == DOWN}
-        for node_id, answer in answers.items():
-            answer.condition = conditions[node_id]
-            answer.down.update([str(number) for number, at in self._numbers.items() if at in down])
+        survey = Survey(
+            {node["id"]: f"{node['host']}:{node['port']}" for node in members},
+            infos,
+            {node["id"]: AT_MAXCLIENTS for node in members if _address(node) in self._full},
+        )
         seconds = asked - self._asked
         activity = self._activity_since_last_poll(answers)
         total = Activity()
@@ -255,6 +237,7 @@ class Collector:
         rows = [
             _node_row(
                 node,
+                survey,
                 answers.get(node["id"]),
                 activity.get(node["id"], Activity()).commands() / seconds,
                 clocks.get(node["id"]),
@@ -271,19 +254,17 @@ class Collector:
             if node_id in self.infos
         }
         loads, self.infos = partition_loads(self.infos, infos, seconds), infos
-        partitions = self._partition_rows(members, answers, is_cluster, loads)
-        addresses = addresses_of(rows)
-        problems = [f"{addresses[row['id']]} is unreachable" for row in rows if not row["up"]]
-        problems += [problem["what"] for problem in cluster_problems(infos, addresses)]
-        state, reason = _state(rows, partitions, answers, problems)
+        verdict = judge(survey)
         overview = Overview(
             time=time.time(),
-            state=state,
-            reason=reason,
-            problems=problems,
-            operations=operation_lines(infos.values(), addresses),
-            failures_tolerated=failures_tolerated(infos) if self._known else 0,
-            backup=cast(Backup, asdict(backup_status(infos.values()))),
+            state=verdict.state,
+            reason=verdict.reason,
+            problems=[problem["what"] for problem in verdict.problems],
+            advice=cast(list[Finding], verdict.problems),
+            warnings=cast(list[Finding], verdict.warnings),
+            operations=verdict.operations,
+            failures_tolerated=verdict.failures_tolerated if self._known else 0,
+            backup=cast(Backup, asdict(verdict.backup)),
             is_cluster=is_cluster,
             can_grow=bool(self.ring_ids),
             is_dev=self._is_dev,
@@ -296,11 +277,12 @@ class Collector:
             read_ms=total.mean_ms("read", "read_wait") or 0.0,
             write_ms=total.mean_ms("write_wait", "admission") or 0.0,
             nodes=rows,
-            partitions=partitions,
+            partitions=self._partition_rows(members, survey, is_cluster, loads),
             events=[],
         )
         if self._is_denied:  # the nodes may be healthy, so record no outage
             overview["reason"] = "The nodes deny INFO to `respkv http`; check its password"
+            overview["advice"] = []
             self._asked = 0.0
         else:
             self._event_log.record(overview)
@@ -326,13 +308,13 @@ class Collector:
     def _partition_rows(
         self,
         members: list[dict[str, Any]],
-        answers: dict[str, NodeInfo],
+        survey: Survey,
         is_cluster: bool,
         loads: dict[int, PartitionLoad],
     ) -> list[PartitionRow]:
         if not is_cluster:
             own = members[0]["id"]
-            leader, load = own if own in answers else None, loads.get(0, PartitionLoad())
+            leader, load = own if own in survey.infos else None, loads.get(0, PartitionLoad())
             return [
                 PartitionRow(
                     partition=0,
@@ -347,20 +329,14 @@ class Collector:
             ]
         rows = []
         for partition, slots in enumerate(self._layout.slots):
-            replicas = [
-                (row["term"], answer.leads(row), node_id, row)
-                for node_id, answer in answers.items()
-                for row in answer.partitions
-                if row["partition"] == partition
-            ]
-            replicas.sort(key=lambda one: one[:3], reverse=True)
+            replicas = survey.replicas_of(partition)
             leader = None  # also while followers still name an unreachable leader
-            lags: dict[str, int | None] = {node_id: None for _, _, node_id, _ in replicas}
-            if replicas and replicas[0][1]:
-                leader = replicas[0][2]
-                lags = {self._name(int(peer)): lag for peer, lag in replicas[0][3]["lag"].items()}
+            lags: dict[str, int | None] = {node_id: None for node_id, _ in replicas}
+            if replicas and survey.leads(*replicas[0]):
+                leader = replicas[0][0]
+                lags = {self._name(int(peer)): lag for peer, lag in replicas[0][1]["lag"].items()}
             followers = [
-                FollowerRow(id=node_id, up=node_id in answers, lag_entries=lag)
+                FollowerRow(id=node_id, up=node_id in survey.infos, lag_entries=lag)
                 for node_id, lag in sorted(lags.items())
                 if node_id != leader
             ]
@@ -370,7 +346,7 @@ class Collector:
                     partition=partition,
                     slots=[(slots[0], slots[-1])],
                     leader=leader,
-                    term=replicas[0][0] if replicas else 0,
+                    term=replicas[0][1]["term"] if replicas else 0,
                     followers=followers,
                     keys=load.keys,
                     bytes=load.bytes,
@@ -407,20 +383,23 @@ def _kinds_of(commands: list[Any]) -> dict[str, str]:
 
 def _node_row(
     node: dict[str, Any],
+    survey: Survey,
     answer: NodeInfo | None,
     calls_per_second: float,
     clock: tuple[float, float] | None,
 ) -> NodeRow:
     known = answer or NodeInfo()
     partitions = known.partitions
+    condition = survey.conditions.get(node["id"], condition_of(UNREACHABLE))
     return NodeRow(
         id=node["id"],
         host=node["host"],
         port=node["port"],
         up=answer is not None,
-        condition=known.condition.name,
-        abilities=known.condition.ability_names(),
-        leads=sum(map(known.leads, partitions)),
+        refuses_connections=node["id"] in survey.unchecked,
+        condition=condition.name,
+        abilities=condition.ability_names(),
+        leads=sum([survey.leads(node["id"], row) for row in partitions]),
         copies=len(partitions),
         keys=known.keys,
         memory_bytes=known.number("used_memory"),
@@ -445,46 +424,3 @@ def _storage(info: NodeInfo) -> Storage | None:
     if "cache_bytes" not in info.fields:
         return None
     return cast(Storage, {field: info.number(field) for field in Storage.__annotations__})
-
-
-def _state(
-    nodes: list[NodeRow],
-    partitions: list[PartitionRow],
-    answers: dict[str, NodeInfo],
-    problems: list[str],
-) -> tuple[str, str]:
-    """Return the overall state ("ok", "degraded" or "down") and the reason for it."""
-    unreachable = [f"{row['host']}:{row['port']}" for row in nodes if not row["up"]]
-    missing = f"{', '.join(unreachable)} {'is' if len(unreachable) == 1 else 'are'} unreachable"
-    leaderless = [row["partition"] for row in partitions if row["leader"] is None]
-    if len(unreachable) == len(nodes):
-        return "down", missing
-    loading = [row for row in nodes if row["up"] and answers[row["id"]].number("loading")]
-    if len(nodes) == 1 and loading:
-        return "down", "The server is still loading its data"
-    if leaderless:
-        is_total = len(leaderless) == len(partitions) > 1
-        which = f"No leader for {'any partition' if is_total else partitions_text(leaderless)}"
-        causes = [missing] if unreachable else []
-        for row in nodes:
-            if row["up"] and (condition := answers[row["id"]].condition).rank == DOWN:
-                causes.append(f"{row['host']}:{row['port']} {condition.description}")
-        if loading:  # INFO does not tell a wiped node from one that reads its log
-            names = ", ".join([f"{row['host']}:{row['port']}" for row in loading])
-            causes.append(f"loading or waiting to join: {names}")
-        if causes:
-            return "down", "; ".join([which, *causes])
-        if any([answer.fields.get("unreachable_nodes") for answer in answers.values()]):
-            return "down", f"{which}: some nodes cannot reach each other"
-        return "down", f"{which}: an election is in progress"
-    if unreachable:
-        repairs = repairs_of([answer.fields for answer in answers.values()])
-        repaired = {each.id for each in repairs if each.state == REPAIRED}
-        failed = {row["id"] for row in nodes if condition_of(row["condition"]).has_failed}
-        level = "full" if failed <= repaired else "reduced"
-        return "degraded", f"{missing}. All keys are available, with {level} redundancy"
-    if problems:
-        return "degraded", problems[0]
-    if len(nodes) == 1:
-        return "ok", "The server is up"
-    return "ok", f"All {len(nodes)} nodes are up, and every partition has a leader"

@@ -3,6 +3,7 @@
 from collections import deque
 from typing import Final
 
+from respkv.admin.formatting import partitions_text
 from respkv.http.overview.model import Event, NodeRow, Overview
 
 EVENTS_MAX: Final = 1000
@@ -61,8 +62,3 @@ def _node_changes(before: Overview, now: Overview) -> list[str]:
 def addresses_of(nodes: list[NodeRow]) -> dict[str, str]:
     """Return `host:port` by node id."""
     return {row["id"]: f"{row['host']}:{row['port']}" for row in nodes}
-
-
-def partitions_text(numbers: list[int]) -> str:
-    """Name partitions in a sentence, as in "partitions 1, 4"."""
-    return f"partition{'s' if len(numbers) > 1 else ''} {', '.join(map(str, numbers))}"

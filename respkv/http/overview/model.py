@@ -31,6 +31,7 @@ class NodeRow(TypedDict):
     host: str
     port: int
     up: bool
+    refuses_connections: bool  # it runs, but has no room for the poll, so `up` is false
     condition: str  # "healthy", or the worst one, such as "unreachable" or "lagging"
     abilities: list[str]  # of "vote", "serve", "lead" and "receive"
     leads: int  # partitions led
@@ -92,13 +93,22 @@ class Backup(TypedDict):
     kept_bytes: int  # the most log that any node keeps for a backup that is behind
 
 
+class Finding(TypedDict):
+    """A problem or a warning, and its next step."""
+
+    what: str
+    do: str
+
+
 class Overview(TypedDict):
     """Cluster health, throughput, latency, nodes, partitions and recent events."""
 
     time: float
     state: str  # "ok", "degraded" (see `problems`) or "down" (a partition has no leader)
     reason: str
-    problems: list[str]  # per node: unreachable, alarms, broken links
+    problems: list[str]  # of the nodes, their clients and the backup
+    advice: list[Finding]  # the same problems, each with its next step
+    warnings: list[Finding]  # they leave the state as it is
     operations: list[str]  # the countdown or progress of each repair, and of splits
     failures_tolerated: int | None  # additional node failures; None if not reported
     backup: Backup

@@ -37,6 +37,8 @@ async def status(request: Request) -> dict[str, Any]:
         "state": latest["state"],
         "reason": latest["reason"],
         "problems": latest["problems"],
+        "advice": latest["advice"],
+        "warnings": latest["warnings"],
         "operations": latest["operations"],
         "failures_tolerated": latest["failures_tolerated"],
         "backup": latest["backup"],

@@ -4,6 +4,8 @@ from typing import Any, Final
 
 from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
 
+from respkv.http.overview.model import Finding
+
 ROWS_MAX: Final = 50
 _LOAD: Final = "calls_per_second|Calls/s|rate, time_share|Time|share"
 # The question, the title and the columns of each table
@@ -42,11 +44,13 @@ class Table(TypedDict):
 
 
 class Report(TypedDict):
-    """`state` and `reason` are those of the overview; `missing_nodes` says why, by address."""
+    """The verdict is that of the overview; `missing_nodes` says why, by address."""
 
     time: float
     state: str
     reason: str
+    advice: list[Finding]
+    warnings: list[Finding]
     missing_nodes: dict[str, str]
     tables: dict[str, Table]
 

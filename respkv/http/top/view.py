@@ -102,6 +102,8 @@ class View:
             time=overview["time"],
             state=overview["state"],
             reason=overview["reason"],
+            advice=overview["advice"],
+            warnings=overview["warnings"],
             missing_nodes={address_of(node): why for node, why in answers if isinstance(why, str)},
             tables=tables,
         )

@@ -3,6 +3,8 @@
 from collections import deque
 from typing import Final, NamedTuple
 
+from respkv.cluster.info_parser import RECENT_SECONDS
+
 RATE_TICKS: Final = 16  # both windows are as long as those of Redis
 PEAK_TICKS: Final = 80
 
@@ -37,12 +39,31 @@ class RecentPeak:
         return max(self._by_tick)
 
 
+class RecentCounts:
+    """How much some counters have grown in the last `RECENT_SECONDS`."""
+
+    def __init__(self) -> None:
+        self.due_ms = 0  # the monotonic time of the next sample
+        self._samples: deque[dict[str, int]] = deque(maxlen=RECENT_SECONDS)
+
+    def add(self, now_ms: int, totals: dict[str, int]) -> None:
+        """Add the sample of one second."""
+        self.due_ms = now_ms + 1000
+        self._samples.append(totals)
+
+    def growth(self, totals: dict[str, int]) -> dict[str, int]:
+        """Return the growth up to these totals."""
+        oldest = self._samples[0] if self._samples else totals
+        return {name: max(0, total - oldest[name]) for name, total in totals.items()}
+
+
 class Samples:
     """A node's recent counters, its largest client buffers, and its time above maxmemory."""
 
     def __init__(self) -> None:
         self.input_buffer = RecentPeak()
         self.output_buffer = RecentPeak()
+        self.recent = RecentCounts()
         self.over_limit_ms = 0  # since the data last grew beyond maxmemory; 0 while it fits
         self.over_limit_total_ms = 0
         self._totals: deque[tuple[int, Totals]] = deque(maxlen=RATE_TICKS + 1)

@@ -1,5 +1,6 @@
 """Executes batches: when their entry is applied, or speculatively, before it is logged."""
 
+import logging
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -49,6 +50,12 @@ from respkv.wire.reply import Reply, SteppedReply, frozen, note_call
 
 # The most that one script may write. With peers it is half, as their messages are limited to 1 GiB.
 SCRIPT_BYTES_MAX: Final = 512 << 20
+
+logger: Final = logging.getLogger("respkv")
+_BUSY_WARNING: Final = (
+    "the script %s has run for %d ms, so the clients of partition %d get BUSY: wait, or stop it "
+    "with SCRIPT KILL or FUNCTION KILL"
+)
 
 
 class Executor:
@@ -323,6 +330,8 @@ class Executor:
         program = None if speculation is None else speculation.task.program
         replica.refusals.refuse_all(busy_error_line(program))
         self._runtime.may_be_busy = True
+        name = b"" if program is None else program.name
+        logger.warning(_BUSY_WARNING, name.decode(errors="replace"), waited_ms, replica.partition)
         return True
 
     def refuse_waiting(self, replica: ReplicaBase) -> None:

@@ -2,6 +2,7 @@
 
 from respkv.keyspace.types.memory_estimate import KEY_BYTES, KEYSPACE_BYTES
 from respkv.node.node import Node
+from respkv.replica.admission.refusals import OUT_OF_MEMORY
 from respkv.scripts.engine import memory_bytes
 from respkv.system import system
 
@@ -51,11 +52,18 @@ def memory_fields(node: Node) -> dict[str, object]:
         "mem_watch": sum([each.watch_bytes() for each in keyspaces]),
         "mem_cgroup_limit": node.memory_limit.group_limit_bytes,
         "mem_limit": node.memory_limit.limit_bytes,
+        "mem_limit_reached": _limit_reached(memory.refusal),
         "mem_allocator": "cpython",
         "active_defrag_running": 0,
         "lazyfree_pending_objects": sum([each.local.lazy_free.pending() for each in keyspaces]),
         "lazyfreed_objects": sum([each.local.lazy_free.freed for each in keyspaces]),
     }
+
+
+def _limit_reached(refusal: bytes) -> str:
+    if not refusal:
+        return "none"
+    return "maxmemory" if refusal == OUT_OF_MEMORY else "memory-limit"
 
 
 def _scripts(node: Node) -> dict[str, object]:

@@ -24,7 +24,23 @@ def take_sample(node: Node) -> None:
     """Sample the counters behind the instantaneous fields. Called once a tick."""
     memory = node.memory
     is_over_limit = memory.limit_bytes > 0 and memory.used_bytes() > memory.limit_bytes
-    node.stats.samples.add(node.runtime.monotonic_ms(), _totals(node), is_over_limit)
+    samples, now_ms = node.stats.samples, node.runtime.monotonic_ms()
+    samples.add(now_ms, _totals(node), is_over_limit)
+    if now_ms >= samples.recent.due_ms and not node.loading:  # a replay repeats old evictions
+        samples.recent.add(now_ms, _harm(node))
+
+
+def _harm(node: Node) -> dict[str, int]:
+    """Return the counters of what hurts clients although the node is healthy."""
+    stats = node.stats
+    return {
+        **{code: stats.errors.get(code, 0) for code in ("OOM", "MISCONF", "BUSY", "READONLY")},
+        "rejected_connections": stats.connections_rejected,
+        "closed_clients": stats.input_limit_closes
+        + stats.output_limit_closes
+        + stats.evicted_clients,
+        "evicted_keys": sum([each.keyspace.local.stats.evicted for each in node.replicas()]),
+    }
 
 
 def _totals(node: Node) -> Totals:
@@ -39,7 +55,7 @@ def stats_fields(node: Node) -> dict[str, object]:
     keyspaces = [replica.keyspace for replica in node.replicas()]
     tracking, samples, denials = node.tracking, node.stats.samples, node.users.log.denials
     totals, rates = _totals(node), samples.rates()
-    spent = node.command_stats.spent
+    spent, recent = node.command_stats.spent, samples.recent.growth(_harm(node))
     feeds = [keyspace.feed.stream for keyspace in keyspaces if keyspace.has_feed]
     return {
         "total_connections_received": node.stats.connections_received,
@@ -100,6 +116,7 @@ def stats_fields(node: Node) -> dict[str, object]:
         "acl_access_denied_key": denials[denial.KEY],
         "acl_access_denied_channel": denials[denial.CHANNEL],
         **dict.fromkeys(_ALWAYS_ZERO, 0),
+        "respkv_recent": ",".join([f"{name}={count}" for name, count in recent.items()]),
         "respkv_unknown_outcomes": node.stats.unknown_outcomes,
         "respkv_internal_errors": transaction.internal_errors,
         "respkv_pending_bytes": sum([replica.pending_bytes for replica in node.replicas()]),

@@ -31,6 +31,39 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is refusing writes"
           description: "The WAL cannot be written. The disk may be full: see the server's log."
+      - alert: RespkvCommandsRefused
+        expr: increase(respkv_refusals_total[5m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has refused commands with {{ $labels.err }}"
+          description: "OOM: raise maxmemory or the memory limit, or delete keys. MISCONF: free disk space. BUSY: the server's log names the script."
+      - alert: RespkvConnectionsRefused
+        expr: increase(redis_rejected_connections_total{job=~".*respkv.*"}[5m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has refused connections"
+          description: "Run respkv top to find the application that holds the connections, or raise maxclients and the open-file limit."
+      - alert: RespkvConnectionsNearLimit
+        expr: redis_connected_clients{job=~".*respkv.*"} / redis_max_clients{job=~".*respkv.*"} >= 0.9
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of maxclients"
+          description: "Run respkv top to find the application that holds the connections, or raise maxclients."
+      # Delete this alert for a cache.
+      - alert: RespkvKeysEvicted
+        expr: max without (instance, pod, node, host, zone) (increase(redis_evicted_keys_total{job=~".*respkv.*"}[5m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Keys are being evicted at maxmemory"
+          description: "Raise maxmemory, or run respkv top to find keys to delete. respkv cluster check tells if the nodes' limits differ."
+      - alert: RespkvSlowSubscribers
+        expr: respkv_slow_subscribers > 0
+        for: 30s
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} subscribers of {{ $labels.instance }} do not keep up"
+          description: "They are disconnected at client-output-buffer-limit. Run respkv top to find them."
       - alert: RespkvFollowerSilent
         expr: max without (instance, pod, node, host, zone) (respkv_raft_lag_seconds) > 30
         for: 2m
@@ -107,6 +140,14 @@ groups:
         annotations:
           summary: "The newest backup is {{ $value | humanizeDuration }} old"
           description: "Later writes cannot be restored. Check the job that runs respkv backup create or follow."
+      # If a deployment needs no backup, give its targets the label backup="none".
+      - alert: RespkvNoBackup
+        expr: max without (instance, pod, node, host, zone) (respkv_ready{backup!="none"}) == 1 unless min without (instance, pod, node, host, zone) (respkv_backup_age_seconds)
+        for: 1h # the first backup needs time to finish
+        labels: {severity: warning}
+        annotations:
+          summary: "The deployment has never been backed up"
+          description: "Start respkv backup follow, or check its output. A rebuilt deployment needs a new backup URL. If it needs no backup, give its targets the label backup=none."
       - alert: RespkvBackupGap
         expr: min without (instance, pod, node, host, zone) (respkv_backup_gap_age_seconds) < 3600
         labels: {severity: warning}

@@ -18,9 +18,11 @@ const reachable = () => live.nodes.filter((node) => node.up);
 const isUnavailable = ({ state, partitions }) => state === "down" && (partitions.length === 1 || leaderless().length === partitions.length);
 const hasNoMajority = () => 2 * reachable().length <= live.nodes.length;
 
+const sentence = (text) => `${shortened(text).replace(/^(?!respkv )[a-z]+ /, (word) => word[0].toUpperCase() + word.slice(1))}.`;
+
 function headline(overview) {
   const total = live.nodes.length;
-  const down = total - reachable().length;
+  const down = live.nodes.filter((node) => !node.up && !node.refuses_connections).length;
   if (overview.state === "ok") return "Healthy";
   if (overview.state === "degraded") return down ? `Degraded: ${down} of ${total} nodes down` : "Degraded";
   if (down === total) return total > 1 ? "Outage: no node is reachable" : "Outage: the server is unreachable";
@@ -43,7 +45,7 @@ export function health() {
     const since = overview ? ` The last update was at ${clock(overview.time)}.` : "";
     return { state: "unknown", title: "Status unknown", text: `${error?.message ?? "The dashboard's server sends no updates"}. The nodes may still be running.${since}` };
   }
-  return { state: overview.state, title: headline(overview), text: overview.state === "ok" ? redundancy(overview) : `${shortened(overview.reason)}.` };
+  return { state: overview.state, title: headline(overview), text: overview.state === "ok" ? redundancy(overview) : sentence(overview.reason) };
 }
 
 export function hero() {
@@ -63,10 +65,13 @@ export function hero() {
   );
 }
 
-/** Return the problems that the headline does not already state. */
-export function problemCard({ problems, reason }) {
-  const others = problems.filter((problem) => problem !== reason && !live.nodes.some((node) => problem === `${node.address} is unreachable`));
-  return others.length > 0 && h("ul", { class: "notice degraded", "aria-label": "Problems", "data-id": "problems" }, others.map((problem) => h("li", null, shortened(problem))));
+/** Return the problems and warnings, each with its next step. The headline already states one of them. */
+export function problemCard({ advice, warnings, reason }) {
+  const items = [
+    ...advice.map((each) => h("li", null, each.what !== reason && [h("strong", null, sentence(each.what)), " "], sentence(each.do))),
+    ...warnings.map((each) => h("li", null, h("strong", null, `Warning: ${shortened(each.what)}.`), " ", sentence(each.do))),
+  ];
+  return items.length > 0 && h("ul", { class: "notice degraded", "aria-label": "Problems", "data-id": "problems" }, items);
 }
 
 /** Return the countdown or progress of repairs and splits. */
