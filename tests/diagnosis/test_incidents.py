@@ -179,7 +179,7 @@ def test_a_paused_node_is_named(cluster, follower):
 def test_a_user_sees_only_its_keys_as_text_and_a_lost_node_is_named(cluster, follower):
     """The last test with this cluster."""
     leader = cluster.leader_of("any")
-    client = leader.client(client_name="secret")
+    client = leader.client(client_name="private")
     client.flushall()
     rules = "on >word ~own:* +@read +info +cluster|nodes +slowlog|get +hotkeys"
     client.execute_command("ACL", "SETUSER", "ada", *rules.split())
@@ -187,11 +187,11 @@ def test_a_user_sees_only_its_keys_as_text_and_a_lost_node_is_named(cluster, fol
     client.slowlog_reset()
     client.set(b"own:\x1b[2J\xc2\x9b\xff[/b]", 1)
     cluster.kill(follower)
-    with repeating(lambda: client.rpush("secret:list", 1)):
+    with repeating(lambda: client.rpush("private:list", 1)):
         text = run_top(leader, "--user", "ada", "--password", "word")
     assert r"own:\x1b[2J\u{9b}\xff[/b]" in text
     assert text.replace("\n", "").isprintable()
-    assert "secret" not in text
+    assert "private" not in text
     assert f":{follower.port}  did not answer" in text
     assert "needs +client|list" in text
 
