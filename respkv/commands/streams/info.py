@@ -3,6 +3,7 @@
 from typing import Final
 
 from respkv.commands.arguments import parse_int64
+from respkv.commands.common.semantics import semantics_in_use
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.sizes.rules import (
     COUNTED,
@@ -26,6 +27,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.streams.groups import NEVER, UNKNOWN, Consumer, Group, hashed_id
 from respkv.keyspace.types.streams.producers import Producers
 from respkv.keyspace.types.streams.stream import MAX_ID, Entry, Stream
+from respkv.semantics import LAG_SEMANTICS
 from respkv.wire.reply import Reply
 
 FULL_COUNT: Final = 10
@@ -141,10 +143,18 @@ def _summary(keyspace: Keyspace, stream: Stream) -> dict[bytes, Reply]:
 
 
 def _progress(keyspace: Keyspace, stream: Stream, group: Group) -> dict[bytes, Reply]:
+    is_legacy = keyspace.context.in_legacy_script
+    lag = stream.lag(group, strict=not is_legacy)
+    if (
+        stream.is_all_unread(group)
+        and not is_legacy
+        and semantics_in_use(keyspace) >= LAG_SEMANTICS
+    ):
+        lag = stream.length
     return {
         b"last-delivered-id": format_id(group.last_id),
         b"entries-read": None if group.entries_read == UNKNOWN else group.entries_read,
-        b"lag": stream.lag(group, strict=not keyspace.context.in_legacy_script),
+        b"lag": lag,
     }
 
 

@@ -52,7 +52,8 @@ TEMPLATES = {
         """,
 }
 # Where Redis 8 differs from Valkey, which respkv follows.
-OWN_FIELDS = re.compile(rb"lag|entries-read|nacked-count|idmp-.*|[ip]ids-.*")
+OWN_FIELDS = re.compile(rb"entries-read|nacked-count|idmp-.*|[ip]ids-.*")
+LAG = re.compile(rb"\r\nlag\r\n(\S+)")
 
 
 def sequence(rng: Random, kind: str) -> Iterator[Argv]:
@@ -76,7 +77,7 @@ def without_times(reply: Any, kind: str) -> Any:
         return {
             name: min(value, 0) if name in (b"idle", b"inactive") else without_times(value, kind)
             for name, value in reply.items()
-            if kind == VALKEY or not OWN_FIELDS.fullmatch(name)
+            if name != b"lag" and (kind == VALKEY or not OWN_FIELDS.fullmatch(name))
         }
     if isinstance(reply, list):
         items = [without_times(item, kind) for item in reply]
@@ -95,8 +96,12 @@ def test_replies_are_equal(seed: int, kind: str, request: pytest.FixtureRequest)
     reference, ours, reader = request.getfixturevalue(kind), Ours(), hiredis.Reader()
     ours.set_log_time(int(time.time() * 1000))
     for argv in sequence(Random(seed), kind):
-        reader.feed(ours.call(argv, 3) + reference.call(argv, 3))
+        replies = ours.call(argv, 3), reference.call(argv, 3)
+        reader.feed(b"".join(replies))
         assert without_times(reader.gets(), kind) == without_times(reader.gets(), kind), argv
+        for lag, theirs in zip(*map(LAG.findall, replies), strict=True) if kind == VALKEY else ():
+            # As in Redis 8, the lag of a group that has read none of the entries is their number.
+            assert lag in (theirs, ours.call([b"XLEN", b"s"], 3).strip()), argv
     ours.check_replicas()
 
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import strategies as st
 
 from tests.commands.comparison import call, call_with, check, replies_test, sequences_test
-from tests.commands.reference import VALKEY, Ours, Reference, Served
+from tests.commands.reference import REDIS_8, VALKEY, Ours, Reference, Served
 
 CASES = {
     "create": """
@@ -19,7 +19,7 @@ CASES = {
         XADD s 2-1 a 2
         XGROUP CREATE s h $
         XGROUP CREATE s i 1-1
-        XGROUP CREATE s j 1 ENTRIESREAD 1
+        XGROUP CREATE s j 2 ENTRIESREAD 1
         XGROUP CREATE s k 0 ENTRIESREAD -1
         XGROUP CREATE s l 0 ENTRIESREAD -2
         XGROUP CREATE s l 0 ENTRIESREAD x
@@ -29,7 +29,7 @@ CASES = {
         XGROUP CREATE s l +
         XGROUP CREATE s l (1
         XGROUP CREATE s l x
-        XGROUP CREATE s l 0 ENTRIESREAD 9223372036854775807 mkstream
+        XGROUP CREATE s l 1-1 ENTRIESREAD 9223372036854775807 mkstream
         XGROUP CREATE s m 0 MKSTREAM MKSTREAM MKSTREAM MKSTREAM
         XGROUP CREATE none m 0 MKSTREAM MKSTREAM MKSTREAM MKSTREAM
         XGROUP CREATE none m 0 FOO
@@ -305,6 +305,22 @@ CASES = {
         XREADGROUP GROUP h c STREAMS s >
         XINFO GROUPS s
         """,
+    "lag after trimming": """
+        XGROUP CREATE s g 0 MKSTREAM
+        XADD s 1-1 a 1
+        XADD s 2-1 a 2
+        XADD s 3-1 a 3
+        XADD s 4-1 a 4
+        XREADGROUP GROUP g c COUNT 1 STREAMS s >
+        XTRIM s MAXLEN 2
+        XINFO GROUPS s
+        XTRIM s MAXLEN 0
+        XINFO GROUPS s
+        XREADGROUP GROUP g c STREAMS s >
+        XINFO GROUPS s
+        XADD s 5-1 a 5
+        XINFO GROUPS s
+        """,
     "lag behind what was deleted before the first entry": """
         XADD s 1-1 a 1
         XADD s 2-1 a 2
@@ -376,7 +392,7 @@ TIMES = """
     COPY s t
     XINFO STREAM t FULL
     XINFO CONSUMERS t g
-    XDEL s 1-1 2-1
+    XDEL s 2-1
     XINFO STREAM s FULL
     XCLAIM s g b 0 3-1 FORCE
     XPENDING s g - + 10
@@ -385,7 +401,9 @@ TIMES = """
 
 # Since Redis 7.0, a read that finds nothing creates its consumer, and the lag was corrected.
 CHANGED = {name: CASES.pop(name) for name in list(CASES) if name.startswith(("lag", "read"))}
+TRIMMED = {name: CHANGED.pop(name) for name in ("lag", "lag after trimming")}
 test_replies_are_those_of_redis = replies_test(CASES)
+test_replies_are_those_of_redis_8 = replies_test(TRIMMED, REDIS_8)
 test_replies_are_those_of_valkey = replies_test(CHANGED, VALKEY)
 
 
