@@ -43,6 +43,8 @@ def test_expressions(client):
         "@n / 0": "inf",
         "@n > 9 && !(@color == 'red' || @n == $p)": "1",
         "case(exists(@color), upper(substr(@title, 4, 3)), 0)": "RED",
+        "substr(@title, 4, -5)": "red",
+        "substr(@title, -4, -9)": "",
         "format('%s:%s', @color, floor(sqrt(@n)))": "Red:3",
         "split('a, b')": "[a b]",
         "timefmt(day(86400 * 366 + 5))": "1971-01-02T00:00:00Z",
@@ -94,6 +96,16 @@ def test_stages_compute_with_json_values_in_every_dialect(client):
         }.items():
             assert text_of(client(f"FT.AGGREGATE json * {stages} DIALECT {dialect}")) == reply
     assert text_of(client("FT.AGGREGATE json * LOAD 1 @n DIALECT 3")) == "[2 [n [5]] [n [10]]]"
+
+
+def test_load_gives_the_whole_json_array(client):
+    client("FT.CREATE json ON JSON SCHEMA $.n AS n NUMERIC $.tags AS tags TAG SORTABLE")
+    client("""JSON.SET a $ '{"n":[5,6],"tags":["x","y"]}'""")
+    for stages in ("", "FILTER exists(@tags)", "SORTBY 1 @n", "GROUPBY 2 @tags @n"):
+        reply = client(f"FT.AGGREGATE json * LOAD 2 @tags @n {stages} DIALECT 2")
+        assert text_of(reply) == '[1 [tags ["x","y"] n [5,6]]]'
+    reply = client("FT.AGGREGATE json * LOAD 1 @n APPLY @n*2 AS twice DIALECT 2")
+    assert text_of(reply) == "[1 [n [5,6] twice 10]]"
 
 
 def test_what_cannot_run_is_refused_by_name(client):

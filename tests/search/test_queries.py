@@ -71,7 +71,14 @@ hat | @price:[10 10] @color:{red} # DIALECT 2 # ad
 @color:{sky\-blue | green} @color:{"sky-blue"} @color:{sky*} @color:{*blue} ## a
 @color:{sky\*} ##
 @exact:{Red\,\ sky\-blue|RED} ## a
+@exact:{$a $b} # PARAMS 4 a Red, b sky-blue # a
+@exact:{x | Red, $b*} # PARAMS 2 b sky # a
+@exact:{$a $b} # PARAMS 4 a Red, b * #
+@exact:{from $5} ##
 @color:{""} ## c
+@title:red=shoes ## ab
+red = shoes= # DIALECT 2 # ab
+red=>[KNN 1 @v $v] ## a
 ismissing(@color) ## d
 -@color:{red} ## cd
 @price:[(10 +inf] ## b

@@ -63,6 +63,10 @@ class Aggregation(Query):
         fields = self.schema.fields.keys() & read if self.schema.is_json else set()
         return super().needed_fields() | fields
 
+    def loads(self, name: bytes) -> bool:
+        """Return whether LOAD puts a field of this name into the row."""
+        return name in self._loaded
+
     def reads(self, name: bytes) -> bool:
         """Return whether a stage reads this field of a document's row."""
         return name in self._needed

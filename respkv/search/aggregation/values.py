@@ -14,9 +14,17 @@ class Stored(float):
     __slots__ = ()
 
 
+class Numbers(bytes):
+    """A JSON array of numbers, as text. Arithmetic and sorting take its first number."""
+
+    first: float
+
+
 def as_number(value: Value) -> float | None:
     """Return the number that a value is or spells, or None."""
     if isinstance(value, bytes):
+        if isinstance(value, Numbers):
+            return value.first
         number = number_or_nan(value)
         return None if isnan(number) else number
     return value if isinstance(value, float) else None
@@ -43,6 +51,8 @@ def printed(value: Value) -> Any:
         if isfinite(value) and value.is_integer() and abs(value) < 2**63:
             return b"%d" % value
         return float.__repr__(value).encode() if type(value) is Stored else b"%.12g" % value
+    if isinstance(value, Numbers):
+        return bytes(value)
     return list(map(printed, value)) if isinstance(value, tuple) else value
 
 
@@ -52,7 +62,7 @@ def sort_key(value: Value) -> tuple[int, Any]:
         return (1, 0) if isnan(value) else (0, value)
     if isinstance(value, tuple):
         return 3, [(4, 0) if each is None else sort_key(each) for each in value]
-    return 2, value
+    return (0, value.first) if isinstance(value, Numbers) else (2, value)
 
 
 def size_of_value(value: Value) -> int:

@@ -1,5 +1,6 @@
 """A random call of FT.SEARCH or FT.AGGREGATE, and the comparison of its reply with a full scan."""
 
+import json
 import math
 from collections.abc import Sequence
 from random import Random
@@ -140,14 +141,22 @@ class Aggregation(Search):
             value = next(iter(corpus.documents[key][self._group_by]), None)
             if self._group_by == "color":  # a hash has its tags in one string
                 value = contents[key].get(b"color", value and value.encode())
+            elif value is not None and self._kind == "JSON":  # LOAD gives a whole array
+                value = _hashable(json.loads(contents[key][b"$"])["n"])
             groups.setdefault(value, []).append(key)
         assert reply[0] == len(rows) == len(groups), f"a scan gives the groups {groups}"
         for row in rows:
             value = row[self._group_by.encode()]
-            members = groups.pop(value and float(value) if self._group_by == "n" else value, [])
+            if self._group_by == "n":
+                value = value and _hashable(json.loads(value))
+            members = groups.pop(value, [])
             assert (sorted(row[b"keys"]), int(row[b"count"])) == (members, len(members)), members
             assert math.isclose(float(row[b"sum"]), sum(numbers.get(key, 0) for key in members))
         return len(keys)
+
+
+def _hashable(value: Any) -> Any:
+    return tuple(value) if isinstance(value, list) else value
 
 
 def random_search(rng: Random, kind: str, keys: Sequence[str] = KEYS) -> Search:
