@@ -25,6 +25,10 @@ RUN apt-get update \
     && { ! id valkey || userdel valkey; } \
     && groupadd --gid 999 respkv && useradd --uid 999 --gid 999 --no-create-home respkv \
     && mkdir /data && chown respkv:0 /data && chmod 1777 /data
+# The base image has no bytecode, and the server's user cannot write any. Each health check would
+# compile the modules that it imports.
+RUN python -m compileall -q -x '/(site-packages|test|tests)/' \
+    "$(python -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
 # The programs that the commands and health checks of Redis' and Valkey's images name
 RUN cd /usr/local/bin \
     && for tool in cli benchmark check-aof check-rdb; do ln -s /usr/bin/valkey-$tool redis-$tool; done \

@@ -7,42 +7,48 @@ import sys
 
 from respkv.cli.connection_options import tls_context
 from respkv.network.tls.client import key_pair_from_options
-from respkv.network.tls.contexts import KeyPair, load_key_pair
+from respkv.network.tls.contexts import load_key_pair
+from respkv.remote.reloading_tls import ReplaceableContext
 from respkv.system import system
 
 
+def _https_context(options: argparse.Namespace) -> ssl.SSLContext | None:
+    if not (options.https_cert or options.https_key):
+        return None
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    files = ("--https-cert", options.https_cert, "--https-key", options.https_key)
+    load_key_pair(context, key_pair_from_options(*files, "RESPKV_HTTPS_KEY_PASS"))
+    return context
+
+
 class HttpCertificates:
-    """Holds `node_context` and `https`, each None without TLS. SIGHUP reloads the certificates.
+    """Holds `node_context` and `https`, each None without TLS. SIGHUP reloads all their files.
 
     Raises:
         ValueError, OSError: a certificate or key file is unusable.
     """
 
     def __init__(self, options: argparse.Namespace) -> None:
-        self.node_context = tls_context(options)
-        self.https: ssl.SSLContext | None = None
-        self._identities: list[tuple[ssl.SSLContext, KeyPair]] = []
-        if self.node_context is not None and options.tls_cert:
-            identity = key_pair_from_options("--cert", options.tls_cert, "--key", options.tls_key)
-            self._identities.append((self.node_context, identity))
-        if options.https_cert or options.https_key:
-            self.https = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-            files = ("--https-cert", options.https_cert, "--https-key", options.https_key)
-            identity = key_pair_from_options(*files, "RESPKV_HTTPS_KEY_PASS")
-            self._identities.append((self.https, identity))
-            load_key_pair(self.https, identity)
+        self._options = options
+        self.node_context, self.https = [
+            ReplaceableContext(each) if each else None for each in self._load()
+        ]
         if system.sighup:
             signal.signal(system.sighup, self._reload)
 
+    def _load(self) -> tuple[ssl.SSLContext | None, ssl.SSLContext | None]:
+        return tls_context(self._options), _https_context(self._options)
+
     def _reload(self, *_: object) -> None:
-        """Reload the certificate files; new connections use the new certificates."""
-        for context, identity in self._identities:
-            try:
-                # A failure would leave a context with the new certificate and no key.
-                load_key_pair(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), identity)
-                load_key_pair(context, identity)
-            except OSError as error:
-                print(
-                    f"respkv http: reload failed, keeping the previous certificate: {error}",
-                    file=sys.stderr,
-                )
+        """Replace both contexts for new connections, or neither."""
+        try:
+            loaded = self._load()
+        except (OSError, ValueError) as error:
+            print(
+                f"respkv http: reload failed, keeping the previous certificate: {error}",
+                file=sys.stderr,
+            )
+            return
+        for replaceable, context in zip((self.node_context, self.https), loaded, strict=True):
+            if replaceable is not None and context is not None:
+                replaceable.context = context

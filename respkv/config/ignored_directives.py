@@ -86,7 +86,6 @@ _DIRECTIVES: Final = """
     stream-idmp-maxsize 100
     tcp-keepalive-probes 3
     tls-auth-clients-user off
-    tls-auto-reload-interval 0
     unixsocketgroup ""
     use-exit-on-panic no
     vset-force-single-threaded-execution no

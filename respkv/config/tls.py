@@ -35,6 +35,13 @@ TLS_OPTIONS: Final = (
         "directory of trusted CA certificates, indexed with openssl rehash",
     ),
     Option(
+        "tls-auto-reload-interval",
+        "0",
+        parsers.number(0, 2**31 - 1),
+        True,
+        "seconds between checks for changed TLS files, which are then reloaded; 0 disables it",
+    ),
+    Option(
         "tls-auth-clients",
         "yes",
         parsers.one_of("no", "yes", "optional"),

@@ -103,6 +103,7 @@ class Process(LifeCycle):
         )
         super().__init__(config, environment)
         node, storage = self.node, runtime.storage
+        node.certificates.on_loaded = self._http.read_certificates
         self._ports = ClientPorts(
             self._connection,
             config,
@@ -178,7 +179,6 @@ class Process(LifeCycle):
     def _handle_sighup(self) -> None:
         logger.info("received SIGHUP: reopening the log file and reloading certificates")
         self.node.certificates.reload()
-        self._http.read_certificates()
 
     # --- background tasks --------------------------------------------------------------------
 

@@ -71,7 +71,8 @@ def test_the_example_of_the_manual_has_all_objects(render: Render) -> None:
     objects = render(**yaml.safe_load(*blocks("kubernetes.md", "Install", "yaml")))
     assert sorted(objects) == [
         "Deployment/respkv-backup", "PodDisruptionBudget/respkv", "PodMonitor/respkv",
-        "Secret/respkv", "Service/respkv", "Service/respkv-nodes", "StatefulSet/respkv",
+        "Secret/respkv", "Service/respkv", "Service/respkv-http", "Service/respkv-nodes",
+        "StatefulSet/respkv",
         "ValidatingAdmissionPolicy/respkv.shop.poddisruptionbudget",
         "ValidatingAdmissionPolicy/respkv.shop.statefulset",
         "ValidatingAdmissionPolicyBinding/respkv.shop.poddisruptionbudget",
@@ -79,6 +80,9 @@ def test_the_example_of_the_manual_has_all_objects(render: Render) -> None:
     ]  # fmt: skip
     selector = objects["Service/respkv"]["spec"]["selector"]
     assert objects["StatefulSet/respkv"]["spec"]["template"]["metadata"]["labels"] == selector
+    http = objects["Service/respkv-http"]["spec"]
+    assert (http["selector"], http["sessionAffinity"]) == (selector, "ClientIP")
+    assert [each["port"] for each in objects["Service/respkv"]["spec"]["ports"]] == [6379, 8080]
     backup = objects["Deployment/respkv-backup"]["spec"]["template"]["metadata"]["labels"]
     assert not selector.items() <= backup.items()
 
@@ -107,6 +111,16 @@ def test_an_update_in_cluster_mode_waits_for_dns(
     render: Render, values: dict[str, Any], seconds: int
 ) -> None:
     assert render(**values)["StatefulSet/respkv"]["spec"]["minReadySeconds"] == seconds
+
+
+@pytest.mark.parametrize(("config", "seconds"), [({}, 10), ({"tls-auto-reload-interval": 0}, 0)])
+def test_nodes_reload_a_renewed_secret(
+    render: Render, tmp_path: Path, config: dict[str, int], seconds: int
+) -> None:
+    objects = render(tls={"existingSecret": "mine"}, config=config)
+    arguments = server_arguments(objects, "respkv-0", tmp_path)
+    parsed = parse_arguments([each for each in arguments if "secret-file" not in each])
+    assert parsed["tls-auto-reload-interval"] == seconds
 
 
 def test_values_stay_text(render: Render, tmp_path: Path) -> None:

@@ -1,5 +1,6 @@
 """`respkv http` in front of TLS nodes, and over HTTPS."""
 
+import shutil
 import signal
 import ssl
 from collections.abc import Iterator
@@ -84,8 +85,44 @@ def test_a_failed_reload_keeps_the_certificate(authority: Authority, tmp_path: P
         wait_until(is_served, server.log.read_text)
         Path(own.cert).write_text(Path(authority.issue("next").cert).read_text())
         server.process.send_signal(signal.SIGHUP)
-        wait_until(lambda: "respkv http: reload failed" in server.log.read_text())
+        wait_until(lambda: "the previous ones stay in use" in server.log.read_text())
         assert is_served()
+
+
+@pytest.mark.parametrize(
+    ("fault", "reason"),
+    [("key", "does not match"), ("ca", "no PEM certificate"), ("expired", "expired on")],
+)
+def test_an_automatic_reload_waits_for_usable_files(
+    tmp_path: Path, fault: str, reason: str
+) -> None:
+    authority, port = Authority(tmp_path), listening_port()
+    own, renewed = authority.issue("own"), authority.issue("renewed")
+    old_certificate, ca = Path(own.cert).read_text(), Path(authority.cert).read_text()
+    options = "--http-port", str(port), "--http-tls", "yes", "--tls-auth-clients", "no"
+    options += "--tls-auto-reload-interval", "1"
+
+    with TlsServer(tmp_path / "data", *options, authority=authority, own=own) as server:
+
+        def served() -> set[str]:
+            return {ssl.get_server_certificate(("127.0.0.1", at)) for at in (port, server.tls_port)}
+
+        wait_until(lambda: " serves " in server.log.read_text(), server.log.read_text)
+        server.process.send_signal(signal.SIGSTOP)  # so that it sees no other state of the files
+        _replace(own, authority.issue("ended", days=-1) if fault == "expired" else renewed)
+        if fault == "key":
+            shutil.copy(server.client.key, own.key)
+        elif fault == "ca":
+            Path(authority.cert).write_text("")
+        server.process.send_signal(signal.SIGCONT)
+        wait_until(lambda: reason in server.log.read_text(), server.log.read_text)
+        assert server.ask(b"BLPOP nothing 2.5", seconds=60) == b"*-1\r\n"  # two more checks
+        assert served() == {old_certificate}
+        assert server.log.read_text().count(reason) == 1
+
+        Path(authority.cert).write_text(ca)
+        _replace(own, renewed)
+        wait_until(lambda: served() == {Path(renewed.cert).read_text()}, server.log.read_text)
 
 
 def _replace(old: Issued, new: Issued) -> None:

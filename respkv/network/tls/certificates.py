@@ -1,4 +1,4 @@
-"""Reads certificate expiry dates, which Python's ssl exposes only for a connection's peer."""
+"""Reads the validity of certificates, which Python's ssl exposes only for a connection's peer."""
 
 import re
 from base64 import b64decode
@@ -13,19 +13,24 @@ _UTC_TIME: Final = 0x17
 
 
 def parse_expiries(pem: str) -> list[float]:
-    """Return the expiry of each certificate in PEM data, in Unix seconds and in file order.
+    """Return the expiry of each certificate in PEM data; see `parse_validities`."""
+    return [end for _, end in parse_validities(pem)]
+
+
+def parse_validities(pem: str) -> list[tuple[float, float]]:
+    """Return when each certificate in PEM data begins and ends, in Unix seconds and in file order.
 
     Raises:
         ValueError: a certificate is corrupt.
     """
     try:
-        return [_not_after(b64decode(found)) for found in _CERTIFICATE.findall(pem)]
+        return [_validity(b64decode(found)) for found in _CERTIFICATE.findall(pem)]
     except IndexError:
         raise ValueError("truncated certificate") from None
 
 
-def _not_after(certificate: bytes) -> float:
-    """Walk the DER fields up to notAfter (RFC 5280, section 4.1)."""
+def _validity(certificate: bytes) -> tuple[float, float]:
+    """Walk the DER fields up to the validity (RFC 5280, section 4.1)."""
     at, _ = _field(certificate, 0)  # Certificate
     at, _ = _field(certificate, at)  # tbsCertificate
     if certificate[at] == _VERSION:
@@ -33,7 +38,11 @@ def _not_after(certificate: bytes) -> float:
     for _ in ("serial number", "signature's algorithm", "issuer"):
         _, at = _field(certificate, at)
     at, _ = _field(certificate, at)  # validity
-    _, at = _field(certificate, at)  # notBefore
+    _, not_after = _field(certificate, at)  # notBefore
+    return _time(certificate, at), _time(certificate, not_after)
+
+
+def _time(certificate: bytes, at: int) -> float:
     start, end = _field(certificate, at)
     form = "%y%m%d%H%M%SZ" if certificate[at] == _UTC_TIME else "%Y%m%d%H%M%SZ"
     date = certificate[start:end].decode("ascii")

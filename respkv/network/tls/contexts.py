@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from respkv.config import Config
 from respkv.config.tls import TLS_PATHS
-from respkv.network.tls.certificates import parse_expiries
+from respkv.network.tls.certificates import parse_validities
 from respkv.network.tls.ciphersuites import choose_suites
 from respkv.network.tls.server import reason_of
 
@@ -127,8 +127,7 @@ def load_key_pair(context: ssl.SSLContext, key_pair: KeyPair) -> None:
     for file, meaning in ((certificate, "a certificate"), (key, "the certificate's key")):
         if not file.value:
             raise OSError(f"{file.option} is missing: TLS needs {meaning} in a PEM file")
-    if not expiries_of(certificate):
-        raise OSError(f"{certificate}: the file contains no PEM certificate")
+    validities_of(certificate)  # its errors are clearer than those of OpenSSL
     pem = read_pem(key)
     if "PRIVATE KEY-----" not in pem:
         raise OSError(f"{key}: the file contains no PEM private key")
@@ -156,8 +155,7 @@ def load_trusted_cas(context: ssl.SSLContext, file: OptionValue, directory: Opti
         OSError: a file cannot be used.
     """
     if file.value:
-        if not expiries_of(file):
-            raise OSError(f"{file}: the file contains no PEM certificate")
+        validities_of(file)  # its errors are clearer than those of OpenSSL
         try:
             context.load_verify_locations(file.value)
         except ssl.SSLError as error:
@@ -169,15 +167,23 @@ def load_trusted_cas(context: ssl.SSLContext, file: OptionValue, directory: Opti
 
 
 def expiries_of(file: OptionValue) -> list[float]:
-    """Return when each certificate in a file expires, Unix seconds.
+    """Return when each certificate in a file expires; see `validities_of`."""
+    return [end for _, end in validities_of(file)]
+
+
+def validities_of(file: OptionValue) -> list[tuple[float, float]]:
+    """Return when each certificate in a file begins and ends, in Unix seconds.
 
     Raises:
-        OSError: the file cannot be read, or is damaged.
+        OSError: the file cannot be read, is damaged, or has no certificate.
     """
     try:
-        return parse_expiries(read_pem(file))
+        validities = parse_validities(read_pem(file))
     except ValueError:
         raise OSError(f"{file}: the file contains a corrupt certificate; regenerate it") from None
+    if not validities:
+        raise OSError(f"{file}: the file contains no PEM certificate")
+    return validities
 
 
 def read_pem(file: OptionValue) -> str:

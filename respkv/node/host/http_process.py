@@ -39,6 +39,7 @@ class HttpProcess:
         self._changed = asyncio.Event()
         self._process: subprocess.Popen[bytes] | None = None
         self._is_listening = False
+        self._has_old_certificates = False  # they were reloaded while the process started
 
     def is_starting(self) -> bool:
         """Return whether the port is about to open; False while a failed process awaits a retry."""
@@ -71,8 +72,11 @@ class HttpProcess:
 
     def read_certificates(self) -> None:
         """Send SIGHUP to the process, so that it reloads its certificates, if it uses any."""
-        if self._process is not None and {"--tls", "--https-cert"} & set(self._arguments):
-            self._process.send_signal(system.sighup)
+        uses_them = not {"--tls", "--https-cert"}.isdisjoint(self._arguments)
+        if self._process is not None and uses_them and self._arguments == self._wanted():
+            self._has_old_certificates = True
+            if self._is_listening:  # until then the signal could end the process
+                self._process.send_signal(system.sighup)
 
     async def run(self) -> None:
         """Supervise the process while `http-port` is set. Cancelling this task stops it."""
@@ -96,7 +100,7 @@ class HttpProcess:
 
     def _start(self) -> "subprocess.Popen[bytes]":
         self._sent, self._input_bytes = self._credentials(), 0
-        self._is_listening = False
+        self._is_listening = self._has_old_certificates = False
         return system.start_child(
             [*run_module("respkv"), "http", *self._arguments],
             stdin=subprocess.PIPE,
@@ -118,6 +122,8 @@ class HttpProcess:
         with process.stdout:
             line = process.stdout.readline()
             self._is_listening = bool(line)
+            if line and self._has_old_certificates:
+                process.send_signal(system.sighup)
             with contextlib.suppress(OSError, ValueError):
                 print(line.decode(), end="", flush=True)
             process.wait()

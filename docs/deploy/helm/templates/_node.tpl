@@ -55,6 +55,7 @@ spec:
         - --tls-cluster=yes
         - --http-tls=yes
         - --tls-auth-clients=no
+        - --tls-auto-reload-interval=10
         {{- end }}
         {{- with include "respkv.cacheMemory" . }}
         - --cache-memory={{ . }}
