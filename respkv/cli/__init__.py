@@ -29,6 +29,8 @@ _TABLE = {
         "cli": ("shell.main:cli", """
   respkv cli [-h HOST] [-p PORT] [-n DB] [-u URL] [COMMAND ...]
                                         open a shell, or run one command or those of the input
+  respkv cli --scan | --pipe | --eval FILE
+                                        list the keys; load many commands; run a Lua script
 """),
     },
     "Probe a server": {
@@ -81,6 +83,7 @@ _TABLE = {
   respkv backup follow URL [--keep DURATION]
                                         keep storing every committed write
   respkv backup list | verify URL       show the restorable times; check all checksums
+  respkv backup copy URL DESTINATION    copy a backup, also while it is being written
   respkv backup prune URL --keep DURATION
                                         delete what a retention does not need
   respkv backup log URL [--since TIME] [--command NAME] [--match PATTERN]

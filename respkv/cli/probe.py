@@ -43,13 +43,13 @@ class _Options:
         self.check = ""  # for healthcheck: --live or --ready
         vars(self).update(defaults())
         given = {argument.partition("=")[0] for argument in arguments}
-        if given.isdisjoint(("--host", "--port", "--tls")):
+        if given.isdisjoint(("--host", "--port", "--tls", *_SHORT_OPTIONS)):
             vars(self).update(recorded_options())
         with_value = ("--host", "--port", "--user", "--password", "--timeout", *TLS_FILES)
         flags = ("--tls", "--live", "--ready") if command == "healthcheck" else ("--tls",)
         remaining = iter(arguments)
         for argument in remaining:
-            name, equals, inline_value = argument.partition("=")
+            name, equals, inline_value = _SHORT_OPTIONS.get(argument, argument).partition("=")
             if name in with_value:
                 self._set(name, inline_value if equals else next(remaining, None))
             elif not name.startswith("-"):
@@ -69,7 +69,7 @@ class _Options:
         self.context = tls_context(self)
 
     def _set(self, name: str, value: str | None) -> None:
-        if value is None:
+        if value is None or (name == "--host" and value.startswith("-")):
             raise ValueError(f"option {name} requires a value")
         convert = {"--timeout": float, "--port": int}.get(name, str)
         field = tls_attribute(name) if name in TLS_FILES else name.removeprefix("--")
@@ -203,20 +203,9 @@ def _health(options: _Options) -> tuple[bool, str]:
 _CHECKS = {"ping": _ping, "wait-ready": _ready, "healthcheck": _health}
 
 
-def _with_long_options(arguments: list[str]) -> list[str]:
-    """Spell out `-h HOST` and `-p PORT`, as redis-cli has them. Without a value, `-h` is help."""
-    words = arguments.copy()
-    for at, word in enumerate(words[:-1]):
-        is_password = at > 0 and words[at - 1] == "--password"
-        if word in _SHORT_OPTIONS and not (is_password or words[at + 1].startswith("-")):
-            words[at] = _SHORT_OPTIONS[word]
-    return words
-
-
 def probe(command: str, arguments: list[str]) -> int:
     """Return 0 if the server passes the command's check, 1 if it fails, and 2 for a usage error."""
-    arguments = _with_long_options(arguments)
-    if "--help" in arguments or "-h" in arguments:
+    if "--help" in arguments or arguments == ["-h"]:
         print(_USAGE)
         return 0
     try:

@@ -45,9 +45,19 @@ def parse_options(parser: "argparse.ArgumentParser", arguments: list[str]) -> "a
     The check runs before argparse, which would report the value of a mistyped option as an invalid
     subcommand instead of naming the option.
     """
-    if "--help" not in arguments and "-h" not in arguments:
+    if "-h" in arguments and "--help" not in arguments:
+        _reject_host_after_h(parser, arguments)
+    elif "--help" not in arguments:
         _reject_unknown_names(parser, arguments)
     return parser.parse_args(arguments)
+
+
+def _reject_host_after_h(parser: "argparse.ArgumentParser", arguments: list[str]) -> None:
+    """Exit with a usage error for `-h HOST`. The help's status of 0 would look like a success."""
+    at = arguments.index("-h")
+    for word in arguments[at + 1 : at + 2]:
+        if not (word.startswith("-") or word in _subcommands_of(parser) or "--" in arguments[:at]):
+            parser.error("option -h prints the help, and takes no value; for a host, use --host")
 
 
 def _reject_unknown_names(parser: "argparse.ArgumentParser", arguments: Sequence[str]) -> None:

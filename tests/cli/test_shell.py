@@ -73,6 +73,95 @@ def test_replies_look_as_in_redis_cli(port, options):
     assert ours.returncode == 1
 
 
+def cli(port, *words, text=b"", program=CLI, **variables):
+    done = subprocess.run(
+        [*program, "-p", str(port), *words],
+        input=text, capture_output=True, env={**environment(), **variables}, timeout=120,
+    )  # fmt: skip
+    return done.returncode, done.stdout, done.stderr.decode()
+
+
+@pytest.mark.system
+@pytest.mark.usefixtures("redis_programs")
+@pytest.mark.parametrize(
+    ("words", "text"),
+    [
+        ("--scan", b""),
+        ("--scan --no-raw -3 --pattern b*", b""),
+        ("--scan --pattern none", b""),
+        ("--no-raw -x ECHO", b"\0\xff\r\n"),
+        ("--no-raw -x ECHO", b""),
+        ("--no-raw --eval /dev/stdin a b , -c , d", b"return {KEYS, ARGV}"),
+        ("--no-raw --eval /dev/stdin a,b", b"return {KEYS, ARGV}"),
+        ("--pipe", b""),
+        ("--pipe", b"SET a 1\r\n*2\r\n$3\r\nGET\r\n$1\r\na\r\nLPUSH a 1\nINCR a"),
+    ],
+)
+def test_modes_work_as_in_redis_cli(port, words, text):
+    with redis.Redis(port=port, db=7) as client:
+        client.mset({"a": 1, "b c": 2, b"b\xff": 3})
+    ours, theirs = [
+        cli(port, "-n", "7", *words.split(), text=text, program=program)
+        for program in (CLI, ["redis-cli"])
+    ]
+    assert ours == theirs
+
+
+@pytest.mark.system
+@pytest.mark.parametrize(
+    ("end", "message"),
+    [
+        (b"*3\r\n$3\r\nSET\r\n$3\r\ncut\r\n$20\r\nabc", "ends within a command"),
+        (b"*x\r\nSET cut 1\n", "invalid multibulk length"),
+        (b"MULTI\nSET cut 1\n", "without EXEC"),
+        (b"QUIT\nSET cut 1\n", "ended early"),
+        (b"BLPOP nothing 0\n", "no reply for 1 s"),
+        (b"MULTI\nLPUSH whole 1\nEXEC\n", "WRONGTYPE"),
+    ],
+)
+def test_a_pipe_fails_unless_all_its_input_has_run(port, end, message):
+    with redis.Redis(port=port) as client:
+        client.delete("whole")
+        timeout = "1" if b"BLPOP" in end else "0"
+        status, _, errors = cli(
+            port, "--pipe", "--pipe-timeout", timeout, text=b"SET whole 1\n" + end
+        )
+        assert (status, message in errors) == (1, True), errors
+        assert client.mget("whole", "cut") == [b"1", None]
+
+
+@pytest.mark.system
+def test_a_pipe_reads_while_it_sends(port):
+    status, output, _ = cli(port, "--pipe", text=b"ECHO %s\n" % (b"x" * 20_000) * 3_000)
+    assert (status, output.splitlines()[-1]) == (0, b"errors: 0, replies: 3000")
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("kind", [LocalCluster, LocalReplicated])
+def test_a_scan_lists_the_keys_of_all_nodes(tmp_path, kind):
+    keys = {b"key:%d" % number for number in range(50)}
+    with kind(tmp_path) as cluster:
+        assert cli(cluster.nodes[0].port, text=b"".join(b"SET %s 1\n" % k for k in keys))[0] == 0
+        for node in cluster.nodes:
+            status, output, _ = cli(node.port, "--scan", "--count", "3")
+            assert (status, set(output.split())) == (0, keys)
+
+
+@pytest.mark.system
+def test_the_password_of_redis_cli_is_the_last_choice(port, tmp_path):
+    assert cli(port, "PING", REDISCLI_AUTH="of another server")[:2] == (0, b"PONG\n")
+    with ServerProcess(tmp_path / "data", "--requirepass", "right") as server:
+        at = server.port
+        assert cli(at, "PING", REDISCLI_AUTH="right") == (0, b"PONG\n", "")
+        assert cli(at, "-a", "right", "PING", REDISCLI_AUTH="wrong") == (0, b"PONG\n", "")
+        assert cli(at, "PING", REDISCLI_AUTH="wrong", RESPKV_REQUIREPASS="right")[0] == 0
+        assert cli(at, "PING", REDISCLI_AUTH="wrong")[0] == 1
+        assert cli(at, "--password=", "PING", REDISCLI_AUTH="right")[0] == 1
+        for mode in ("--scan", "--pipe"):
+            status, _, errors = cli(at, mode, "--pipe-timeout", "0", text=b"PING\n")
+            assert (status, "NOAUTH" in errors) == (1, True)
+
+
 @pytest.mark.system
 def test_options_end_at_the_command(port):
     assert respkv("cli", "-u", f"redis://127.0.0.1:{port}/3", "SET", "-p", "--").stdout == "OK\n"

@@ -78,6 +78,13 @@ def test_a_probe_takes_its_host_as_redis_cli_does(server: TlsServer) -> None:
     assert "liveness probes" in run("wait-ready", "-h")[1]
 
 
+def test_a_pipe_works_over_tls(server: TlsServer) -> None:
+    command = [sys.executable, "-m", "respkv", "cli", "--pipe", "-p", str(server.tls_port)]
+    text = b"ECHO %s\n" % (b"x" * 20_000) * 1_000
+    output = subprocess.check_output([*command, *tls_options(server)], input=text, timeout=120)
+    assert output.endswith(b"errors: 0, replies: 1000\n")
+
+
 def test_tls_errors_give_the_next_step(server: TlsServer, tmp_path: Path) -> None:
     port = ("ping", "--port", str(server.tls_port))
     untrusted_ca = Authority(tmp_path, "stranger")

@@ -6,6 +6,7 @@ import os
 import re
 import sys
 from contextlib import closing
+from pathlib import Path
 from typing import Final
 
 from respkv.cli.connection_options import add_options, tls_context, with_next_step
@@ -14,6 +15,7 @@ from respkv.cli.shell.replies import Reply, format_raw, format_typed
 from respkv.cli.shell.session import STREAMING, Argv, Session
 from respkv.config.tokenizer import split_words, to_bytes, to_text
 from respkv.remote.client import Refused, Unreachable
+from respkv.remote.refusals import is_login_refused
 from respkv.remote.target import Target
 
 _REPORTS: Final = re.compile(  # commands whose reply is text for people
@@ -26,6 +28,7 @@ def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="respkv cli",
         description="Run one command, each line of the input, or an interactive shell.",
+        epilog="If no other password is given, that of REDISCLI_AUTH is used.",
         add_help=False,
         allow_abbrev=False,
     )
@@ -39,18 +42,28 @@ def _parser() -> argparse.ArgumentParser:
     add("-3", dest="is_resp3", action="store_true", help="use RESP3")
     add("-c", action="store_true", help="has no effect: redirects are always followed")
     add("--raw", action=argparse.BooleanOptionalAction, help="print bare values, as into a pipe")
+    mode = parser.add_mutually_exclusive_group().add_argument
+    mode("-x", dest="appends_input", action="store_true", help="the input is the last argument")
+    mode("--eval", metavar="FILE", help="run a Lua script; the arguments are KEY ... , ARG ...")
+    mode("--scan", action="store_true", help="list the keys; in cluster mode, those of all nodes")
+    mode("--pipe", action="store_true", help="send the input's commands at once, to this node")
+    add("--pattern", default="*", help="with --scan: list only the keys that match")
+    add("--count", type=int, default=500, help="with --scan: keys for each request (default: 500)")
+    add("--pipe-timeout", type=int, default=30, metavar="S",
+        help="with --pipe: the longest wait for a reply (default: 30; 0: no limit)")  # fmt: skip
     add_options(parser)
+    parser.set_defaults(password=parser.get_default("password") or None)
     add("command", nargs=argparse.REMAINDER, help="a command and its arguments, after all options")
     return parser
 
 
 def _target(options: argparse.Namespace) -> tuple[Target, int]:
     """Return the server and the database, or raise a ValueError."""
-    target, db = Target(options.host, options.port, options.password), None
+    target, db = Target(options.host, options.port, options.password or ""), None
     if options.url is not None:
         from respkv.migration.server import server_at
 
-        server = server_at(options.url, options.password, "")
+        server = server_at(options.url, target.password, "")
         target, db = server.seed, server.db
         if target.tls:
             options.tls = any((options.tls_cacert, options.tls_cacertdir, options.tls_cert))
@@ -61,38 +74,95 @@ def _target(options: argparse.Namespace) -> tuple[Target, int]:
     return target, (db or 0) if options.db is None else options.db
 
 
+def _command(options: argparse.Namespace) -> Argv:
+    """Return the command of the arguments, which may be empty, or raise a ValueError."""
+    argv = [os.fsencode(word) for word in options.command[options.command[:1] == ["--"] :]]
+    if argv and (options.scan or options.pipe):
+        raise ValueError("--scan and --pipe take no command")
+    if options.pipe_timeout < 0:
+        raise ValueError("--pipe-timeout must not be negative")
+    if options.eval is not None:
+        try:
+            script = Path(options.eval).read_bytes()
+        except OSError as error:
+            raise Refused(f"cannot read {options.eval}: {error.strerror}") from None
+        keys = argv.index(b",") if b"," in argv else len(argv)
+        return [b"EVAL", script, b"%d" % keys, *argv[:keys], *argv[keys + 1 :]]
+    return [*argv, sys.stdin.buffer.read()] if argv and options.appends_input else argv
+
+
+def _open(target: Target, db: int, options: argparse.Namespace, finds_peers: bool) -> Session:
+    """Connect. As in redis-cli, a refused REDISCLI_AUTH is no error: it may be another server's."""
+    password = os.environ.get("REDISCLI_AUTH")
+    if password and options.password is None and not target.password:
+        with_password = target.peer(target.host, target.port)
+        with_password.password = password
+        try:
+            return Session(with_password, db, options.is_resp3, finds_peers)
+        except Refused as refusal:
+            if not is_login_refused(refusal):
+                raise
+            print(f"respkv cli: warning: REDISCLI_AUTH is refused: {refusal}", file=sys.stderr)
+    return Session(target, db, options.is_resp3, finds_peers)
+
+
 def cli(arguments: list[str]) -> int:
     """Return 1 if a command of the arguments or the input has failed."""
     drop_service_variables()
     parser = _parser()
     options = parser.parse_args(["--help"] if arguments == ["-h"] else arguments)
-    try:
-        target, db = _target(options)
-    except ValueError as error:
-        parser.error(str(error))
     is_raw = not sys.stdout.isatty() if options.raw is None else options.raw
-    argv = [os.fsencode(word) for word in options.command[options.command[:1] == ["--"] :]]
-    finds_peers = not argv or argv[0].upper() in STREAMING
     try:
-        with closing(Session(target, db, options.is_resp3, finds_peers)) as session:
+        try:
+            target, db = _target(options)
+            argv = _command(options)
+        except ValueError as error:
+            parser.error(str(error))
+        finds_peers = argv[0].upper() in STREAMING if argv else not (options.scan or options.pipe)
+        with closing(_open(target, db, options, finds_peers)) as session:
             if argv:
                 return _run(session, argv, is_raw)
+            if options.scan:
+                return _scan(session, os.fsencode(options.pattern), options.count, is_raw)
+            if options.pipe:
+                from respkv.cli.shell.pipe import Pipe
+
+                return Pipe(session.connection, options.pipe_timeout).run()
             if sys.stdin.isatty() and sys.stdout.isatty():
                 return _interact(session, is_raw)
-            status = 0
-            for argv in filter(None, map(_split, sys.stdin.buffer)):
-                if argv[0].upper() in (b"QUIT", b"EXIT"):
-                    break
-                has_failed = _run(session, argv, is_raw)
-                if has_failed and argv[0].upper() in (b"SELECT", b"MULTI"):
-                    raise Refused("the rest of the input depends on that command, and has not run")
-                status |= has_failed
-            if session.queued is not None:
-                raise Refused("the input ends without EXEC, so its transaction has not run")
-            return status
+            return _run_input(session, is_raw)
     except (Refused, Unreachable) as error:
         print(f"respkv cli: {with_next_step(str(error))}", file=sys.stderr)
         return 1
+
+
+def _run_input(session: Session, is_raw: bool) -> int:
+    status = 0
+    for argv in filter(None, map(_split, sys.stdin.buffer)):
+        if argv[0].upper() in (b"QUIT", b"EXIT"):
+            break
+        has_failed = _run(session, argv, is_raw)
+        if has_failed and argv[0].upper() in (b"SELECT", b"MULTI"):
+            raise Refused("the rest of the input depends on that command, and has not run")
+        status |= has_failed
+    if session.queued is not None:
+        raise Refused("the input ends without EXEC, so its transaction has not run")
+    return status
+
+
+def _scan(session: Session, pattern: bytes, count: int, is_raw: bool) -> int:
+    mode = session.run([b"HELLO"], lambda _: None).fields().get("mode")
+    name = b"CLUSTERSCAN" if mode and mode.text == b"cluster" else b"SCAN"
+    cursor, format_key = b"", format_raw if is_raw else format_typed
+    while cursor != b"0":
+        argv = [name, cursor or b"0", b"MATCH", pattern, b"COUNT", b"%d" % count]
+        reply = session.run(argv, lambda _: None)
+        if reply.error:
+            raise Refused(reply.error)
+        cursor = reply.items[0].text
+        sys.stdout.buffer.write(b"".join([format_key(key) + b"\n" for key in reply.items[1].items]))
+        sys.stdout.buffer.flush()
+    return 0
 
 
 def _split(line: bytes) -> Argv:

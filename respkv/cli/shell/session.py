@@ -67,6 +67,11 @@ class Session:
         """The current node's address."""
         return "{}:{}".format(*self.address)
 
+    @property
+    def connection(self) -> socket.socket:
+        """The socket, for a caller that runs no further command through this session."""
+        return self._socket
+
     def run(self, argv: Argv, show: Callable[[Reply], object]) -> Reply:
         """Run a command, show all that the server sends, and return the last reply."""
         name, mode = argv[0].upper(), _reply_mode(argv)
