@@ -101,6 +101,7 @@ class HealthReport(NamedTuple):
     conditions: Sequence[str] = ()
     unreached: Sequence[int] = ()  # the peers that it does not hear
     behind: Sequence[int] = ()  # with CATCHING_UP: the partitions that this applies to
+    is_outside_leader_zones: bool = False  # by its own options
 
 
 class Health:
@@ -154,6 +155,16 @@ class Health:
         return {at for at in self._reports if not self.of(at).has_failed} | self._cut
 
     def best_leaders(
+        self, partition: int, candidates: Iterable[int], members: Collection[int]
+    ) -> list[int]:
+        """Return the fittest candidates; only those in the leader zones, if there are any."""
+        return self.prefer_leader_zones(self.fittest(partition, candidates, members))
+
+    def prefer_leader_zones(self, numbers: list[int]) -> list[int]:
+        """Return those of these reachable nodes that are in the leader zones, or else all."""
+        return [at for at in numbers if not self._reports[at].is_outside_leader_zones] or numbers
+
+    def fittest(
         self, partition: int, candidates: Iterable[int], members: Collection[int]
     ) -> list[int]:
         """Return the candidates that can lead and reach most of the group, or else the least bad.

@@ -592,17 +592,19 @@ class Topology:
         if self.on_every_node:
             self.rebalance()
 
-    def choose_leaders(self) -> None:
+    def choose_leaders(self, zones: Collection[str] = ()) -> None:
         """Spread the preferred leaders evenly over the target voters, with few changes.
 
         Partitions that move anyway are reassigned first. Others change their leader only if the
-        spread stays too uneven.
+        spread stays too uneven. A partition that has voters in `zones` is led by one of those.
         """
         placements = [self.placements[partition] for partition in range(len(self.placements) - 1)]
         voters = [
             [number for number in each.target() if number in self.members] or each.target()
             for each in placements
         ]
+        in_zones = {at for at, each in self.members.items() if each.member.zone in zones}
+        voters = [[number for number in by if number in in_zones] or by for by in voters]
         if self._has_copysets and self.is_splitting:  # partitions differ in width for now
             pairs = zip(placements, voters, strict=True)
             voters = [[each.leader] if each.leader in by else by for each, by in pairs]

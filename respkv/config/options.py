@@ -607,6 +607,16 @@ _OPTIONS: Final = (
         "default is the host",
     ),
     Option(
+        "cluster-leader-zones",
+        "",
+        parsers.zones,
+        True,
+        "zones whose nodes lead while they are as fit as any other, separated by commas or spaces; "
+        "empty means all",
+        many=True,
+        is_shared=True,
+    ),
+    Option(
         "cluster-election-timeout-ms",
         "600",
         parsers.number(600, 60_000),

@@ -252,6 +252,11 @@ def client_listeners(*words: str) -> ClientListeners:
     return ClientListeners(list(map(int, ports)), list(map(_host_and_port, reached_at)))
 
 
+def zones(*words: str) -> str:
+    """Parse names that commas or spaces separate, and return them separated by spaces."""
+    return " ".join(" ".join(words).replace(",", " ").split())
+
+
 def partitions(text: str) -> int:
     """Parse a partition count, or 0."""
     value = number(0, 16384)(text)

@@ -13,7 +13,7 @@ from respkv.member.coordination.metadata_group import MetadataGroup
 from respkv.member.coordination.settings_sync import SettingsSync
 from respkv.member.coordination.sharding import Sharding
 from respkv.member.membership.member import ClusterMember
-from respkv.member.membership.member_options import check_password
+from respkv.member.membership.member_options import check_leader_zones, check_password
 from respkv.member.membership.modes import ReplicatedMode
 from respkv.member.multiraft.leadership_transfer import LeadershipTransfer
 from respkv.member.multiraft.read_reports import ReadReports
@@ -66,6 +66,7 @@ class ClusterCoordinator:
         member.witnesses.tick()
         member.gossip.guard.tick()
         check_password(self.node, member.membership, self.topology)
+        check_leader_zones(self.node, self.view)
         member.relay.tick()
         self.node.mode.tick()
         self._settings_sync.tick()

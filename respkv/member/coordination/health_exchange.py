@@ -25,6 +25,7 @@ class HealthExchange:
 
     def __init__(self, node: Node, partitions: Partitions) -> None:
         self.lag_ms = 0
+        self._config = node.config
         self._runtime = node.runtime
         self._partitions = partitions
         self._view = partitions.view
@@ -69,7 +70,10 @@ class HealthExchange:
         unreached = [at for at, peer in view.nodes.items() if self.is_supported and not peer.up]
         for number in unreached:
             view.nodes[number].report = HealthReport([LOADING])  # until it says otherwise
-        before, view.own.report = view.own.report, HealthReport(conditions, unreached, behind)
+        zones = self._config["cluster-leader-zones"].split()
+        is_outside = bool(zones) and self._config["cluster-zone"] not in zones
+        before = view.own.report
+        view.own.report = HealthReport(conditions, unreached, behind, is_outside)
         if not self.is_supported or (before == view.own.report and now_ms < self._due_ms):
             return
         self._due_ms = now_ms + INTERVAL_MS

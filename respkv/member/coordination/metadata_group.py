@@ -78,7 +78,7 @@ class MetadataGroup:
         self._membership = member.membership
         self.planning = Planning(member.node, partitions, member.topology)
         self._automatic_splits = AutomaticSplits(member, self.planning.reports)
-        self._checked = -1, 0  # a topology version, and how many reports have not changed it
+        self._checked = -1, 0, ""  # the last `_inputs` that have not changed the topology
         self._requests: list[_AdminRequest] = []
         self._proposed: list[_AdminRequest] = []  # the requests in the proposal that is in flight
         self._proposed_topology = ""
@@ -200,13 +200,17 @@ class MetadataGroup:
     def _has_work(self) -> bool:
         return bool(
             self._requests
-            or self._checked != (self.topology.version, self._gossip.reports_stored)
+            or self._checked != self._inputs()
             or (self._config["cluster-auto-join"] and self._waiting([]))
             or self._automatic_splits.must_stop(self.topology)
             or self.planning.has_work
             or self._has_outdated_address()
             or self._has_outdated_mode()
         )
+
+    def _inputs(self) -> tuple[int, int, str]:
+        zones = self._config["cluster-leader-zones"]
+        return self.topology.version, self._gossip.reports_stored, zones
 
     def _has_outdated_mode(self) -> bool:
         return self.topology.on_every_node and self._partitions.router is not None
@@ -255,14 +259,14 @@ class MetadataGroup:
                     request.answered(error)
             else:
                 self._proposed.append(request)
+        proposal.choose_leaders(self._config["cluster-leader-zones"].split())
         is_changed = proposal.encode() != before
         for request in self._proposed:
             request.result["version"] = proposal.version + is_changed
         if not is_changed:
-            self._checked = self.topology.version, self._gossip.reports_stored
+            self._checked = self._inputs()
             self._answer_proposed(True)
             return
-        proposal.choose_leaders()
         proposal.version += 1
         self._proposed_topology = proposal.encode()
         replica.log_topology(proposal.version, self._proposed_topology)

@@ -157,6 +157,8 @@ class ClusterMember(ClusterService):
     def _follow_topology(self) -> None:
         self.gossip.follow_members()
         members = self.topology.members
+        for number, each in members.items():
+            self.view.nodes[number].zone = each.member.zone
         self.view.repaired = list(self.topology.repaired)
         self.view.unstable = self.topology.unstable
         self.view.replication_factor = min(self.topology.replication_factor, len(members))

@@ -6,6 +6,7 @@ from typing import Final
 from respkv.acl.user import DEFAULT
 from respkv.cluster.addresses import bind_advice, bound_hosts, is_loopback_host
 from respkv.cluster.topology import Topology
+from respkv.cluster.view import ClusterView
 from respkv.config import Config, InvalidArgument
 from respkv.log.damage import ForeignDirectory
 from respkv.member.multiraft.cluster_file import Membership
@@ -97,6 +98,20 @@ def check_min_replicas(node: Node) -> None:
         node.alarms.set("min_replicas", f"{error.name} {error}: lower it, or add nodes")
     else:
         node.alarms.clear("min_replicas")
+
+
+def check_leader_zones(node: Node, view: ClusterView) -> None:
+    """Keep an alarm raised while a leader zone has no node. It may be meant for nodes to come."""
+    named = node.config["cluster-leader-zones"].split()
+    known = {each.zone for each in view.nodes.values() if each.zone} if named else set()
+    if unknown := [zone for zone in named if zone not in known]:
+        node.alarms.set(
+            "leader_zones",
+            f"no node has the zone {' or '.join(unknown)} (zones: {' '.join(sorted(known)) or 'none'}"
+            "): correct cluster-leader-zones, or start a node with that cluster-zone",
+        )
+    else:
+        node.alarms.clear("leader_zones")
 
 
 def warn_of_critical_zone(topology: Topology, own_number: int) -> None:

@@ -6,6 +6,7 @@ from typing import Final
 
 from respkv.cluster.health import DISK_FULL, DISK_STALLED
 from respkv.consensus.raft import LEADER
+from respkv.groups import METADATA_GROUP
 from respkv.member.multiraft.partitions import Partitions
 from respkv.node.node import Node
 from respkv.node.routing.router import ClusterRouter
@@ -22,6 +23,7 @@ REDIRECTING_QUIET_MS: Final = 200  # redirecting ends after this long without a 
 REDIRECTING_STEP_SECONDS: Final = 0.005
 ATTEMPT_TICKS: Final = 3  # ticks spent on one follower
 UNFIT_TICKS: Final = 30  # reports disagree for a moment whenever a node fails or returns
+OUTSIDE_ZONES_TICKS: Final = 10  # the nodes do not report a change of the zones all at once
 RETRY_TICKS: Final = 100  # until followers that declined are asked again
 
 
@@ -83,13 +85,24 @@ class LeadershipTransfer:
             return
         health = view.health()
         for group, replica in partitions.groups.items():
-            best = partitions.best_leaders(health, replica) if replica.leads else []
-            if best and view.own_number not in best:
-                ticks = self._unfit_ticks[group] = before.get(group, 0) + 1
-                if ticks % UNFIT_TICKS == 0:
-                    partitions.transfer(
-                        group, best[(group + ticks // UNFIT_TICKS) % len(best)], False
-                    )
+            fittest = partitions.fittest(health, replica) if replica.leads else []
+            best = health.prefer_leader_zones(fittest)
+            if not best or view.own_number in best:
+                continue
+            interval = OUTSIDE_ZONES_TICKS if view.own_number in fittest else UNFIT_TICKS
+            ticks = before.get(group, 0) + 1
+            attempt, rest = divmod(ticks, interval)
+            if not rest and replica.raft.is_held:  # it would ignore the transfer
+                ticks -= 1
+            elif not rest:
+                partitions.transfer(group, self._successor(group, best, attempt), False)
+            self._unfit_ticks[group] = ticks
+
+    def _successor(self, group: int, best: list[int], attempt: int) -> int:
+        """Try the preferred leader first, since it would take over from any other."""
+        preferred = 0 if group == METADATA_GROUP else self._partitions.view.preferred[group]
+        first = best.index(preferred) if preferred in best else group + 1
+        return best[(first + attempt - 1) % len(best)]
 
     def _transfer_for_disk(self) -> None:
         replicas = self._partitions.groups.values()

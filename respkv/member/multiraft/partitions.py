@@ -378,10 +378,14 @@ class Partitions:
             self._runtime.log_writer.touch(replica)
 
     def best_leaders(self, health: Health, replica: Replica, *excluded: int) -> list[int]:
-        """Return the voters of a replica's group that are fittest to lead it."""
+        """Return the voters of a replica's group that should lead it."""
+        return health.prefer_leader_zones(self.fittest(health, replica, *excluded))
+
+    def fittest(self, health: Health, replica: Replica, *excluded: int) -> list[int]:
+        """Return the voters of a replica's group that are fittest to lead it, in any zone."""
         raft = replica.raft
         candidates = [number for number in raft.voters if number not in excluded]
-        return health.best_leaders(replica.partition, candidates, raft.voters + raft.learners)
+        return health.fittest(replica.partition, candidates, raft.voters + raft.learners)
 
     def end_turn(self) -> None:
         """Answer the WAIT calls and the reads that this turn's progress has satisfied."""

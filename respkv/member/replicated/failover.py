@@ -87,8 +87,10 @@ class ManualFailover:
 
     def _successors(self, leader: int) -> list[int]:
         health = self._view.health()
-        best = self._partitions.best_leaders(health, self._replica)
-        return [at for at in best if at != leader and health.of(at, 0).abilities & LEAD]
+        fittest = self._partitions.fittest(health, self._replica)
+        return health.prefer_leader_zones(
+            [at for at in fittest if at != leader and health.of(at, 0).abilities & LEAD]
+        )
 
     def _begin_transfer(self) -> None:
         view, raft = self._view, self._replica.raft
