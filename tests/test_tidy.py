@@ -7,10 +7,12 @@ import subprocess
 import sys
 from functools import cache
 from graphlib import TopologicalSorter
+from itertools import product
 from pathlib import Path
 
 import pytest
 
+from respkv.module_list import MODULES
 from tests.__main__ import RUNS, describe
 from tests.planted_bugs import BUGS
 from tests.planted_bugs.bug import InvalidBug, PlantedBug
@@ -19,12 +21,12 @@ ROOT = Path(__file__).resolve().parent.parent
 PACKAGE = ROOT / "respkv"
 
 ROWS = {
-    "semantics": -1,
+    "semantics": -1, "module_list": -0.5,
     "errors": 0, "config": 0, "clock": 0, "entry": 0, "steps": 0, "buffers": 0, "system": 0,
     "file_names": 0, "groups": 0,
     "log": 1, "storage": 2, "client": 3, "wire": 3, "keyspace": 3,
     "commands": 4, "consensus": 4, "cluster": 4,
-    "acl": 5, "json": 6.2, "scripts": 6, "search": 6.5, "replica": 7, "network": 8,
+    "acl": 5, "json": 6.2, "modules": 6.1, "scripts": 6, "search": 6.5, "replica": 7, "network": 8,
     "runtime": 8.3, "pubsub": 8.6, "node": 8.7, "frontend": 8.8, "member": 8.9, "server": 9, "remote": 9, "admin": 10,
     "http": 11, "backup": 11, "migration": 12, "cli": 13, "embedded": 14, "simulation": 14,
     "testing": 15,
@@ -38,6 +40,7 @@ SANS_IO = {
     "cluster",
     "acl",
     "json",
+    "modules",
     "scripts",
     "search",
     "replica",
@@ -232,6 +235,13 @@ def test_the_server_decodes_respkv_once_only_at_its_boundaries() -> None:
         "frontend/dispatch.py", "keyspace/command_stats.py", "replica/principal.py",
         "replica/apply/forwarded_results.py",
     }  # fmt: skip
+
+
+def test_each_folder_of_modules_has_its_row_and_its_parts() -> None:
+    found = {path.parent.name for path in PACKAGE.glob("modules/*/*.py")}
+    assert found == MODULES.keys()
+    for name, part in product(found, ("value", "declaration", "commands", "docs")):
+        assert (PACKAGE / "modules" / name / f"{part}.py").exists()
 
 
 def test_semantics_versions_are_defined_in_one_module() -> None:

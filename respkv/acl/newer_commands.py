@@ -13,10 +13,15 @@ from typing import Final
 from respkv.commands.common.released import RELEASED_NAMES
 from respkv.commands.introspection.describe import commands
 from respkv.commands.table import Command, lookup
+from respkv.module_list import MODULES
 from respkv.semantics import JSON_SEMANTICS, NEWER_COMMANDS_SEMANTICS, SEARCH_SEMANTICS
 
 _COMMAND_RULE: Final = re.compile(rb"(?:^|\s)\(?[+-]([^\s)]+)")
-_NEWER_CATEGORIES: Final = {"json": JSON_SEMANTICS, "search": SEARCH_SEMANTICS}
+_NEWER_CATEGORIES: Final = {
+    "json": JSON_SEMANTICS,
+    "search": SEARCH_SEMANTICS,
+    **{group: module.since for group, module in MODULES.items()},
+}
 # Release 0.4.0 stores `-@search` as a list of its own commands. So each later search command
 # is granted by a category only together with the older command that it extends.
 _EXTENDED: Final = {

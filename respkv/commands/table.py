@@ -12,6 +12,7 @@ from respkv.commands.sizes.rules import CREATES, LITTLE, UNPREDICTABLE, SizeRule
 from respkv.commands.unsupported import explained
 from respkv.errors import CommandError, WrongArity, quoted
 from respkv.keyspace.command_stats import number_of
+from respkv.module_list import MODULES
 from respkv.wire.reply import Reply
 from respkv.wire.scan import intern_name
 
@@ -67,10 +68,11 @@ NOT_ORDINARY: Final = CONNECTION | BLOCKING | MAY_STORE | AS_USER | NO_MULTI
 VARIES: Final = ("nondeterministic_output",)
 UNORDERED: Final = ("nondeterministic_output_order",)
 
-ACL_CATEGORIES: Final = (
+_CORE_CATEGORIES: Final = (
     "keyspace read write set sortedset list hash string bitmap hyperloglog geo stream pubsub admin "
-    "fast slow blocking dangerous connection transaction scripting json search"
+    "fast slow blocking dangerous connection transaction scripting json"
 ).split()
+ACL_CATEGORIES: Final = [*_CORE_CATEGORIES, *MODULES, "search"]
 _GROUP_CATEGORIES: Final = {
     "generic": "keyspace",
     "string": "string",
@@ -88,6 +90,7 @@ _GROUP_CATEGORIES: Final = {
     "stream": "stream",
     "json": "json",
     "search": "search",
+    **{group: group for group in MODULES},
 }
 
 
@@ -312,13 +315,15 @@ def command(
         categories: ACL categories besides those implied by `flags` and `group`. A "-" prefix
             removes an implied one.
         in_transaction: for a CONNECTION command, the handler that EXEC runs instead.
-        since: the semantics that introduced the command, which is refused until they are in use.
+        since: the semantics that introduced the command, which is refused until they are in use. A
+            module's commands have at least its semantics.
         former_arity: if `since` only added arguments, the argument count that was valid before.
         check: for an ADMIN command, a function with which the node that receives a call may refuse
             it before it is logged, by raising CommandError.
     """
     if not specs and keys[0]:
         specs = (KeySpec(access, keys),)
+    since = _earliest(group, since)
 
     def declare(handler: HandlerT) -> HandlerT:
         full_name = name or handler.__name__.rstrip("_").upper()
@@ -342,6 +347,10 @@ def command(
         return handler
 
     return declare
+
+
+def _earliest(group: str, since: int) -> int:
+    return max(since, MODULES[group].since) if group in MODULES else since
 
 
 def _default_size(name: str, flags: int) -> SizeRule:
@@ -372,6 +381,7 @@ def container(
             return chosen.own_handler(subject, argv)
         return chosen.handler(subject, argv)
 
+    since = _earliest(group, since)
     # A container is not in its group's category.
     declared = Command(
         name, run, arity, flags, (), group, acl_categories(flags, "", categories), tips, None, since

@@ -23,6 +23,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.rdb import versions
 from respkv.keyspace.rdb.back_lengths import AMBIGUOUS_LENGTHS
 from respkv.keyspace.snapshots.rdb_writer import NeedsDialect, RdbWriter
+from respkv.keyspace.type_table.table import MODULE_TYPES
 from respkv.log.filesystem import RealFileSystem
 from respkv.migration.errors import MigrationError
 from respkv.migration.unsupported import JSON_TYPE
@@ -103,10 +104,18 @@ def export_history(history: History, cut: Cut, file: IO[bytes], dialect: str | N
         ) from None
     if not writer.holds_libraries():
         raise MigrationError(f"{dialect} does not support functions: export for Redis 7.0 or later")
+    modules = [each for each in MODULE_TYPES.values() if each.name in writer.types]
+    only_for_redis = [each.name for each in modules if not each.suits_valkey]
+    if only_for_redis and dialect is not None and dialect.startswith("valkey"):
+        raise MigrationError(
+            f"Valkey cannot load keys of the type {only_for_redis[0]}: export --for redis, or "
+            f"delete the keys that SCAN 0 TYPE {only_for_redis[0]} lists"
+        )
     writer.finish()
     exported = Exported(writer.keys, len(writer.libraries.by_name), writer.version, file.tell())
     exported.warnings += history.warnings + warnings
-    exported.readers = _readers(writer)
+    readers = _readers(writer)
+    exported.readers = readers.partition(", and Valkey")[0] if only_for_redis else readers
     if writer.ambiguous_keys:
         exported.warnings.append(_ambiguity_warning(writer))
     if is_importing:
@@ -118,6 +127,7 @@ def export_history(history: History, cut: Cut, file: IO[bytes], dialect: str | N
         )
     if JSON_TYPE in writer.types:
         exported.warnings.append("The file has JSON documents, so a server needs its JSON module.")
+    exported.warnings += [each.export_warning for each in modules]
     exported.indexes = len(writer.indexes)
     exported.warnings += [
         f"Only respkv import reads the file's search index. Elsewhere, run {creating_command(*each)}"

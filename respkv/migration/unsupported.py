@@ -1,15 +1,13 @@
 """Data that respkv has no type for: how to name it, step over it in a file, and report it."""
 
 from collections import Counter
-from collections.abc import Iterator
 from contextlib import suppress
-from string import ascii_lowercase, ascii_uppercase, digits
-from struct import unpack
 from typing import Final
 
 from respkv.admin.formatting import shown
 from respkv.errors import BadDataFormat, CommandError
 from respkv.keyspace.rdb.file_format import KEY_METADATA
+from respkv.keyspace.rdb.modules import read_module_name, skip_module_items
 from respkv.keyspace.rdb.payload import FOOTER_BYTES, version_of
 from respkv.keyspace.rdb.primitives import Reader
 from respkv.keyspace.rdb.values import MODULE, Neutral
@@ -30,9 +28,6 @@ _PAYLOAD_KINDS: Final = {
     ARRAY: "keys of the type array",
     KEY_METADATA: "keys to which modules have attached metadata",
 }
-_NAME_CHARACTERS: Final = ascii_uppercase + ascii_lowercase + digits + "-_"
-# What precedes each item that a module has stored
-_END, _SIGNED, _UNSIGNED, _FLOAT, _DOUBLE, _STRING = range(6)
 _ARRAY_NUMBERS: Final = (1, 2)  # the tags of elements that take eight bytes
 _ARRAY_STRINGS: Final = (0, 3)
 
@@ -128,30 +123,3 @@ def skip_value(reader: Reader, kind: int) -> str:
 
 def _module_kind(name: str) -> str:
     return OTHER_JSON_ENCODING if name == JSON_TYPE else f"keys of the module type {name}"
-
-
-def read_module_name(reader: Reader) -> str:
-    """Read a module type's ID, and return the name that it encodes."""
-    number = reader.length()
-    return "".join([_NAME_CHARACTERS[number >> shift & 63] for shift in range(58, 9, -6)])
-
-
-def module_items(reader: Reader) -> Iterator[int | float | bytes]:
-    """Yield the items that a module has stored."""
-    while (tag := reader.length()) != _END:
-        if tag in (_SIGNED, _UNSIGNED):
-            yield reader.length()
-        elif tag == _FLOAT:
-            yield unpack("<f", reader.take(4))[0]
-        elif tag == _DOUBLE:
-            yield reader.double()
-        elif tag == _STRING:
-            yield reader.string()
-        else:
-            raise BadDataFormat
-
-
-def skip_module_items(reader: Reader) -> None:
-    """Step over the items that a module has stored."""
-    for _ in module_items(reader):
-        pass

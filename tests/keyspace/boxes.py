@@ -12,7 +12,7 @@ from respkv.semantics import SEMANTICS
 class Box(Container):
     """A list of byte strings."""
 
-    type_code = 250
+    type_code = 63
     type_name = "Box"
 
     def __init__(self, items: list[bytes]) -> None:

@@ -25,6 +25,7 @@ from respkv.commands.docs import (
 )
 from respkv.commands.docs.modules import json, search
 from respkv.commands.docs.text import Text
+from respkv.module_list import load
 
 # Indexed by group, then by command name.
 TEXTS: Final[dict[str, dict[str, Text]]] = {
@@ -46,4 +47,5 @@ TEXTS: Final[dict[str, dict[str, Text]]] = {
     "stream": streams.TEXTS,
     "string": strings.TEXTS,
     "transactions": transactions.TEXTS,
+    **{group: docs.TEXTS for group, docs in load("docs").items()},
 }

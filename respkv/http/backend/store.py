@@ -40,7 +40,13 @@ local kind = redis.call('TYPE', KEYS[1]).ok
 local function spelled(items)
   local parts = {}
   for place, item in ipairs(items) do
-    parts[place] = type(item) == 'table' and '(' .. spelled(item) .. ')' or #item .. ':' .. item
+    if type(item) == 'table' then
+      parts[place] = item.ok and #item.ok .. ':' .. item.ok or '(' .. spelled(item) .. ')'
+    elseif type(item) == 'string' then
+      parts[place] = #item .. ':' .. item
+    else
+      parts[place] = item and string.format('%.0f;', item) or ';'
+    end
   end
   return table.concat(parts)
 end

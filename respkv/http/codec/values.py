@@ -205,7 +205,13 @@ def _serialized(items: list[Any]) -> bytes:
     """Serialize items with length prefixes for hashing; must match the Lua in `store._TAG`."""
     return b"".join(
         [
-            b"%d:%b" % (len(item), item) if isinstance(item, bytes) else b"(%b)" % _serialized(item)
+            b"%d:%b" % (len(item), item) if isinstance(item, bytes) else _serialized_other(item)
             for item in items
         ]
     )
+
+
+def _serialized_other(item: list[Any] | int | None) -> bytes:
+    if isinstance(item, list):
+        return b"(%b)" % _serialized(item)
+    return b";" if item is None else b"%.0f;" % item  # Lua has an integer as a double

@@ -18,20 +18,33 @@ from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_8_8, VALKEY_TYPE_MAX, 
 from respkv.keyspace.type_table.base import DataType, Loader
 from respkv.keyspace.type_table.basic import HashType, ListType, SetType, StringType, ZSetType
 from respkv.keyspace.type_table.document import DocumentType
+from respkv.keyspace.type_table.module import ModuleType
 from respkv.keyspace.type_table.stream import StreamType, has_ambiguous_item
 from respkv.keyspace.types.packed import Packed
 from respkv.keyspace.types.values import Container, Value, type_name
+from respkv.module_list import MODULES, load
+from respkv.semantics import SEMANTICS
 
 TYPES: Final[dict[str, DataType]] = {}  # by name
 LOADERS: Final[dict[int, Loader]] = {}  # by the code of a dump
 TYPE_NAMES: Final[dict[int, str]] = {}  # likewise
 PACKED_FORMS: Final[dict[int, type[Packed]]] = {}  # likewise
 RDB_TYPES: Final[dict[int, DataType]] = {}  # by the result of `value_kind`
+MODULE_TYPES: Final[dict[str, ModuleType]] = {  # by the name of the folder
+    group: declaration.TYPE(MODULES[group].since)
+    for group, declaration in load("declaration").items()
+}
+DUMP_CODES: Final = range(1, 64)  # a record's other kinds are in `cache/value_records.py`
 
 
 def declare(*types: DataType) -> None:
-    """Add types to the table. It is filled here, so that nodes and tools all have the same."""
+    """Add types to the table. It is filled here, so that nodes and tools all have the same.
+
+    Raises:
+        ValueError: a type's values could not be stored, or would be loaded as another type.
+    """
     for each in types:
+        _check(each)
         TYPES[each.name] = each
         LOADERS.update(each.loaders)
         TYPE_NAMES.update(dict.fromkeys(dict(each.loaders), each.name))
@@ -40,7 +53,21 @@ def declare(*types: DataType) -> None:
             PACKED_FORMS[each.packed_form.type_code] = each.packed_form
 
 
+def _check(new: DataType) -> None:
+    if new.name in TYPES or not RDB_TYPES.keys().isdisjoint(new.rdb_kinds):
+        raise ValueError(f"the name or an RDB kind of the type {new.name} is taken: choose another")
+    if new.since > SEMANTICS:
+        raise ValueError(f"the type {new.name} needs semantics {new.since}: raise SEMANTICS")
+    for code, _ in new.loaders:
+        if code not in DUMP_CODES or code in LOADERS:
+            raise ValueError(
+                f"the type {new.name} has the code {code}, which is taken or not from 1 to 63: "
+                f"use {min(DUMP_CODES - LOADERS.keys())}"
+            )
+
+
 declare(StringType(), HashType(), ListType(), SetType(), ZSetType(), StreamType(), DocumentType())
+declare(*MODULE_TYPES.values())
 
 
 def value_kind(reader: Reader, type_byte: int) -> int:

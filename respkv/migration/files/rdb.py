@@ -14,6 +14,7 @@ from respkv.keyspace.rdb.file_format import (
     HEADER_BYTES,
     version_in,
 )
+from respkv.keyspace.rdb.modules import module_items, read_module_name, skip_module_items
 from respkv.keyspace.rdb.payload import crc64
 from respkv.keyspace.rdb.primitives import Reader
 from respkv.keyspace.rdb.templates import SHARED_TEMPLATE_TYPES, Templates
@@ -29,10 +30,7 @@ from respkv.migration.unsupported import (
     REDIS_INDEXES,
     VALKEY_INDEXES,
     Unsupported,
-    module_items,
-    read_module_name,
     refused_kind,
-    skip_module_items,
     skip_value,
 )
 from respkv.remote.indexes import Definitions

@@ -20,9 +20,12 @@ from respkv.migration.target.indexes import CREATE, can_run, index_command
 from respkv.migration.target.json_numbers import as_redis_stores
 from respkv.migration.target.json_writes import JsonWrites
 from respkv.migration.unsupported import JSON_TYPE, Unsupported, unsupported_kind
+from respkv.module_list import load
 from respkv.remote.capacity import UPGRADE
 from respkv.semantics import JSON_REPLAY_SEMANTICS, PAYLOAD_SEMANTICS
 from respkv.wire.run import Argv
+
+load("commands")
 
 # The target's database, a key of the command or b"", and the command with its name in upper case
 Write: TypeAlias = tuple[int, bytes, Argv]

@@ -15,6 +15,7 @@ from respkv.entry import COMMANDS, FORWARDED, Entry
 from respkv.errors import InvariantViolation
 from respkv.json import commands as _json  # noqa: F401 - declares JSON.*
 from respkv.keyspace.keyspace import Keyspace
+from respkv.module_list import load
 from respkv.replica.apply.effects_log import read_watched
 from respkv.replica.apply.transaction import TICKET_COMMAND, Transaction, checked, error_reply
 from respkv.replica.apply.unblock import serve_ready
@@ -28,6 +29,8 @@ from respkv.semantics import DEFAULT_SEMANTICS, SEMANTICS
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Argv, Run
 from respkv.wire.scan import parse_by_scanning
+
+load("commands")
 
 COPIED_BYTES_MAX: Final = 4 << 20  # `RequestParser` makes two more copies of a payload
 PART_BYTES: Final = 256 << 10  # of a larger payload, which are parsed at a time

@@ -47,7 +47,7 @@ from respkv.server.config_set import (
     shared_options,
 )
 from respkv.server.info import info_text, master_of, master_offset, replicas_of, save_status
-from respkv.server.info.modules import MODULES
+from respkv.server.info.modules import LISTED
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
 
@@ -249,7 +249,7 @@ def command_list(session: ClientSession, argv: Argv) -> Reply:
     if kind == b"PATTERN":
         return describe.list_reply(pattern=argv[4])
     if kind == b"MODULE":
-        groups = [group for name, group, _ in MODULES if name == argv[4]]
+        groups = [group for group, module in LISTED.items() if module.name == argv[4]]
         return describe.list_reply(category=groups[0]) if groups else []
     raise BadSyntax()
 

@@ -2,18 +2,23 @@
 
 from typing import Final
 
+from respkv.module_list import MODULES, Module
 from respkv.node.node import Node
+from respkv.semantics import JSON_SEMANTICS, SEARCH_SEMANTICS
 from respkv.wire.reply import Reply
 
-# The name, the command group, and the version whose replies are followed.
-MODULES: Final = ((b"ReJSON", "json", 20800), (b"search", "search", 21000))
+LISTED: Final = {  # by command group
+    "json": Module(JSON_SEMANTICS, b"ReJSON", 20800),
+    **MODULES,
+    "search": Module(SEARCH_SEMANTICS, b"search", 21000),
+}
 
 
 def module_list(node: Node) -> list[dict[bytes, Reply]]:
     """Return the reply of MODULE LIST."""
     return [
-        {b"name": name, b"ver": version, b"path": b"", b"args": []}
-        for name, group, version in MODULES
+        {b"name": module.name, b"ver": module.version, b"path": b"", b"args": []}
+        for group, module in LISTED.items()
         if not (group == "search" and node.in_cluster_mode)
     ]
 

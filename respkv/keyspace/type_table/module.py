@@ -1,0 +1,38 @@
+"""What the type of a folder in `respkv/modules` declares."""
+
+from abc import abstractmethod
+
+from respkv.keyspace.rdb.modules import module_id
+from respkv.keyspace.rdb.primitives import Reader, pack_length
+from respkv.keyspace.rdb.values import MODULE
+from respkv.keyspace.strings.dump_reader import DumpReader
+from respkv.keyspace.type_table.base import DataType
+from respkv.keyspace.types.values import Container
+from respkv.steps import Steps
+
+
+class ModuleType(DataType):
+    """A type that is a module's value in RDB. A subclass must set all of `REQUIRED`."""
+
+    REQUIRED = ("value_class", "encoding", "read_command", "export_warning", "suits_valkey")
+
+    value_class: type[Container]  # it has the type's name and its code
+    encoding: int  # the version of the RDB form
+    export_warning: str  # what a server needs to load a file with such a value
+    suits_valkey: bool  # whether a module of Valkey reads the RDB form
+
+    def __init__(self, since: int) -> None:
+        if lacking := [name for name in self.REQUIRED if getattr(self, name, ()) == ()]:
+            raise TypeError(f"{type(self).__name__} must set {', '.join(lacking)}")
+        self.name, self.since = self.value_class.type_name, since
+        self.loaders = ((self.value_class.type_code, self.loading),)
+        self.rdb_kinds = (module_id(self.name, self.encoding),)
+        self.rdb_head = bytes([MODULE]) + pack_length(self.rdb_kinds[0])  # before the items
+
+    @abstractmethod
+    def loading(self, dump: DumpReader, /) -> Steps[Container]:
+        """Undo `Container.dump`."""
+
+    @abstractmethod
+    def rdb_memory(self, reader: Reader, kind: int) -> int:
+        """Estimate the memory of the value that `read_rdb` would read."""
