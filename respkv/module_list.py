@@ -12,6 +12,8 @@ from importlib import import_module
 from types import ModuleType
 from typing import Final, Literal, NamedTuple
 
+from respkv.semantics import JSON_SEMANTICS
+
 
 class Module(NamedTuple):
     """What the layers know about a module without importing it."""
@@ -22,7 +24,9 @@ class Module(NamedTuple):
 
 
 # By the name of the folder, which is also the command group and the ACL category.
-MODULES: Final[dict[str, Module]] = {}
+MODULES: Final[dict[str, Module]] = {
+    "json": Module(JSON_SEMANTICS, b"ReJSON", 20800),
+}
 
 
 def load(part: Literal["declaration", "commands", "docs"]) -> dict[str, ModuleType]:

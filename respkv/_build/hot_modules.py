@@ -32,7 +32,6 @@ MODULES = {
         *("pair_rounds", "progress", "raft", "rate_limiter", "read_rounds", "ready"),
         *("skips", "witnessing"),
     ),
-    "json/": ("budget", "declarations", "paths", "reads", "sizes", "writes"),
     "keyspace/": (
         *("blocked", "command_stats", "context", "counters", "database", "expires", "feed"),
         *("halves", "iteration", "keyspace", "local", "lru_lfu", "packing", "paging", "slots"),
@@ -53,13 +52,14 @@ MODULES = {
     "keyspace/snapshots/": ("chunk_format", "large_dumps"),
     "keyspace/strings/": ("dump_reader", "integers"),
     "keyspace/types/": (
-        *("collection", "document", "encoding_limits", "field_deadlines", "hash"),
+        *("collection", "encoding_limits", "field_deadlines", "hash"),
         *("indexed_set", "list", "list_block", "memory_estimate", "packed", "set"),
         *("shrinking", "values", "zset", "zset_index"),
     ),
     "keyspace/types/streams/": ("node", "stream"),
     "keyspace/watch/": ("recent_changes", "table"),
     "log/": ("durable_end", "entry_index", "file_io", "partition", "records", "segment", "wal"),
+    "modules/json/": ("budget", "decorators", "paths", "reads", "sizes", "value", "writes"),
     "network/": ("socket_writer",),
     "network/peer/": (
         "fault_hook",

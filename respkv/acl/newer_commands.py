@@ -14,11 +14,10 @@ from respkv.commands.common.released import RELEASED_NAMES
 from respkv.commands.introspection.describe import commands
 from respkv.commands.table import Command, lookup
 from respkv.module_list import MODULES
-from respkv.semantics import JSON_SEMANTICS, NEWER_COMMANDS_SEMANTICS, SEARCH_SEMANTICS
+from respkv.semantics import NEWER_COMMANDS_SEMANTICS, SEARCH_SEMANTICS
 
 _COMMAND_RULE: Final = re.compile(rb"(?:^|\s)\(?[+-]([^\s)]+)")
 _NEWER_CATEGORIES: Final = {
-    "json": JSON_SEMANTICS,
     "search": SEARCH_SEMANTICS,
     **{group: module.since for group, module in MODULES.items()},
 }

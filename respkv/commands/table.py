@@ -70,7 +70,7 @@ UNORDERED: Final = ("nondeterministic_output_order",)
 
 _CORE_CATEGORIES: Final = (
     "keyspace read write set sortedset list hash string bitmap hyperloglog geo stream pubsub admin "
-    "fast slow blocking dangerous connection transaction scripting json"
+    "fast slow blocking dangerous connection transaction scripting"
 ).split()
 ACL_CATEGORIES: Final = [*_CORE_CATEGORIES, *MODULES, "search"]
 _GROUP_CATEGORIES: Final = {
@@ -88,7 +88,6 @@ _GROUP_CATEGORIES: Final = {
     "bitmap": "bitmap",
     "geo": "geo",
     "stream": "stream",
-    "json": "json",
     "search": "search",
     **{group: group for group in MODULES},
 }

@@ -3,9 +3,9 @@
 from typing import Final
 
 from respkv.errors import CommandError
-from respkv.json.declarations import JSON_WRITES
-from respkv.json.paths import PATH_BYTES_MAX, compile_paths
-from respkv.keyspace.types.document import check_size
+from respkv.modules.json.decorators import JSON_WRITES
+from respkv.modules.json.paths import PATH_BYTES_MAX, compile_paths
+from respkv.modules.json.value import check_size
 from respkv.scripts.lua_state import SOURCE_BYTES_MAX, check_source_size
 from respkv.wire.run import Argv
 

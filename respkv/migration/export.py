@@ -26,7 +26,6 @@ from respkv.keyspace.snapshots.rdb_writer import NeedsDialect, RdbWriter
 from respkv.keyspace.type_table.table import MODULE_TYPES
 from respkv.log.filesystem import RealFileSystem
 from respkv.migration.errors import MigrationError
-from respkv.migration.unsupported import JSON_TYPE
 from respkv.remote.indexes import creating_command
 from respkv.remote.target import Target
 
@@ -125,8 +124,6 @@ def export_history(history: History, cut: Cut, file: IO[bytes], dialect: str | N
             f"The state of IDMP or XNACK is lost in {plural(writer.reduced_streams, 'stream')}; "
             "--for redis keeps it."
         )
-    if JSON_TYPE in writer.types:
-        exported.warnings.append("The file has JSON documents, so a server needs its JSON module.")
     exported.warnings += [each.export_warning for each in modules]
     exported.indexes = len(writer.indexes)
     exported.warnings += [

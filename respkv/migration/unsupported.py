@@ -13,7 +13,7 @@ from respkv.keyspace.rdb.primitives import Reader
 from respkv.keyspace.rdb.values import MODULE, Neutral
 from respkv.keyspace.rdb.versions import is_known, is_valkey
 from respkv.keyspace.type_table.table import is_readable, load_value, value_kind
-from respkv.keyspace.types.document import Document, canonical
+from respkv.modules.json.value import Document, canonical
 
 ARRAY: Final = 28
 KINDS_MAX: Final = 100  # that are listed; a corrupt file may have any number

@@ -7,9 +7,9 @@ from typing import Any, Final
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.database_view import DatabaseView
 from respkv.keyspace.snapshots.later_reads import LaterReads
-from respkv.keyspace.types.document import Document
 from respkv.keyspace.types.hash import Hash
 from respkv.keyspace.types.values import Value, type_name
+from respkv.modules.json.value import Document
 from respkv.search.schema import Schema
 
 Source = dict[bytes, bytes] | bytes  # the fields of a hash, or the text of a JSON document

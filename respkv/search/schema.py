@@ -6,7 +6,7 @@ Definitions are stored as those arguments, so whatever a release accepts must st
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from respkv.json.paths import compile_paths
+from respkv.modules.json.paths import compile_paths
 from respkv.search.arguments import (
     Arguments,
     invalid,

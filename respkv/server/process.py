@@ -16,10 +16,10 @@ from respkv import is_compiled
 from respkv.config import Config
 from respkv.errors import CommandError, LogFailed
 from respkv.frontend.connection import Connection
-from respkv.keyspace.types.document import TREES
 from respkv.log.damage import ForeignDirectory
 from respkv.log.files import FileSystem
 from respkv.member.replicated.sentinel.port import SentinelPort
+from respkv.modules.json.value import TREES
 from respkv.network.acceptor import SocketAcceptor
 from respkv.network.listener import listen_at_path
 from respkv.node.acl.hash_logins import Credentials

@@ -93,7 +93,7 @@ BUGS = [
     ),
     _simulated(
         "search: a JSON write with a query is not logged",
-        "json/declarations.py",
+        "modules/json/decorators.py",
         [("return run_logged(keyspace, logged)", "return self._handler(keyspace, logged)")],
     ),
     _simulated(
@@ -150,14 +150,14 @@ BUGS = [
     ),
     PlantedBug(
         "json: a change has no event",
-        "json/declarations.py",
+        "modules/json/decorators.py",
         [("if editor.has_changed:", "if False:")],
         test="tests/feed/test_mirror.py",
     ),
     PlantedBug(
         "json: a change of the same size keeps the old text",
-        "keyspace/types/document.py",
+        "modules/json/value.py",
         [('version.text = b""', 'version.text = b"" if growth else version.text')],
-        test="tests/json/test_commands.py::test_replies_and_effects",
+        test="tests/modules/json/test_commands.py::test_replies_and_effects",
     ),
 ]

@@ -16,6 +16,7 @@ from respkv.commands.docs import (
     lists,
     pubsub,
     scripting,
+    search,
     server,
     sets,
     sorted_sets,
@@ -23,7 +24,6 @@ from respkv.commands.docs import (
     strings,
     transactions,
 )
-from respkv.commands.docs.modules import json, search
 from respkv.commands.docs.text import Text
 from respkv.module_list import load
 
@@ -36,7 +36,6 @@ TEXTS: Final[dict[str, dict[str, Text]]] = {
     "geo": geo.TEXTS,
     "hash": hashes.TEXTS,
     "hyperloglog": hyperloglog.TEXTS,
-    "json": json.TEXTS,
     "list": lists.TEXTS,
     "pubsub": pubsub.TEXTS,
     "scripting": scripting.TEXTS,

@@ -27,7 +27,7 @@ from respkv.keyspace.iteration import scan_range
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.imports import FAILED, REFUSE, REOPENED, REPORT, Imports
 from respkv.keyspace.slots import SLOTS, slot_of
-from respkv.keyspace.types.document import Document
+from respkv.keyspace.type_table.table import MODULE_TYPES
 from respkv.semantics import (
     FENCING_SEMANTICS,
     JSON_REPLAY_SEMANTICS,
@@ -43,6 +43,7 @@ CLEARED_KEYS: Final = 10_000  # that one CLEAR visits, in about 20 ms
 POSITION_ERROR: Final = b"POSITION the import is at another position"
 _NOT_EMPTY: Final = b"NOTEMPTY an import cannot begin in a partition that has keys"
 _OLD_TOOL: Final = b"ERR this partition has split: upgrade this tool to respkv 0.4.0"
+_DOCUMENT: Final = MODULE_TYPES["json"].value_class
 
 _subcommand: Final = ToolCommand("RESPKV.IMPORT", NEWER_COMMANDS_SEMANTICS).subcommand
 
@@ -69,7 +70,7 @@ def partitions(keyspace: Keyspace, argv: Argv) -> Reply:
 def document(keyspace: Keyspace, argv: Argv) -> Reply:
     """DOCUMENT key: return its JSON text as a batch would see it, which ignores the deadline."""
     value = keyspace.database.get(argv[2]) if keyspace.imports.is_open() else None
-    return value.dump() if isinstance(value, Document) else None
+    return value.dump() if isinstance(value, _DOCUMENT) else None
 
 
 @_subcommand("OPEN", 7, WRITE | FREES, FENCING_SEMANTICS)
@@ -200,7 +201,7 @@ def deadline(keyspace: Keyspace, argv: Argv) -> Reply:
 def correct(keyspace: Keyspace, argv: Argv) -> Reply:
     """CORRECT key old new: replace a JSON document that still has the text `old`, like DEADLINE."""
     value = keyspace.lookup(argv[2]) if keyspace.imports.is_open() else None
-    if isinstance(value, Document) and value.dump() == argv[3]:
+    if isinstance(value, _DOCUMENT) and value.dump() == argv[3]:
         call = [b"JSON.SET", argv[2], b"$", argv[4]]
         with _own_writes(keyspace):
             resolve(call).handler(keyspace, call)

@@ -20,7 +20,7 @@ from respkv.http.preconditions import ALWAYS, Conditions
 from respkv.http.problems import Problem, is_denial, unavailable
 from respkv.keyspace.type_table.base import DataType
 from respkv.keyspace.type_table.table import TYPES
-from respkv.keyspace.types.document import Document
+from respkv.modules.json.value import Document
 
 DENIED_SECONDS: Final = 60.0  # for which `_write` avoids its script after the ACL has denied it
 

@@ -17,7 +17,6 @@ from respkv.keyspace.rdb.values import MODULE, Neutral
 from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_8_8, VALKEY_TYPE_MAX, is_known, is_valkey
 from respkv.keyspace.type_table.base import DataType, Loader
 from respkv.keyspace.type_table.basic import HashType, ListType, SetType, StringType, ZSetType
-from respkv.keyspace.type_table.document import DocumentType
 from respkv.keyspace.type_table.module import ModuleType
 from respkv.keyspace.type_table.stream import StreamType, has_ambiguous_item
 from respkv.keyspace.types.packed import Packed
@@ -66,7 +65,7 @@ def _check(new: DataType) -> None:
             )
 
 
-declare(StringType(), HashType(), ListType(), SetType(), ZSetType(), StreamType(), DocumentType())
+declare(StringType(), HashType(), ListType(), SetType(), ZSetType(), StreamType())
 declare(*MODULE_TYPES.values())
 
 

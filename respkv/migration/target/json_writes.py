@@ -12,13 +12,13 @@ from typing import Any, Final
 
 from respkv.commands.table import resolve
 from respkv.errors import CommandError
-from respkv.json.budget import Budget
-from respkv.json.declarations import JSON_WRITES
-from respkv.json.paths import Location, Path, PlainPath, compile_path, is_plain
-from respkv.json.updates import IMPORTED_OPERAND
-from respkv.keyspace.types.document import Document, print_json
 from respkv.migration.target.json_numbers import as_redis_stores
 from respkv.migration.unsupported import Unsupported
+from respkv.modules.json.budget import Budget
+from respkv.modules.json.decorators import JSON_WRITES
+from respkv.modules.json.paths import Location, Path, PlainPath, compile_path, is_plain
+from respkv.modules.json.updates import IMPORTED_OPERAND
+from respkv.modules.json.value import Document, print_json
 from respkv.remote.capacity import UPGRADE
 from respkv.wire.run import Argv
 

@@ -2,13 +2,10 @@
 
 from typing import Final, TypeAlias
 
-import respkv.commands
-import respkv.json.commands  # noqa: F401 - both fill the command table
 from respkv.admin.formatting import shown
 from respkv.commands.generic.imports import is_importable
 from respkv.commands.table import keys_of, resolve
 from respkv.errors import CommandError
-from respkv.json.declarations import JSON_WRITES
 from respkv.keyspace.rdb.payload import body_bytes, seal, version_of
 from respkv.keyspace.rdb.values import MODULE, Neutral
 from respkv.keyspace.rdb.versions import REDIS_8_8, VALKEY_9
@@ -21,6 +18,7 @@ from respkv.migration.target.json_numbers import as_redis_stores
 from respkv.migration.target.json_writes import JsonWrites
 from respkv.migration.unsupported import JSON_TYPE, Unsupported, unsupported_kind
 from respkv.module_list import load
+from respkv.modules.json.decorators import JSON_WRITES
 from respkv.remote.capacity import UPGRADE
 from respkv.semantics import JSON_REPLAY_SEMANTICS, PAYLOAD_SEMANTICS
 from respkv.wire.run import Argv

@@ -5,10 +5,8 @@ from typing import Final
 
 from respkv.admin.formatting import shown
 from respkv.errors import CommandError
-from respkv.json.declarations import JSON_WRITES
 from respkv.keyspace.rdb.lzf import EXPANSION_MAX
 from respkv.keyspace.type_table.base import PIECE_BYTES
-from respkv.keyspace.types.document import Document
 from respkv.migration.errors import MigrationError
 from respkv.migration.files.rdb import KeyRecord
 from respkv.migration.target.batches import ROUND_BYTES, Batches
@@ -16,6 +14,8 @@ from respkv.migration.target.deployment import COMMAND
 from respkv.migration.target.indexes import CREATE, DROP
 from respkv.migration.target.json_writes import JsonWrites
 from respkv.migration.target.translation import GEO_STORES, Translator, Write, portable_payload
+from respkv.modules.json.decorators import JSON_WRITES
+from respkv.modules.json.value import Document
 from respkv.remote.client import Refused, pack_command
 from respkv.remote.indexes import Definitions, drop_index, put_index
 from respkv.remote.large_values import temporary_key, writing_commands

@@ -18,7 +18,7 @@ from respkv.config import Config
 from respkv.config.options import OPTIONS
 from respkv.errors import Refused
 from respkv.keyspace.cache.cache import UNLIMITED
-from respkv.keyspace.types.document import PARSED_BYTES_MIN, TREE_FACTOR, TREES
+from respkv.modules.json.value import PARSED_BYTES_MIN, TREE_FACTOR, TREES
 from respkv.replica.admission.refusals import PENDING_BYTES_MAX
 from respkv.replica.maxmemory import MemoryGuard
 from respkv.replica.node_storage import SHRUNK_BYTES_MAX

@@ -15,7 +15,7 @@ MODULES: Final = (
     "msgspec.json",
     "platform",
     "respkv.commands.docs.help",
-    "respkv.json.queries",
+    "respkv.modules.json.queries",
     "respkv.scripts.legacy.commands",
     "respkv.scripts.legacy.engine",
     "sortedcontainers",
@@ -33,7 +33,7 @@ def preload() -> None:
     Raises:
         CannotPreload: it names what has failed.
     """
-    from respkv.keyspace.types.document import load_codec
+    from respkv.modules.json.value import load_codec
     from respkv.scripts.engine import engine
 
     subject = ""

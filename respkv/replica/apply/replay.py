@@ -13,7 +13,6 @@ from respkv.clock import TimeSlice
 from respkv.commands.table import CONNECTION, SCRIPT, lookup
 from respkv.entry import COMMANDS, FORWARDED, Entry
 from respkv.errors import InvariantViolation
-from respkv.json import commands as _json  # noqa: F401 - declares JSON.*
 from respkv.keyspace.keyspace import Keyspace
 from respkv.module_list import load
 from respkv.replica.apply.effects_log import read_watched

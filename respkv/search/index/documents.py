@@ -9,8 +9,8 @@ import numpy as np
 from pyroaring import BitMap
 
 from respkv.errors import CommandError
-from respkv.json.budget import PausingBudget
-from respkv.keyspace.types.document import parse_json
+from respkv.modules.json.budget import PausingBudget
+from respkv.modules.json.value import parse_json
 from respkv.search.arguments import quoted
 from respkv.search.documents import Source
 from respkv.search.index.fields.base import FieldIndex, NotIndexable

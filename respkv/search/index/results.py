@@ -6,9 +6,9 @@ from math import inf
 from typing import Any, Final
 
 from respkv.errors import CommandError, copy_of
-from respkv.json.budget import Budget
-from respkv.json.paths import Path, compile_paths
-from respkv.keyspace.types.document import parse_json, print_json
+from respkv.modules.json.budget import Budget
+from respkv.modules.json.paths import Path, compile_paths
+from respkv.modules.json.value import parse_json, print_json
 from respkv.search.arguments import invalid
 from respkv.search.documents import Load, Source, Sources, size_of
 from respkv.search.index.documents import loaded

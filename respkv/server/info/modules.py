@@ -4,11 +4,10 @@ from typing import Final
 
 from respkv.module_list import MODULES, Module
 from respkv.node.node import Node
-from respkv.semantics import JSON_SEMANTICS, SEARCH_SEMANTICS
+from respkv.semantics import SEARCH_SEMANTICS
 from respkv.wire.reply import Reply
 
 LISTED: Final = {  # by command group
-    "json": Module(JSON_SEMANTICS, b"ReJSON", 20800),
     **MODULES,
     "search": Module(SEARCH_SEMANTICS, b"search", 21000),
 }

@@ -16,8 +16,8 @@ import Stemmer
 from xxhash import xxh3_128
 
 import respkv
-from respkv.json.paths import Path as JsonPath
-from respkv.json.paths import compile_path
+from respkv.modules.json.paths import Path as JsonPath
+from respkv.modules.json.paths import compile_path
 from respkv.search.index.index import Index
 
 _CHECKSUM_BYTES: Final = 16
@@ -25,7 +25,7 @@ _SYNC_BYTES: Final = 8 << 20  # more unsynced data would delay the syncs of the 
 _FOREIGN_NAMES: Final = frozenset(
     """array.array array._array_reconstructor collections.defaultdict numpy.dtype numpy.ndarray
     numpy._core.multiarray._reconstruct numpy._core.numeric._frombuffer pyroaring.BitMap
-    respkv.json.paths.compile_path""".split()
+    respkv.modules.json.paths.compile_path""".split()
 )
 
 
@@ -34,7 +34,7 @@ def _code_digest() -> bytes:
     versions = sys.version, respkv.__version__, np.__version__, pyroaring.__version__
     digest = xxh3_128(repr((versions, Stemmer.version())).encode())
     package = Path(respkv.__file__).parent
-    for path in sorted([*package.glob("search/**/*.py"), *package.glob("json/*.py")]):
+    for path in sorted([*package.glob("search/**/*.py"), *package.glob("modules/json/*.py")]):
         digest.update(path.read_bytes())
     return digest.digest()
 

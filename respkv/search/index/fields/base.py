@@ -7,8 +7,8 @@ from typing import Any, Final, Generic, TypeVar
 
 from pyroaring import BitMap
 
-from respkv.json.budget import Budget
-from respkv.json.paths import compile_path
+from respkv.modules.json.budget import Budget
+from respkv.modules.json.paths import compile_path
 from respkv.scripts.preemption import checkpoint
 from respkv.search.arguments import invalid, quoted
 from respkv.search.index.matching import Context

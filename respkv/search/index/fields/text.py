@@ -11,7 +11,7 @@ import numpy as np
 from pyroaring import BitMap
 from Stemmer import Stemmer
 
-from respkv.json.budget import Budget
+from respkv.modules.json.budget import Budget
 from respkv.scripts.preemption import checkpoint
 from respkv.search.index.fields.base import PACED_ITEMS, FieldIndex, Loader, as_strings, paced
 from respkv.search.index.fields.terms import SortValues

@@ -1,43 +1,42 @@
 """The JSON type. Its content is JSON text, which another server may have formatted differently."""
 
 import json
-from base64 import urlsafe_b64decode
 from collections.abc import Iterator
 from typing import Any, Final
 
 from respkv.errors import BadDataFormat, CommandError
+from respkv.keyspace.rdb import modules
 from respkv.keyspace.rdb.memory_estimate import estimate_memory
-from respkv.keyspace.rdb.primitives import Reader, pack_length, pack_string
-from respkv.keyspace.rdb.values import MODULE, STRING
-from respkv.keyspace.type_table.base import DataType, Text
-from respkv.keyspace.types.document import DOCUMENT_BYTES, Document, canonical, loading
-from respkv.semantics import JSON_SEMANTICS
-
-ENCODING: Final = 3  # the one in which a value is a single string
-# A module type's ID has 6 bits for each character of its name, and 10 for the encoding.
-MODULE_ID: Final = int.from_bytes(urlsafe_b64decode(Document.type_name + "AAA")[:8]) | ENCODING
-_STRING: Final = 5  # opcodes inside a module's value
-_END: Final = 0
+from respkv.keyspace.rdb.primitives import Reader, pack_string
+from respkv.keyspace.rdb.values import STRING
+from respkv.keyspace.strings.dump_reader import DumpReader
+from respkv.keyspace.type_table.base import Text
+from respkv.keyspace.type_table.module import ModuleType
+from respkv.modules.json.value import DOCUMENT_BYTES, Document, canonical, loading
+from respkv.steps import Steps
 
 
-class DocumentType(DataType):
-    name = Document.type_name
-    since = JSON_SEMANTICS
-    loaders = ((Document.type_code, loading),)
-    rdb_kinds = (MODULE_ID,)
+class DocumentType(ModuleType):
+    value_class = Document
+    encoding = 3  # the one in which a value is a single string
     read_command = ("JSON.GET",)
     replies_array = False
+    export_warning = "The file has JSON documents, so a server needs its JSON module."
+    suits_valkey = True
+
+    def loading(self, dump: DumpReader, /) -> Steps[Document]:
+        return loading(dump)
 
     def read_rdb(self, reader: Reader, kind: int, version: int) -> bytes:
-        if reader.length() != _STRING:
+        if reader.length() != modules.STRING:
             raise BadDataFormat
         text = reader.string()
-        if reader.length() != _END:
+        if reader.length() != modules.END:
             raise BadDataFormat
         return text
 
     def rdb_parts(self, content: bytes, version: int) -> Iterator[bytes]:
-        yield b"%c%b%c%b%c" % (MODULE, pack_length(MODULE_ID), _STRING, pack_string(content), _END)
+        yield b"%b%c%b%c" % (self.rdb_head, modules.STRING, pack_string(content), modules.END)
 
     def value_of(self, content: bytes) -> Document:
         try:
@@ -66,3 +65,6 @@ class DocumentType(DataType):
 def _number(text: str) -> float | int:
     number = float(text)
     return int(number) if number.is_integer() else number
+
+
+TYPE: Final = DocumentType

@@ -4,7 +4,7 @@ import pytest
 
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
-from tests.json.test_commands import CASES, DOCUMENT, call_of, expected_text
+from tests.modules.json.test_commands import CASES, DOCUMENT, call_of, expected_text
 
 
 @pytest.mark.slow

@@ -6,7 +6,7 @@ from respkv.commands.sizes.rules import LITTLE, MEASURED, STEPPED, Keys, SizeRul
 from respkv.commands.sizes.selections import largest, whole
 from respkv.commands.sizes.values import ELEMENT_BYTES, Sizes
 from respkv.commands.table import Argv
-from respkv.keyspace.types.document import Document
+from respkv.modules.json.value import Document
 
 TEXT_COPIES: Final = 2  # of a document: the strings of its tree, and its new text
 TREE_COPIES: Final = 8  # the same, if all its values are small

@@ -4,14 +4,20 @@ from typing import Any, Final
 
 from respkv.commands.table import DENYOOM, Argv
 from respkv.errors import BadSyntax, CommandError, WrongArity
-from respkv.json.budget import Budget
-from respkv.json.declarations import report, write_command, written_path
-from respkv.json.editing import CHANGE_WORK, Editor, find_document, require_document, size_of
-from respkv.json.paths import Location, Path, logged_path
-from respkv.json.sizes import PARSES, REPLACES
 from respkv.keyspace.event_classes import MODULE
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.document import Document, canonical, parse_json
+from respkv.modules.json.budget import Budget
+from respkv.modules.json.decorators import report, write_command, written_path
+from respkv.modules.json.editing import (
+    CHANGE_WORK,
+    Editor,
+    find_document,
+    require_document,
+    size_of,
+)
+from respkv.modules.json.paths import Location, Path, logged_path
+from respkv.modules.json.sizes import PARSES, REPLACES
+from respkv.modules.json.value import Document, canonical, parse_json
 from respkv.semantics import JSON_REPLAY_SEMANTICS
 from respkv.wire.reply import OK, Reply
 

@@ -1,7 +1,7 @@
 """A JSON document, stored as canonical text: compact, with members in their order of insertion.
 
 The text is replicated state, so nothing here may depend on the machine. That includes the errors,
-which RESPKV.ONCE stores. The commands are in the package `respkv.json`.
+which RESPKV.ONCE stores.
 """
 
 import sys

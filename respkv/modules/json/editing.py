@@ -3,10 +3,10 @@
 from typing import Any, Final
 
 from respkv.errors import CommandError, WrongType
-from respkv.json.budget import Budget
-from respkv.json.paths import Location, Path
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.document import (
+from respkv.modules.json.budget import Budget
+from respkv.modules.json.paths import Location, Path
+from respkv.modules.json.value import (
     BYTES_MAX,
     TOO_LARGE,
     Document,

@@ -15,8 +15,8 @@ from jsonpath.lex import Lexer
 from jsonpath.segments import JSONPathRecursiveDescentSegment
 
 from respkv.errors import CommandError, quoted
-from respkv.json.budget import TOO_MUCH_WORK, WORK_MAX, Budget, PausingBudget
-from respkv.keyspace.types.document import print_json
+from respkv.modules.json.budget import TOO_MUCH_WORK, WORK_MAX, Budget, PausingBudget
+from respkv.modules.json.value import print_json
 
 NODES_MAX: Final = 1_000_000  # after any segment; each takes about 200 bytes
 PATTERN_CHARACTERS_MAX: Final = 500

@@ -8,15 +8,15 @@ from respkv.commands.arguments import parse_int64
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import Argv, container
 from respkv.errors import CommandError, WrongArity
-from respkv.json.budget import PausingBudget
-from respkv.json.declarations import read_command
-from respkv.json.editing import NO_KEY, TYPE_NAMES, find_document, require_document
-from respkv.json.formatting import as_resp, print_each
-from respkv.json.paths import LEGACY_ROOT, Path, QueryPath, compile_path
-from respkv.json.reads import evaluated
-from respkv.json.sizes import PARSES, RETURNS_VALUES
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.document import Document, canonical, parse_json
+from respkv.modules.json.budget import PausingBudget
+from respkv.modules.json.decorators import read_command
+from respkv.modules.json.editing import NO_KEY, TYPE_NAMES, find_document, require_document
+from respkv.modules.json.formatting import as_resp, print_each
+from respkv.modules.json.paths import LEGACY_ROOT, Path, QueryPath, compile_path
+from respkv.modules.json.reads import evaluated
+from respkv.modules.json.sizes import PARSES, RETURNS_VALUES
+from respkv.modules.json.value import Document, canonical, parse_json
 from respkv.semantics import JSON_SEMANTICS
 from respkv.wire.reply import PerProtocol, Reply
 

@@ -6,14 +6,14 @@ from typing import Final
 
 from respkv.commands.table import Argv
 from respkv.errors import BadSyntax, CommandError
-from respkv.json.budget import PausingBudget
-from respkv.json.declarations import read_command
-from respkv.json.editing import find_document
-from respkv.json.formatting import check_reply_size, indented, print_each
-from respkv.json.paths import LEGACY_ROOT, Path, QueryPath, compile_path, compile_paths
-from respkv.json.sizes import GETS, RETURNS_VALUES
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.document import Document, print_json
+from respkv.modules.json.budget import PausingBudget
+from respkv.modules.json.decorators import read_command
+from respkv.modules.json.editing import find_document
+from respkv.modules.json.formatting import check_reply_size, indented, print_each
+from respkv.modules.json.paths import LEGACY_ROOT, Path, QueryPath, compile_path, compile_paths
+from respkv.modules.json.sizes import GETS, RETURNS_VALUES
+from respkv.modules.json.value import Document, print_json
 from respkv.scripts.preemption import in_steps, is_running
 from respkv.wire.reply import Reply, SteppedReply
 

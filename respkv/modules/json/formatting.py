@@ -3,7 +3,7 @@
 from typing import Any, Final
 
 from respkv.errors import CommandError
-from respkv.keyspace.types.document import BYTES_MAX, depth_of, print_json
+from respkv.modules.json.value import BYTES_MAX, depth_of, print_json
 from respkv.wire.reply import DoubleText, Reply
 
 REPLY_BYTES_MAX: Final = 2 * BYTES_MAX

@@ -1,5 +1,5 @@
 """Importing this module declares the JSON commands."""
 
-from respkv.json import inspection, reads, updates, writes
+from respkv.modules.json import inspection, reads, updates, writes
 
 __all__ = ["inspection", "reads", "updates", "writes"]

@@ -9,8 +9,8 @@ from functools import lru_cache
 from typing import Any, Final
 
 from respkv.errors import CommandError, quoted
-from respkv.json.budget import TOO_MUCH_WORK, Budget
-from respkv.keyspace.types.document import check_depth, parse_json, print_json
+from respkv.modules.json.budget import TOO_MUCH_WORK, Budget
+from respkv.modules.json.value import check_depth, parse_json, print_json
 
 PATH_BYTES_MAX: Final = 4096
 QUERIES_BYTES_MAX: Final = 32 << 10  # of one command; compiling takes microseconds a byte
@@ -90,7 +90,7 @@ class PlainPath(Path):
 
 class QueryPath(Path):
     def __init__(self, text: str) -> None:
-        from respkv.json.queries import Query  # slow to import, and tools seldom need it
+        from respkv.modules.json.queries import Query  # slow to import, and tools seldom need it
 
         super().__init__(text)
         self._query = Query(self.jsonpath, NAME)

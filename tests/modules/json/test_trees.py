@@ -5,12 +5,12 @@ import tracemalloc
 
 import pytest
 
-from respkv.json.editing import Editor
-from respkv.json.paths import ROOT
-from respkv.keyspace.types.document import TREES, Document
+from respkv.modules.json.editing import Editor
+from respkv.modules.json.paths import ROOT
+from respkv.modules.json.value import TREES, Document
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedServer
-from tests.json.test_commands import CASES, DOCUMENT, call_of, expected_text
+from tests.modules.json.test_commands import CASES, DOCUMENT, call_of, expected_text
 
 MIB = 1 << 20
 

@@ -7,13 +7,12 @@ from typing import Any, Final
 from respkv.commands.common.effects import run_logged
 from respkv.commands.sizes.rules import SizeRule
 from respkv.commands.table import HOST_DEPENDENT, READONLY, TABLE, WRITE, Argv, Handler, command
-from respkv.json.budget import PausingBudget
-from respkv.json.editing import Editor, find_document
-from respkv.json.paths import LEGACY_ROOT, Path, compile_paths, is_plain, logged_path
 from respkv.keyspace.event_classes import MODULE
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.document import Document
-from respkv.semantics import JSON_SEMANTICS
+from respkv.modules.json.budget import PausingBudget
+from respkv.modules.json.editing import Editor, find_document
+from respkv.modules.json.paths import LEGACY_ROOT, Path, compile_paths, is_plain, logged_path
+from respkv.modules.json.value import Document
 from respkv.wire.reply import Reply
 
 
@@ -22,7 +21,7 @@ def read_command(
 ) -> Callable[[Handler], Handler]:
     """Declare the decorated function as the handler of JSON.`name`."""
     return command(name="JSON." + name, arity=arity, flags=READONLY, group="json", keys=keys,
-                   access="RO access", since=JSON_SEMANTICS, size=size)  # fmt: skip
+                   access="RO access", size=size)  # fmt: skip
 
 
 def write_command(
@@ -33,8 +32,8 @@ def write_command(
     def declare(handler: Handler) -> Handler:
         write = _Write(handler, keys[2] if keys[1] < 0 else 0, 1 if name == "STRAPPEND" else 0)
         command(name="JSON." + name, arity=arity, flags=WRITE | HOST_DEPENDENT | flags,
-                group="json", keys=keys, access="RW access update", size=size,
-                since=JSON_SEMANTICS)(write.run)  # fmt: skip
+                group="json", keys=keys, access="RW access update",
+                size=size)(write.run)  # fmt: skip
         TABLE[b"JSON." + name.encode()].is_deterministic = write.has_plain_paths
         JSON_WRITES[b"JSON." + name.encode()] = write
         return handler

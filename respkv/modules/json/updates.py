@@ -8,13 +8,13 @@ from typing import Any, Final
 from respkv.commands.arguments import parse_int64
 from respkv.commands.table import DENYOOM, Argv
 from respkv.errors import CommandError, WrongArity
-from respkv.json.declarations import report, write_command, written_path
-from respkv.json.editing import TYPE_NAMES, Editor, require_document, size_of
-from respkv.json.formatting import as_resp
-from respkv.json.paths import Location, Path
-from respkv.json.sizes import PARSES, RETURNS_VALUES
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.document import canonical, parse_json, print_json
+from respkv.modules.json.decorators import report, write_command, written_path
+from respkv.modules.json.editing import TYPE_NAMES, Editor, require_document, size_of
+from respkv.modules.json.formatting import as_resp
+from respkv.modules.json.paths import Location, Path
+from respkv.modules.json.sizes import PARSES, RETURNS_VALUES
+from respkv.modules.json.value import canonical, parse_json, print_json
 from respkv.semantics import JSON_REPLAY_SEMANTICS
 from respkv.wire.reply import PerProtocol, Reply
 

@@ -1,1 +1,0 @@
-"""Documentation of the commands that Redis 8 has in its bundled modules."""

@@ -1,1 +1,0 @@
-"""The JSON commands, and the paths that select parts of a document; see DESIGN.md."""
