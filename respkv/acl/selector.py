@@ -219,6 +219,8 @@ class Selector:
         name = command.name
         if name == b"RESPKV.TOP":
             name = b"INFO"
+        elif name == b"RESPKV.LARGEST":
+            name = b"SCAN"
         elif command.flags & INTERNAL:  # sent by the admin tools; no rule can name these
             if name in (b"RESPKV.NOTE", b"RESPKV.PIPELINE"):  # they access no data themselves
                 return None

@@ -76,7 +76,8 @@ def with_next_step(error: str) -> str:
         advice = "see its log for the progress"
     elif "max number of clients reached" in error:
         advice = (
-            "ask another node, or open the dashboard; then close connections, or raise maxclients"
+            "ask another node, or see in this one's log who holds the connections; then close them, or "
+            "raise maxclients"
         )
     elif "cluster support disabled" in error:
         advice = (

@@ -2,6 +2,7 @@
 
 import argparse
 import asyncio
+import io
 import json
 import os
 import ssl
@@ -59,6 +60,8 @@ def top(arguments: list[str]) -> int:
     parser.add_argument("--scan-seconds", type=float, default=5, metavar="S",
                         help="how long one report may scan the keys (default: 5)")  # fmt: skip
     options = parse_options(parser, arguments)
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        sys.stdout.reconfigure(errors="replace")  # for the ellipsis, which must keep its width
     try:
         tls = tls_context(options, reloads=True)
     except ValueError as error:
@@ -154,8 +157,14 @@ def _verdict(report: Report) -> list[Text]:
 
 
 def _line(heading: str, text: str, style: str) -> Text:
-    heading, text = printable(heading.encode()), printable(text.encode())
+    heading, text = [_encodable(printable(each.encode())) for each in (heading, text)]
     return Text.assemble((heading, "bold"), "  ", (text, style), no_wrap=True, overflow="ellipsis")
+
+
+def _encodable(text: str) -> str:
+    """Escape the characters that the output's encoding lacks, before the columns are measured."""
+    encoding = sys.stdout.encoding or "utf-8"
+    return text.encode(encoding, "backslashreplace").decode(encoding)
 
 
 def _table(table: Table, rows_max: int | None) -> Group:
@@ -169,7 +178,9 @@ def _table(table: Table, rows_max: int | None) -> Group:
             drawn.add_column(heading, no_wrap=True, justify="right")
     for row in table["rows"][:rows_max]:
         cells = [(row[field], _FORMATS.get(unit, str)) for field, _, unit in table["columns"]]
-        drawn.add_row(*[Text("-" if cell is None else shown(cell)) for cell, shown in cells])
+        drawn.add_row(
+            *[Text("-" if cell is None else _encodable(shown(cell))) for cell, shown in cells]
+        )
     title, rows = table["title"], len(table["rows"])
     if drawn.row_count < rows:
         title += f" ({drawn.row_count} of {rows})"

@@ -1,6 +1,7 @@
 """Server state shared by connections and commands: configuration, clients, counters, services."""
 
 import logging
+from collections import Counter
 from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import count
@@ -80,6 +81,7 @@ from respkv.wire.run import Argv
 logger = logging.getLogger("respkv")
 
 BROWSER_WARNING_MS: Final = 60_000
+_LIMIT_WARNING: Final = "closed the client %s, which exceeded %s%s"
 LIMIT_WARNING_MS: Final = 10_000
 PROTECTED_MODE_ERROR: Final = (
     b"DENIED Redis is running in protected mode because protected mode is enabled and no password "
@@ -326,7 +328,8 @@ class Node:
             self.stats.connections_rejected += 1
             limit = self.config["maxclients"]
             name = f"maxclients ({limit})" if len(self.clients) >= limit else "the open file limit"
-            self.log_limit(client.peer, name)
+            if self._may_log_limit(name):
+                logger.warning(_LIMIT_WARNING, client.peer, name, self._busiest_host())
             return TOO_MANY_CLIENTS
         if self.protected_mode_refuses(is_local):
             self.stats.connections_rejected += 1
@@ -335,6 +338,15 @@ class Node:
         self.clients[client.id] = client
         self.users.assign_default_user(client)  # from now on, ACL changes apply to this client
         return b""
+
+    def _busiest_host(self) -> str:
+        """Describe who holds the connections, because no tool can connect to ask."""
+        hosts = Counter([each.host for each in self.clients.values()])
+        for host, held in hosts.most_common(1):
+            names = Counter([each.name for each in self.clients.values() if each.host == host])
+            name, named = names.most_common(1)[0]
+            return f"; {host} holds {held} connections, {named} of them with name={name.decode()}"
+        return ""
 
     def _count_refusal(self) -> None:
         self.stats.connections_received += 1
@@ -358,10 +370,15 @@ class Node:
 
     def log_limit(self, client: str, limit: str, level: int = logging.WARNING) -> None:
         """Log that a limit closes a client. Each limit is logged at most every ten seconds."""
+        if self._may_log_limit(limit):
+            logger.log(level, _LIMIT_WARNING, client, limit, "")
+
+    def _may_log_limit(self, limit: str) -> bool:
         now_ms, logged = self.runtime.monotonic_ms(), self._limits_logged_ms
-        if limit not in logged or now_ms - logged[limit] >= LIMIT_WARNING_MS:
-            logged[limit] = now_ms
-            logger.log(level, "closed the client %s, which exceeded %s", client, limit)
+        if limit in logged and now_ms - logged[limit] < LIMIT_WARNING_MS:
+            return False
+        logged[limit] = now_ms
+        return True
 
     def check_stall(self) -> None:
         """See `Stalls.check`. While a standalone server stalls, no write overtakes another."""

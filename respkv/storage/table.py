@@ -16,7 +16,9 @@ from respkv.log.damage import LogDamaged
 from respkv.storage.damage import DERIVED, RecordDamaged, RecordLost, RecordUnreadable, Unreadable
 from respkv.storage.records import (
     BLOCK_BYTES,
+    LONG_BYTES,
     RANGE_BYTES_MAX,
+    SIZE_MASK,
     SLOT_SHIFT,
     SMALL_BYTES_MAX,
     Fetched,
@@ -137,6 +139,21 @@ class Table:
         """Return the address of a position's record, 0 if it has none."""
         row = ROW_WORDS * position
         return self.rows.get(row + HIGH) << WORD_BITS | self.rows.get(row + LOW)
+
+    def large_records(self, start: int, end: int, size_min: int) -> list[tuple[int, int]]:
+        """Return the size and the position of each record of at least `size_min` bytes in a range.
+
+        This reads only the index. The rows of the range must be in one of its blocks.
+        """
+        words = self.rows.get_range(
+            ROW_WORDS * start + LOW, ROW_WORDS * min(end, self.count), ROW_WORDS
+        )
+        code_min = min(size_min, LONG_BYTES)  # below that, the code is the size
+        return [
+            (int(size_at(word)), start + at)
+            for at, word in enumerate(words)
+            if word & SIZE_MASK >= code_min and size_at(word) >= size_min
+        ]
 
     def limit_part(self, count: int) -> int:
         """Lower the length of a loop's parts, if its large records would not fit into one."""

@@ -61,6 +61,13 @@ class WordArray:
             return 0
         return i64(block[index & BLOCK_MASK])
 
+    def get_range(self, start: int, end: int, step: int) -> list[int]:
+        """Return the words of a range within one block, except those that were never allocated."""
+        if start >> BLOCK_BITS >= len(self._blocks):
+            return []
+        block, first = self._blocks[start >> BLOCK_BITS], start & BLOCK_MASK
+        return [int(block[at]) for at in range(first, min(first + end - start, len(block)), step)]
+
     def touch(self, indexes: list[int]) -> i64:
         """Bring some words into the CPU's cache. This loop is so short that its misses overlap."""
         total: i64 = 0  # returned, or the compiler would drop the reads

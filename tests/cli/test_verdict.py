@@ -108,6 +108,9 @@ def test_a_slow_subscriber_before_and_after_it_is_closed(deployment: Deployment)
         publish_until("respkv_slow_subscribers")
         deployment.client.publish("news", "x" * 2_000_000)
         deployment.assert_verdict("ok", "slow subscribers", "client-output-buffer-limit")
+        top = json.loads(tool(deployment.asked, "top --json --scan-seconds 0").stdout)
+        row = top["tables"]["connections"]["rows"][0]
+        assert (row["name"], row["unread_bytes"] > 10**6) == ("mailer", True)
         publish_until("client_output_buffer_limit_disconnections")
         deployment.assert_verdict("degraded", "clients were disconnected", "the log names them")
 

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import subprocess
 import sys
 import threading
@@ -59,8 +60,8 @@ def follower(cluster):
 
 
 def run_top(node, *options: str) -> str:
-    command = [sys.executable, "-c", WITHOUT_EXTRA, "top", "--port", str(node.port), *options]
-    return subprocess.check_output([*command, "--scan-seconds", "60"], text=True)
+    command = [sys.executable, "-c", WITHOUT_EXTRA, "top", "--port", str(node.port)]
+    return subprocess.check_output([*command, "--scan-seconds", "60", *options], text=True)
 
 
 def top(node, *options: str) -> dict[str, list[dict]]:
@@ -155,6 +156,48 @@ def test_a_table_says_that_it_omits_rows():
         for number in range(12):
             server.client().rpush(f"jobs:{number}", "job")
         assert "Queues (10 of 12)" in run_top(server, "--once")
+
+
+@pytest.mark.parametrize("service", [respkv.Server, respkv.Cluster])
+def test_old_backlogs_are_found_before_the_scan_reaches_them(service):
+    """One is paged, and the other has left the cache."""
+    with service(cache_memory="1mb") as server:
+        client = server.client()
+        client.rpush("{old}paged", *range(20_000))
+        client.rpush("{old}cold", *range(3_000))
+        for step in range(40):
+            client.mset({f"{{old}}{step}:{number}": "x" for number in range(1000)})
+        node = getattr(server, "nodes", [server])[0]
+        tables = top(node, "--scan-seconds", "2")
+    assert [row["key"] for row in tables["queues"]] == ["{old}paged", "{old}cold"]
+    assert [row["key"] for row in tables["largest"][:2]] == ["{old}paged", "{old}cold"]
+
+
+def test_errors_evictions_and_connections():
+    with respkv.Server(maxmemory="1mb", maxmemory_policy="allkeys-lru", maxclients=100) as server:
+        client, numbers = server.client(), iter(range(10**6))
+        leaked = [server.client(client_name="mailer") for _ in range(80)]
+        assert all(each.ping() for each in leaked)
+
+        def harm():
+            client.set(next(numbers), "x" * 300_000)
+            with pytest.raises(redis.ResponseError):
+                client.evalsha("0" * 40, 0)
+
+        with repeating(harm):
+            tables = top(server)
+    assert {row["error"] for row in tables["errors"]} == {"NOSCRIPT", "evicted keys"}
+    group, node = tables["connections"][0], tables["nodes"][0]
+    assert (group["host"], group["name"], group["connections"]) == ("127.0.0.1", "mailer", 80)
+    assert node["connection_share"] == node["connections"] / 100 > 0.8
+
+
+def test_an_output_that_cannot_encode_a_key(server):
+    with redis.Redis(port=server.port) as client:
+        client.mset({"café:日本": 1, "long" * 50: 1})
+    command = [sys.executable, "-m", "respkv", "top", "--port", str(server.port)]
+    text = subprocess.check_output(command, env=os.environ | {"PYTHONIOENCODING": "latin-1"})
+    assert b"caf\xe9:\\u65e5\\u672c" in text
 
 
 def test_a_prefix_without_ttls(follower):

@@ -159,26 +159,76 @@ def test_the_report_has_only_what_the_user_could_read_otherwise(rules, shown) ->
         assert set(re.findall(r"secret_(\w+)", str(viewer("RESPKV.TOP")))) == set(shown.split())
 
 
-def slowest_request(cluster: SimulatedCluster) -> dict:
+def slow_rows(cluster: SimulatedCluster) -> list[dict]:
     reports = [
         ({"host": "", "port": node.port, "up": True, "leads": node is cluster.leader(),
           "clock_offset_ms": 0, "clock_error_ms": 0}, as_map(node.call("RESPKV.TOP")))
         for node in cluster.nodes
     ]  # fmt: skip
     nodes = [node for node, _ in reports]
-    return slow_requests({"nodes": nodes, "partitions": [{"followers": nodes[1:]}]}, reports)[0]
+    return slow_requests({"nodes": nodes, "partitions": [{"followers": nodes[1:]}]}, reports)
 
 
 @pytest.mark.parametrize("is_forwarded", [False, True])
-def test_a_write_over_slow_links_has_waited_for_the_quorum(is_forwarded) -> None:
+def test_time_that_nothing_explains_is_called_other(is_forwarded) -> None:
     with SimulatedReplicatedCluster() as cluster:
         leader, followers = cluster.leader(), cluster.followers()
         for follower in followers:
             cluster.delay(follower, leader, 0.1)
         (followers[0] if is_forwarded else leader).call("SET", "a", "1")
-        row = slowest_request(cluster)
-        assert (row["command"], row["cause"]) == (b"SET a 1", "quorum")
-        assert row["waits_ms"]["quorum"] > 80
+        row = slow_rows(cluster)[0]
+        assert (row["command"], row["cause"]) == (b"SET a 1", "other")
+        assert row["waits_ms"]["other"] > 80
+
+
+def test_the_worst_stalls_stay_among_the_first_rows() -> None:
+    with SimulatedServer() as server:
+        client = InlineClient(server.leader())
+
+        def stall(name: str, milliseconds: int, times: int = 1) -> None:
+            for _ in range(times):
+                client(f"CLIENT PAUSE {milliseconds}")
+                client(f"SET {name} 1")
+                server.advance(0.15)
+
+        stall("second", 900)
+        server.advance(61)
+        stall("worst", 1000)
+        stall("many", 600, 20)  # of the same magnitude
+        server.advance(61)
+        for milliseconds in 20, 40, 80, 160:
+            stall("recent", milliseconds, 16)
+        keys = [row["command"].split()[1] for row in slow_rows(server)]
+        assert keys[:4] == [b"recent", b"worst", b"recent", b"second"]
+        client("SLOWLOG RESET")
+        assert slow_rows(server) == []
+
+
+def test_connections_are_grouped_by_host_and_name() -> None:
+    with SimulatedServer() as server:
+        names = ["mailer"] * 3 + [f"worker-{number}" for number in range(12)]
+        clients = [InlineClient(server.leader()) for _ in names]
+        for client, name in zip(clients, names, strict=True):
+            client(f"CLIENT SETNAME {name}")
+        groups = as_map(clients[0]("RESPKV.TOP"))[b"connections"]
+        counts = {name: count for _, name, count, _ in groups}
+        assert (counts[b"mailer"], len(counts)) == (3, 9)
+        assert sum(counts.values()) == len(clients[0]("CLIENT LIST").splitlines())
+        clients[0]("CONFIG SET maxclients 15")
+        server.leader().connect()
+        server.advance(0.1)
+        assert "connections, 3 of them with name=mailer" in server.leader().log_text()
+
+
+def test_the_largest_keys_are_named_to_those_who_may_list_and_read_them() -> None:
+    with SimulatedServer() as server:
+        client = InlineClient(server.leader())
+        client.pipeline("SETRANGE own 9000 x", "SETRANGE private 8000 x", "SET small x")
+        assert client("RESPKV.LARGEST") == [[0, b"own"], [0, b"private"]]
+        client.pipeline("ACL SETUSER ada on nopass ~own +scan +acl", "AUTH ada any")
+        assert client("RESPKV.LARGEST") == [[0, b"own"]]
+        client("ACL SETUSER ada -scan")
+        assert client("RESPKV.LARGEST").startswith("NOPERM")
 
 
 def test_a_write_behind_a_full_round_has_waited_for_admission() -> None:

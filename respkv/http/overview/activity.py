@@ -9,9 +9,11 @@ from respkv.cluster.info_parser import parse_info_value
 MONITORING_COMMANDS: Final = frozenset(
     """info command client|list auth hello client|setinfo client|setname slowlog|get slowlog|len
     respkv.cluster respkv.form respkv.members respkv.probe respkv.semantics cluster|slots
-    acl|getuser config|get latency|latest respkv.top client|no-touch""".split()
+    acl|getuser config|get latency|latest respkv.top respkv.largest client|no-touch""".split()
 )
 COMMAND_KINDS: Final = ("read", "write", "other")
+EVICTED: Final = "evicted keys"  # no error code has a space
+_REDIRECTS: Final = ("MOVED", "ASK")  # clients follow them, so they do not count as errors
 _TIMERS: Final = {  # the INFO fields with the count and the total time
     "read_wait": ("reads_waited", "read_wait_seconds"),
     "write_wait": ("writes_waited", "write_wait_seconds"),
@@ -27,6 +29,8 @@ class Activity:
     def __init__(self) -> None:
         self.calls: Counter[str] = Counter()  # by kind of command, or by timer
         self.usec: Counter[str] = Counter()
+        self.errors: Counter[str] = Counter()  # by code
+        self.evictions = 0
         # Each histogram has the calls by the upper bound of their duration, in microseconds.
         self._histograms: defaultdict[str, Counter[int]] = defaultdict(Counter)
 
@@ -40,6 +44,9 @@ class Activity:
                 parts, kind = parse_info_value(value), kinds.get(command, "other")
                 activity.calls[kind] += int(parts["calls"])
                 activity.usec[kind] += int(parts["usec"])
+            elif (code := name.removeprefix("errorstat_")) != name and code not in _REDIRECTS:
+                activity.errors[code] = int(parse_info_value(value)["count"])
+        activity.evictions = int(fields.get("evicted_keys", 0))
         for timer, (count, seconds) in _TIMERS.items():
             activity.calls[timer] = int(fields.get(count, 0))
             activity.usec[timer] = round(float(fields.get(seconds, 0)) * 1e6)
@@ -52,6 +59,8 @@ class Activity:
         """Return the increase since `before`. A counter that was reset has none."""
         increase = Activity()
         increase.calls, increase.usec = self.calls - before.calls, self.usec - before.usec
+        increase.errors = self.errors - before.errors
+        increase.evictions = max(self.evictions - before.evictions, 0)
         for name, histogram in self._histograms.items():
             increase._histograms[name] = histogram - before._histograms[name]
         return increase
@@ -60,12 +69,19 @@ class Activity:
         """Add the activity of another node or interval."""
         self.calls.update(other.calls)
         self.usec.update(other.usec)
+        self.errors.update(other.errors)
+        self.evictions += other.evictions
         for name, histogram in other._histograms.items():
             self._histograms[name].update(histogram)
 
     def commands(self) -> int:
         """Return the number of commands of all kinds."""
         return sum([self.calls[kind] for kind in COMMAND_KINDS])
+
+    def error_rates(self, seconds: float) -> dict[str, float]:
+        """Return the errors a second by their code, and the evictions as `EVICTED`, if any."""
+        counts = self.errors + Counter({EVICTED: self.evictions})
+        return {name: round(count / seconds, 1) for name, count in counts.items()}
 
     def mean_ms(self, name: str, *added: str) -> float | None:
         """Return the mean time per call of `name`, plus the time of `added`; None without calls."""

@@ -91,6 +91,7 @@ class Collector:
         self._counters: dict[str, Activity] = {}  # of the previous poll, by node id
         self.infos: dict[str, dict[str, str]] = {}  # likewise
         self.cpu_shares: dict[str, float] = {}  # of one core, between the last two polls
+        self.error_rates: dict[str, dict[str, float]] = {}  # in that time; see `Activity`
         self._asked = 0.0
         self._is_denied = False  # the latest poll had no login that may run INFO
         self._full: set[tuple[str, int]] = set()  # the nodes that refused that poll's connection
@@ -253,6 +254,7 @@ class Collector:
             for node_id, info in infos.items()
             if node_id in self.infos
         }
+        self.error_rates = {at: each.error_rates(seconds) for at, each in activity.items()}
         loads, self.infos = partition_loads(self.infos, infos, seconds), infos
         verdict = judge(survey)
         overview = Overview(
@@ -411,6 +413,8 @@ def _node_row(
         log_bytes=known.number("aof_current_size"),
         storage=_storage(known),
         clients=known.number("connected_clients") - known.number("http_clients"),
+        connections=known.number("connected_clients"),
+        connections_limit=known.number("maxclients"),
         clock_offset_ms=clock[0] if clock else None,
         clock_error_ms=clock[1] if clock else None,
         calls_per_second=round(calls_per_second, 1),

@@ -64,6 +64,8 @@ class Interval:
         activity = self._activity.get(node_id)
         return NodePoint(
             calls_per_second=self._rate(activity.commands()) if activity else None,
+            errors_per_second=self._rate(activity.errors.total()) if activity else None,
+            evictions_per_second=self._rate(activity.evictions) if activity else None,
             admission_ms=activity.mean_ms("admission") if activity else None,
             fsync_ms=activity.mean_ms("fsync") if activity else None,
             lag_entries=self._lag_entries.get(node_id),

@@ -46,6 +46,8 @@ class NodeRow(TypedDict):
     log_bytes: int
     storage: Storage | None  # null for a release before 0.4.0
     clients: int  # without the connections of HTTP processes
+    connections: int  # with them
+    connections_limit: int  # `maxclients`
     clock_offset_ms: float | None  # from the median of the nodes; null with nothing to compare
     clock_error_ms: float | None  # the offset is within this much of the true one
     calls_per_second: float
@@ -131,6 +133,8 @@ class NodePoint(TypedDict):
     """One node during an interval. A value is null if there was nothing to measure."""
 
     calls_per_second: float | None
+    errors_per_second: float | None  # error replies, without redirects
+    evictions_per_second: float | None  # each replica counts an eviction
     admission_ms: float | None  # the mean wait of the commands that waited for admission
     fsync_ms: float | None  # mean
     lag_entries: int | None  # the peak of the sum over the partitions that it follows

@@ -4,16 +4,18 @@ A node measures a request's execution, and its waits in the inbox. The rest is t
 cause may be on another node. It goes to the slow scripts, fsyncs and commands that overlap it.
 """
 
+from itertools import chain, zip_longest
 from typing import Any, Final
 
 from respkv.http.overview.model import NodeRow, Overview
 from respkv.http.top.tables import ROWS_MAX, Row
 
-RECENT_MS: Final = 60_000  # these requests come first
+MINUTE_MS: Final = 60_000
 KEPT_MS: Final = 3_600_000
 SYNCS_MAX: Final = 3  # that a request awaits in a row; a busy disk syncs during any longer wait
 
 Reports = list[tuple[NodeRow, dict[bytes, Any]]]  # the replies to RESPKV.TOP
+_Request = tuple[int, NodeRow, Any]  # its age in milliseconds, its node, and its row of that reply
 
 
 def address_of(node: NodeRow) -> str:
@@ -22,16 +24,15 @@ def address_of(node: NodeRow) -> str:
 
 
 def slow_requests(overview: Overview, reports: Reports) -> list[Row]:
-    """Return the slowest requests of the last minute, and then those of the last hour."""
+    """Return the slow requests of the last hour, in the order of `_ranked`."""
     found = [
         (report[b"now-ms"] - request[0], node, request)
         for node, report in reports
         for request in report.get(b"requests", ())
         if report[b"now-ms"] - request[0] < KEPT_MS
     ]
-    found.sort(key=lambda each: (each[0] > RECENT_MS, -each[2][1]))
     rows = []
-    for age_ms, node, request in found[:ROWS_MAX]:
+    for age_ms, node, request in _ranked(found)[:ROWS_MAX]:
         _, total_ms, argv, name, peer, *_ = request
         waits = _divided(overview, reports, node, request)
         rows.append({
@@ -40,6 +41,20 @@ def slow_requests(overview: Overview, reports: Reports) -> list[Row]:
             "client": (name + b" " + peer).strip(), "node": address_of(node),
         })  # fmt: skip
     return rows
+
+
+def _ranked(found: list[_Request]) -> list[_Request]:
+    """Alternate between the slowest requests of the last minute, and the worst of each minute.
+
+    So neither hides the other in a short table, and the victims of one stall hide no other stall.
+    """
+    found = sorted(found, key=lambda each: -each[2][1])
+    recent = [each for each in found if each[0] <= MINUTE_MS]
+    worst: dict[int, _Request] = {}
+    for each in found:
+        worst.setdefault(each[2][0] // MINUTE_MS, each)
+    ranked = chain(*zip_longest(recent, worst.values()), found)
+    return list({id(each): each for each in ranked if each is not None}.values())
 
 
 def _divided(overview: Overview, reports: Reports, own: NodeRow, request: Any) -> dict[str, int]:
@@ -62,7 +77,7 @@ def _divided(overview: Overview, reports: Reports, own: NodeRow, request: Any) -
     spare = max(followers // 2 - sum([not node["up"] for node in overview["nodes"]]), 0)
     claims["disk"] = max(sorted(disks, reverse=True)[spare:], default=0)
     claims["commands"] = max(max(scripts) + max(commands), work_ms) - executed - claims["script"]
-    claims["quorum" if followers else "other"] = left = total_ms
+    claims["other"] = left = total_ms
     waits = {}
     for cause, claimed in claims.items():
         if claimed > 0 and left > 0:

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from respkv.http.backend.client import Nodes
-from respkv.http.backend.key_details import key_details, read_each
+from respkv.http.backend.key_details import KeyDetails, key_details, read_each
 from respkv.http.top.tables import ROWS_MAX, Row
 
 PAGE_KEYS: Final = 200
@@ -20,6 +20,34 @@ _LENGTHS: Final = {"list": b"LLEN", "zset": b"ZCARD", "stream": b"XLEN"}
 Name = tuple[int, bytes]  # a database and a key
 
 
+class Ranking:
+    """The largest keys and the longest queues of those that were examined."""
+
+    def __init__(self) -> None:
+        self.largest: list[Row] = []
+        self.longest: dict[Name, int] = {}
+
+    async def examine(self, db: int, nodes: Nodes, keys: list[bytes]) -> dict[bytes, KeyDetails]:
+        """Rank some keys of a database, and return their details; raises as `Nodes.call` does."""
+        details = dict(zip(keys, await key_details(nodes, keys), strict=True))
+        lengths = await _lengths(nodes, {key: each["type"] for key, each in details.items()})
+        longest = self.longest | {(db, key): length for key, length in lengths.items()}
+        self.longest = dict(Counter(longest).most_common(ROWS_MAX))
+        rows = [
+            {"db": db, "key": key, "type": each["type"], "bytes": each["memory_bytes"]}
+            for key, each in details.items()
+            if each["memory_bytes"]
+        ]
+        self.largest = largest_of(self.largest + rows)
+        return details
+
+
+def largest_of(rows: list[Row]) -> list[Row]:
+    """Return the largest keys. Of two rows for one key, the later one counts."""
+    unique = {(row["db"], row["key"]): row for row in rows}
+    return sorted(unique.values(), key=lambda row: -row["bytes"])[:ROWS_MAX]
+
+
 class Scan:
     """One pass over the keys. It visits the databases in turn, so that a large one hides none."""
 
@@ -27,27 +55,20 @@ class Scan:
         self.cursors = dict.fromkeys(databases, 0)  # of those that have more keys
         self.seen = self.hidden = 0
         self.errors: dict[int, str] = {}  # of the databases that were given up
-        self.largest: list[Row] = []
-        self.longest: Counter[Name] = Counter()
+        self.ranking = Ranking()
         # By the first and second part of a prefix; the key None stands for all second parts.
         self._prefixes: dict[Name, dict[bytes | None, Counter[str]]] = {}
 
     async def advance(self, db: int, nodes: Nodes) -> None:
         """Examine a database's next page; raises as `Nodes.call` does."""
         cursor, keys = await nodes.scan(self.cursors[db], "COUNT", PAGE_KEYS)
-        details = dict(zip(keys, await key_details(nodes, keys), strict=True))
-        lengths = await _lengths(nodes, {key: each["type"] for key, each in details.items()})
-        self.longest.update({(db, key): length for key, length in lengths.items()})
-        self.longest = Counter(dict(self.longest.most_common(ROWS_MAX)))
+        details = await self.ranking.examine(db, nodes, keys)
         self.seen += len(keys)
         for key, each in details.items():
             if size := each["memory_bytes"]:
                 self._count(db, key, size, each["ttl_ms"] == -1)
-                self.largest.append({"db": db, "key": key, "type": each["type"], "bytes": size})
             elif each["type"] != "none":
                 self.hidden += 1
-        unique = {(row["db"], row["key"]): row for row in self.largest}  # SCAN may repeat a key
-        self.largest = sorted(unique.values(), key=lambda row: -row["bytes"])[:ROWS_MAX]
         del self.cursors[db]
         if cursor:
             self.cursors[db] = cursor

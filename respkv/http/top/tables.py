@@ -23,10 +23,15 @@ _TABLES: Final = {
     "queues": ("Are my queues draining?", "Queues", "db|DB|count, key|Key|text, type|Type|word, "
                "length|Length|count, per_second|Trend/s|trend, blocked|Blocked|count, "
                "group|Slowest group|text, lag|Lag|count, pending|Pending|count"),
+    "errors": ("Are clients served?", "Errors and evictions",
+               "error|Error|text, node|Node|word, per_second|Rate/s|rate"),
+    "connections": ("Are clients served?", "Connections", "host|Host|text, name|Name|text, "
+                    "connections|Count|count, unread_bytes|Unread|bytes"),
     "nodes": ("What runs out next?", "Resources", "node|Node|word, role|Role|word, cpu|CPU|share, "
               "memory_bytes|Memory|bytes, memory_share|Of limit|share, "
-              "disk_free_bytes|Free disk|bytes, descriptors|Descriptors|count, "
-              "descriptor_share|Of limit|share"),
+              "disk_free_bytes|Free disk|bytes, descriptors|Files|count, "
+              "descriptor_share|Of limit|share, connections|Clients|count, "
+              "connection_share|Of limit|share"),
 }  # fmt: skip
 
 Row = dict[str, Any]

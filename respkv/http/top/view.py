@@ -1,6 +1,7 @@
 """Collects one user's report from the overview, each node's RESPKV.TOP, and a paced scan."""
 
 import asyncio
+import contextlib
 import time
 from collections import Counter
 from typing import Any, Final
@@ -15,12 +16,14 @@ from respkv.http.overview.collector import Collector
 from respkv.http.overview.model import NodeRow, Overview
 from respkv.http.problems import Problem
 from respkv.http.top.causes import Reports, address_of, slow_requests
-from respkv.http.top.scan import Name, Queues, Scan
+from respkv.http.top.scan import Name, Queues, Ranking, Scan, largest_of
 from respkv.http.top.tables import Report, Row, Table, table
 
 REPLY_TIMEOUT_SECONDS: Final = 2.0
+SEARCH_TIMEOUT_SECONDS: Final = 60.0
 SCAN_SECONDS: Final = 3.0  # for which the scan goes on after a report
 PAUSE_FACTOR: Final = 4  # it pauses this many times as long as a page took
+SEARCH_PAUSE_FACTOR: Final = 20  # the same for RESPKV.LARGEST, during which a node never rests
 RESCAN_SECONDS: Final = 5.0
 QUEUE_SECONDS: Final = 1.0  # between two measurements of the queues
 _RULES: Final = {
@@ -50,15 +53,18 @@ class View:
         self._active_keys: set[Name] = set()  # hot or awaited, and so perhaps queues
         self._silent: set[str] = set()  # nodes that are not asked until they answer the collector
         self._task: asyncio.Task[None] | None = None
+        self._search: asyncio.Task[None] | None = None
         self._forget_keys()
 
     def _forget_keys(self) -> None:
-        if self._task is not None:
-            self._task.cancel()
-        self._task, self._queues, self._queue_error = None, Queues(), ""
+        for task in filter(None, (self._task, self._search)):
+            task.cancel()
+        self._task = self._search = None
+        self._queues, self._queue_error = Queues(), ""
+        self._found = Ranking()  # of the keys that the nodes have named as their largest
         self._scan: Scan | None = None
         self._finished: Scan | None = None
-        self._rescan_at = self._measure_at = 0.0
+        self._rescan_at = self._measure_at = self._search_at = 0.0
 
     @property
     def has_scanned(self) -> bool:
@@ -93,11 +99,15 @@ class View:
             if reports and (b"requests" if name == "slow" else name.encode()) not in reports[0][1]:
                 each["note"] = f"No permission: this needs {_RULES[name]}"
         tables |= self._key_tables(overview, reports)
+        tables |= {"errors": self._errors(overview), "connections": _connections(reports)}
         rows = [self._resources(overview, *each) for each in answers]
         tables["nodes"] = table("nodes", rows, False, "")
         self.reported_at = time.monotonic()
         if self._task is None or self._task.done():
             self._task = asyncio.create_task(self._examine_keys())
+        if self.reported_at >= self._search_at and (self._search is None or self._search.done()):
+            leaders = [node for node, _ in reports if node["leads"]]
+            self._search = asyncio.create_task(self._search_largest(leaders))
         return Report(
             time=overview["time"],
             state=overview["state"],
@@ -135,6 +145,7 @@ class View:
         elif overview["is_cluster"]:
             role = "leader" if node["leads"] else "follower"
         files, files_max, limit = answer[b"resources"] if isinstance(answer, dict) else [None] * 3
+        connections, connections_max = node["connections"], node["connections_limit"]
         memory = (
             (node["process_memory_bytes"], limit),
             (node["memory_bytes"], node["memory_limit_bytes"]),
@@ -148,7 +159,19 @@ class View:
             "disk_free_bytes": int(info["disk_free_bytes"]) if "disk_free_bytes" in info else None,
             "descriptors": files,
             "descriptor_share": files / files_max if files and files_max else None,
+            "connections": connections if node["up"] else None,
+            "connection_share": connections / connections_max if connections_max else None,
         }
+
+    def _errors(self, overview: Overview) -> Table:
+        rows: list[Row] = []
+        for node in overview["nodes"]:
+            rates = self._collector.error_rates.get(node["id"], {})
+            rows += [
+                {"error": name.encode(), "node": address_of(node), "per_second": rate}
+                for name, rate in rates.items()
+            ]
+        return table("errors", sorted(rows, key=lambda row: -row["per_second"]), False, "")
 
     # --- keys --------------------------------------------------------------------------------
 
@@ -169,11 +192,32 @@ class View:
         queues = self._queues.rows(blocked)
         if not any([b"blocked" in report for _, report in reports]):
             queues = [row | {"blocked": None} for row in queues]
+        largest = largest_of(scan.ranking.largest + self._found.largest)
+        ranked = f"{note}; also each node's largest" if is_sample and self._found.largest else note
         return {
             "prefixes": table("prefixes", scan.prefixes(), is_sample, note),
-            "largest": table("largest", scan.largest, is_sample, note),
-            "queues": table("queues", queues, is_sample, self._queue_error or note),
+            "largest": table("largest", largest, is_sample, ranked),
+            "queues": table("queues", queues, is_sample, self._queue_error or ranked),
         }
+
+    async def _search_largest(self, leaders: list[NodeRow]) -> None:
+        """Rank the keys that the leaders name. The scan may take many minutes to reach them."""
+        began, found = time.monotonic(), Ranking()
+
+        async def ask(node: NodeRow) -> None:
+            # Without this, as on an older release, the tables have only what the scan has seen.
+            with contextlib.suppress(OSError, Problem, ResponseError):
+                address = node["host"], node["port"]
+                names = await self.client_of(0).pool.call(address, "RESPKV.LARGEST")
+                for db in {db for db, _ in names}:
+                    keys = [key for each, key in names if each == db]
+                    await found.examine(db, self.client_of(db), keys)
+
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(SEARCH_TIMEOUT_SECONDS):
+                await asyncio.gather(*map(ask, leaders))
+        self._found, self._measure_at, now = found, 0.0, time.monotonic()
+        self._search_at = now + max(SEARCH_PAUSE_FACTOR * (now - began), RESCAN_SECONDS)
 
     async def _examine_keys(self) -> None:
         while (began := time.monotonic()) < self.reported_at + SCAN_SECONDS:
@@ -199,7 +243,9 @@ class View:
 
     async def _measure_queues(self) -> None:
         scans = [scan for scan in (self._finished, self._scan) if scan is not None]
-        names = self._active_keys.union(*[scan.longest for scan in scans])
+        names = self._active_keys.union(
+            self._found.longest, *[scan.ranking.longest for scan in scans]
+        )
         names -= {name for name in names for scan in scans if name[0] in scan.errors}
         self._measure_at = time.monotonic() + QUEUE_SECONDS
         try:
@@ -207,6 +253,24 @@ class View:
             self._queue_error = ""
         except (Problem, ResponseError) as error:
             self._queue_error = f"Not up to date: {error}"
+
+
+def _connections(reports: Reports) -> Table:
+    """Add up the nodes' groups of connections. Those with slow subscribers come first."""
+    merged: dict[tuple[bytes, bytes], Row] = {}
+    for _, report in reports:
+        for host, name, count, unread in report.get(b"connections", ()):
+            row = {"host": host, "name": name, "connections": 0, "unread_bytes": 0}
+            row = merged.setdefault((host, name), row)
+            row["connections"] += count
+            row["unread_bytes"] += unread
+    rows = sorted(merged.values(), key=lambda row: (-row["unread_bytes"], -row["connections"]))
+    note = ""
+    if any([b"clients" not in report for _, report in reports]):
+        note = f"No permission: this needs {_RULES['clients']}"
+    elif any([b"connections" not in report for _, report in reports]):
+        note = "Without the nodes that run an older release"
+    return table("connections", rows, False, note)
 
 
 def _busiest(kind: str, reports: Reports) -> Table:

@@ -4,7 +4,15 @@ from collections.abc import Callable
 from typing import Final
 
 from respkv.keyspace.cache.attachments import AttachmentReader
-from respkv.keyspace.cache.cache import CLEAN, UNLIMITED, Cache, CacheBudget, CachedKey, is_plain
+from respkv.keyspace.cache.cache import (
+    CLEAN,
+    UNLIMITED,
+    Cache,
+    CacheBudget,
+    CachedKey,
+    KeyList,
+    is_plain,
+)
 from respkv.keyspace.cache.pinned import Pinned
 from respkv.keyspace.cache.value_records import (
     ATTACHED,
@@ -54,6 +62,10 @@ class KeyCache(Cache):
         """Return the size of all keys and values, cached or not."""
         pinned = self.pinned
         return self._cold_bytes + self._evictable.size + pinned.paged.size + pinned.whole.size
+
+    def key_lists(self) -> list[KeyList]:
+        """Return the lists that together have all cached keys."""
+        return [self.pinned.paged, self.pinned.whole, self._evictable]
 
     def dirty_bytes(self, is_portable: bool) -> int:
         """Estimate what a checkpoint writes for the dirty values."""

@@ -43,6 +43,7 @@ _SECRET_OPTIONS: Final = frozenset(
 )
 _AUTH_WORDS: Final = {b"AUTH": 1, b"AUTH2": 2}  # MIGRATE options, and how many secrets follow each
 REQUESTS_MAX: Final = 16  # slow requests of each magnitude
+WORST_MINUTES: Final = 61  # that an hour touches
 _EVENTS: Final = {
     b"RESPKV.SWEEP": "expire-cycle",
     b"RESPKV.EXPIRE": "expire-cycle",
@@ -75,6 +76,10 @@ class LoggedCommand:
     def argv_for(self, user: User | None) -> Argv:
         """Return the command, redacted according to the reader's permissions."""
         return list(shown_to(user, self._argv, self._is_complete))
+
+
+# Its main command, the time for which batches have run meanwhile, and its waits, in milliseconds
+TimedRequest = tuple[LoggedCommand, int, list[Reply]]
 
 
 class CommandLog:
@@ -157,7 +162,8 @@ class SlowCommandRecorder:
     def __init__(self, config: Config, runtime: Runtime, stats: CommandStats) -> None:
         self.logs = {kind: CommandLog() for kind in _OPTIONS}
         self.latency = Latency()
-        self.requests = History(REQUESTS_MAX)  # the results of `timed`
+        self._requests = History(REQUESTS_MAX)
+        self._worst: deque[TimedRequest] = deque(maxlen=WORST_MINUTES)  # one for each minute
         self.script_spans, self.command_spans = History(SPANS_MAX), History(SPANS_MAX)
         self.hot_keys: HotKeys | None = None
         self._load: LoadSampler | None = None
@@ -229,14 +235,26 @@ class SlowCommandRecorder:
 
     def record_timed(self, client: Session) -> None:
         """Record the requests whose timer is about to stop."""
-        if (request := self.timed(client)) is not None:
-            self.requests.add(request[0].amount, request)
+        if (request := self.timed(client)) is None:
+            return
+        call, worst = request[0], self._worst
+        self._requests.add(call.amount, request)
+        if not worst or worst[-1][0].time // 60_000 != call.time // 60_000:
+            worst.append(request)
+        elif call.amount > worst[-1][0].amount:
+            worst[-1] = request
 
-    def timed(self, client: Session) -> tuple[LoggedCommand, int, list[Reply]] | None:
-        """Describe the timed requests if they are slow, in milliseconds.
+    def slow_requests(self) -> list[TimedRequest]:
+        """Return the latest requests of each magnitude, and the slowest of each recent minute."""
+        return list({id(each): each for each in [*self._requests.items(), *self._worst]}.values())
 
-        Returns their main command, the time for which batches have run meanwhile, and their waits.
-        """
+    def clear_requests(self) -> None:
+        """Forget the slow requests."""
+        self._requests.clear()
+        self._worst.clear()
+
+    def timed(self, client: Session) -> TimedRequest | None:
+        """Describe the timed requests if they are slow."""
         runtime, timer, wait = self._runtime, client.inbox.timer, client.inbox.wait
         now_ms, parts = runtime.monotonic_ms(), dict(timer.parts or {})
         calls = [

@@ -74,7 +74,7 @@ def slowlog_len(session: ClientSession, argv: Argv) -> Reply:
 def slowlog_reset(session: ClientSession, argv: Argv) -> Reply:
     """Clear the slow log, and the slow requests of `respkv top`."""
     _log(session, SLOW).clear()
-    session.node.slow_calls.requests.clear()
+    session.node.slow_calls.clear_requests()
     return OK
 
 

@@ -1,4 +1,4 @@
-"""RESPKV.TOP: this node's part of `respkv top`. `http/top` combines those of all nodes."""
+"""RESPKV.TOP and RESPKV.LARGEST: this node's part of `respkv top`. `http/top` combines them."""
 
 from collections import Counter
 from hashlib import sha256
@@ -7,10 +7,13 @@ from typing import Final
 from respkv.acl.visibility import REDACTED, may_call, may_read, shown_to
 from respkv.commands.table import CONNECTION, INTERNAL, LOADING, STALE, command
 from respkv.frontend.client_session import ClientSession
+from respkv.keyspace.largest import largest_keys
 from respkv.node.stats.load import command_and_keys
 from respkv.replica.core.blocked_call import BlockedClientCall
+from respkv.server.diagnosis.connections import connection_groups
+from respkv.steps import Steps
 from respkv.system import system
-from respkv.wire.reply import Reply
+from respkv.wire.reply import Reply, SteppedReply
 from respkv.wire.run import Argv
 
 ROWS_MAX: Final = 50
@@ -31,6 +34,7 @@ def top(session: ClientSession, argv: Argv) -> Reply:
     }
     if may_call(user, b"CLIENT", b"LIST"):
         report[b"clients"] = load.busiest("clients", ROWS_MAX)
+        report[b"connections"] = connection_groups(node, ROWS_MAX)
     may_monitor = may_call(user, b"MONITOR")
     if may_monitor or all([may_call(user, b"HOTKEYS", each) for each in (b"START", b"GET")]):
         report[b"keys"] = [row for row in load.busiest("keys", ROWS_MAX) if may_read(user, row[3])]
@@ -45,6 +49,19 @@ def top(session: ClientSession, argv: Argv) -> Reply:
     return report
 
 
+@command(name="RESPKV.LARGEST", arity=1, flags=CONNECTION | INTERNAL | STALE, group="server")
+def largest(session: ClientSession, argv: Argv) -> Reply:
+    """Return the database and the name of the largest keys and queues that this node leads."""
+    keyspaces = [replica.keyspace for replica in session.node.replicas() if replica.leads]
+    databases = [each for keyspace in keyspaces for each in keyspace.databases.items()]
+
+    def search() -> Steps[Reply]:
+        keys = yield from largest_keys(databases, ROWS_MAX)
+        return [[each.db, each.key] for each in keys if may_read(session.permissions, each.key)]
+
+    return SteppedReply(search(), [])
+
+
 def _slow(session: ClientSession, has_arguments: bool, has_clients: bool) -> dict[bytes, Reply]:
     """Return the slow requests and the spans that may explain them, also those in progress.
 
@@ -57,7 +74,7 @@ def _slow(session: ClientSession, has_arguments: bool, has_clients: bool) -> dic
         if each.inbox.timer.is_running and (each.is_waiting or not each.is_answered)
     ]
     waiting.sort(key=lambda each: each.inbox.timer.began_ms)
-    requests = recorder.requests.items() + [recorder.timed(each) for each in waiting[:ROWS_MAX]]
+    requests = [*recorder.slow_requests(), *map(recorder.timed, waiting[:ROWS_MAX])]
     now_ms, now = node.runtime.now_ms(), node.command_stats.clock()
     running = [[now_ms, int(1000 * (now - task.since))] for task in node.script_control.running()]
     return {

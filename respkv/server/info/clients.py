@@ -1,10 +1,7 @@
 """INFO clients."""
 
-from typing import Final
-
 from respkv.node.node import Node
-
-SLOW_SUBSCRIBER_BYTES: Final = 1 << 20  # unread; or half of its limit, if that is less
+from respkv.server.diagnosis.connections import slow_subscribers
 
 
 def clients_fields(node: Node) -> dict[str, object]:
@@ -31,14 +28,5 @@ def clients_fields(node: Node) -> dict[str, object]:
         "paused_reason": "client_pause" if paused_ms else "none",
         "paused_actions": ("all" if pauses_all else "write") if paused_ms else "none",
         "paused_timeout_milliseconds": paused_ms,
-        "respkv_slow_subscribers": _slow_subscribers(node),
+        "respkv_slow_subscribers": len(slow_subscribers(node)),
     }
-
-
-def _slow_subscribers(node: Node) -> int:
-    limit = node.subscriber_limit
-    threshold = min(
-        [SLOW_SUBSCRIBER_BYTES, *[each // 2 for each in (limit.soft, limit.hard) if each]]
-    )
-    subscribers = [each for each in node.clients.values() if each.subscriptions is not None]
-    return sum([each.output_bytes() > threshold for each in subscribers])

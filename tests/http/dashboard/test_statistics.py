@@ -2,6 +2,7 @@
 
 import pytest
 
+from respkv.admin.survey import Survey
 from respkv.http.overview.activity import Activity
 from respkv.http.overview.clock_offsets import ClockOffsets
 from respkv.http.overview.collector import NodeInfo
@@ -61,7 +62,8 @@ def test_a_leader_without_a_quorum_of_voters_does_not_count(unreachable, leads):
         f"unreachable_nodes:{unreachable}\r\nvoter_sets:1/2/3,1/4/5\r\n"
         "partition0:role=leader,leader=1,lag=2:0/3:0/4:9"  # node 4 is a learner
     )
-    assert node.leads(node.partitions[0]) == leads
+    survey = Survey({"a": "host:1"}, {"a": node.fields})
+    assert survey.leads("a", node.partitions[0]) == leads
 
 
 @pytest.mark.parametrize(("reading", "offset_ms"), [((-0.001, 0.6), 0), ((29.999, 30.001), 30_000)])

@@ -81,6 +81,8 @@ export function chartSection(redraw) {
   const operations = [total("Writes", "first", "writes_per_second"), total("Reads", "second", "reads_per_second"), total("Other", "third", "others_per_second")];
   const definitions = [
     { title: "Operations", unit: "per second", series: operations, format: rate, peakMin: 4 },
+    { title: "Errors", unit: "replies per second", series: byNode("errors_per_second"), format: rate, peakMin: 4 },
+    { title: "Evictions", unit: "keys per second", series: byNode("evictions_per_second"), format: rate, peakMin: 4 },
     percentiles("Write latency", "write"),
     percentiles("Read latency", "read"),
     { title: "Fsync time", unit: "mean", series: byNode("fsync_ms"), format: latency, peakMin: 0.02, whenEmpty: "No fsyncs in this range" },

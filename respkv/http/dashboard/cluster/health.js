@@ -12,7 +12,7 @@ const ICONS = {
 };
 const GAP_SHOWN_SECONDS = 3600;
 const CLOCK_WARNING_MS = 500; // half of the skew that raises an alarm
-const MEMORY_WARNING = 0.9; // of maxmemory
+const LIMIT_WARNING = 0.9; // of maxmemory or maxclients
 
 const reachable = () => live.nodes.filter((node) => node.up);
 const isUnavailable = ({ state, partitions }) => state === "down" && (partitions.length === 1 || leaderless().length === partitions.length);
@@ -104,10 +104,13 @@ function memory(overview) {
   const share = (node) => (node.memory_limit_bytes ? node.memory_bytes / node.memory_limit_bytes : -1);
   const fullest = Math.max(...reachable().map(share));
   const limit = fullest < 0 ? "no maxmemory" : `up to ${Math.round(100 * fullest)}% of maxmemory`;
-  return [bytes(overview.memory_bytes), fullest >= MEMORY_WARNING ? "degraded" : "", `${coverage()}; ${limit}`];
+  return [bytes(overview.memory_bytes), fullest >= LIMIT_WARNING ? "degraded" : "", `${coverage()}; ${limit}`];
 }
 
-const clients = (overview) => [count(overview.clients), "", `${coverage()}, not counting HTTP`];
+function clients(overview) {
+  const fullest = Math.max(...reachable().map((node) => node.connections / node.connections_limit || 0));
+  return [count(overview.clients), fullest >= LIMIT_WARNING ? "degraded" : "", `${coverage()}, not counting HTTP; up to ${Math.round(100 * fullest)}% of maxclients`];
+}
 
 function clocks() {
   const nodes = reachable().filter((node) => node.clock_offset_ms !== null);

@@ -63,6 +63,7 @@ function card(node, overview, redraw) {
           ["Replicas", replicaCount(node, member)],
           [overview.is_cluster ? "Keys led" : "Keys", node.leads ? count(node.keys) : "–"],
           ["Clients", count(node.clients)],
+          ["Connections", `${count(node.connections)} of ${count(node.connections_limit)}`],
           ["Data size", bytes(node.memory_bytes) + (node.memory_limit_bytes ? ` of ${bytes(node.memory_limit_bytes)}` : "")],
           ["Process memory", bytes(node.process_memory_bytes)],
           ...(node.storage ? storageFacts(node.storage) : []),
