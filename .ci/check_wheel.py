@@ -20,4 +20,6 @@ with respkv.Cluster(nodes=3) as cluster:
     assert cluster.leader_of("counter").number != killed.number
     # A script also needs the package's Lua files.
     assert client.eval("return redis.call('INCR', KEYS[1])", 1, "counter") == 101
+    accelerator = client.info(target_nodes="random")["lua_accelerator"]
+    assert accelerator == ("on" if kind == "compiled" else "not_built"), accelerator
 print(f"respkv {respkv.__version__} is {kind}, and kept its writes through a failover")

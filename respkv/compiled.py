@@ -16,6 +16,9 @@ from types import ModuleType
 from typing import Final
 
 LIBRARY: Final = "respkv__mypyc"  # mypyc's name for it
+ACCELERATOR: Final = "respkv.scripts._accelerator"  # a separate library, written in C
+# Our child processes inherit these, even if they must ignore the variables of a server's options.
+BUILD_VARIABLES: Final = ("RESPKV_COMPILED", "RESPKV_LUA_ACCELERATOR")
 NEVER_COMPILED: Final = ("respkv.testing", "respkv.compiled", "respkv.client")
 # For each module of librt, the ABI version that compiled code requires, and the least API version.
 # A test compares these with mypyc's headers.
@@ -168,6 +171,13 @@ def _warn(error: Exception) -> None:
 def has_compiled_modules() -> bool:
     """Return whether this process imports the compiled modules. This loads the library."""
     return any([each.is_usable() for each in sys.meta_path if isinstance(each, CompiledModules)])
+
+
+def wants_accelerator() -> bool:
+    """Return whether scripts may use their accelerator; a process that runs the source does not."""
+    if os.environ.get("RESPKV_LUA_ACCELERATOR") == "no":
+        return False
+    return any([isinstance(each, CompiledModules) for each in sys.meta_path])
 
 
 def use_source() -> None:

@@ -59,6 +59,8 @@ GROUPS = {
     "Fuzzers": {
         "fuzz-commands": "tests.fuzz.commands_search",
         "fuzz-scripts": "tests.fuzz.scripts_search",
+        "fuzz-accelerator": "tests.accelerator.comparison",
+        "accelerator-memory": "tests.accelerator.memory",
         "fuzz-json": "tests.fuzz.json_decoders",
         "fuzz-search": "tests.fuzz.search_queries",
         "fuzz-config": "tests.fuzz.config_search",

@@ -15,7 +15,12 @@ from tests.harness.reference_programs import prefer_unpacked, reference_server
 from tests.tiers.compiled import import_source
 
 import_source()
-pytest_plugins = ["pytester", "tests.tiers.plugin", "tests.tiers.shared_caches"]
+pytest_plugins = [
+    "pytester",
+    "tests.tiers.plugin",
+    "tests.tiers.shared_caches",
+    "tests.accelerator.fixtures",
+]
 pytest.register_assert_rewrite("tests.commands.comparison")
 prefer_unpacked()
 # Every run tries the same examples. `--hypothesis-profile search` draws new ones.

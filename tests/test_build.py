@@ -20,7 +20,7 @@ from respkv.commands.table import TABLE
 from tests.harness.client import Client
 from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedReplicatedCluster
-from tests.tiers.compiled import libraries
+from tests.tiers.compiled import accelerators, libraries
 
 UPDATE = "edit respkv/_build/hot_functions.txt, or run `python -m bench.training.hot_functions`"
 STALE_FUNCTIONS_MAX = 15  # so that a small change need not update the list
@@ -80,7 +80,7 @@ def test_every_data_file_is_packaged() -> None:
     packaged = {
         path for each in setuptools["package-data"]["respkv"] for path in package.glob(each)
     }
-    others = set(package.rglob("[!.]*.*")) - packaged - set(libraries())
+    others = set(package.rglob("[!.]*.*")) - packaged - set(libraries() + accelerators())
     assert [path for path in others if ".py" not in path.name and path.suffix != ".md"] == []
 
 

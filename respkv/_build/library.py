@@ -1,7 +1,8 @@
 """Compiles the hot modules into one shared library, building several C files in parallel.
 
 mypyc would also build a shim library for each module; `respkv/compiled.py` needs only the shared
-one. A single library loads faster, and takes a third of the time to build.
+one. A single library loads faster, and takes a third of the time to build. The accelerator of scripts
+is a second library, from one C file.
 """
 
 import gc
@@ -53,11 +54,23 @@ USE_PROFILE = (
 )
 
 
+ACCELERATOR = setuptools.Extension(
+    "respkv.scripts._accelerator",
+    sources=["respkv/scripts/_accelerator.c"],
+    extra_compile_args=["-O2", "-g0", "-fno-plt"],
+    libraries=["dl"] if sys.platform == "linux" else [],  # glibc has needed that before 2.34
+)
+HAS_ACCELERATOR = os.name == "posix" and "t" not in sys.abiflags  # it needs dlsym, and the GIL
+
+
 class BuildLibrary(build_ext):
-    """Builds the library, unless it is cached."""
+    """Builds the accelerator, and then the library, unless that is cached."""
 
     def build_extension(self, extension):
-        """Build the only extension."""
+        """Build one of the two."""
+        if extension is ACCELERATOR:
+            super().build_extension(extension)
+            return
         target = Path(self.get_ext_fullpath(extension.name))
         target.parent.mkdir(parents=True, exist_ok=True)
         self._build(target)
@@ -97,6 +110,8 @@ class BuildWithProfile(BuildLibrary):
             for package in ("respkv", "bench", "tests/harness"):
                 shutil.copytree(package, Path(copy, package))
             Path(copy, "tests/__init__.py").touch()
+            if HAS_ACCELERATOR:
+                shutil.copy(self.get_ext_fullpath(ACCELERATOR.name), Path(copy, "respkv/scripts"))
             self._compile(extension, Path(copy, "respkv", target.name), *GENERATE_PROFILE)
             subprocess.run([sys.executable, "-m", "bench.training"], cwd=copy, check=True)
         self._compile(extension, target, *USE_PROFILE)
@@ -109,7 +124,8 @@ def with_library(build, with_profile):
     def setup(**arguments):
         library = setuptools.Extension("respkv.respkv__mypyc", sources=[])
         commands = {"build_ext": BuildWithProfile if with_profile else BuildLibrary}
-        return plain_setup(**arguments, ext_modules=[library], cmdclass=commands)
+        extensions = [ACCELERATOR, library] if HAS_ACCELERATOR else [library]
+        return plain_setup(**arguments, ext_modules=extensions, cmdclass=commands)
 
     # Without a setup.py setuptools runs `import setuptools; setuptools.setup()`.
     setuptools.setup = setup

@@ -26,6 +26,7 @@ from typing import IO, Any, Final
 from respkv.cli.server import server
 from respkv.cluster.health import INDEXING, SERVE, VOTE, condition_of
 from respkv.commands.table import resolve_logged
+from respkv.compiled import BUILD_VARIABLES
 from respkv.config.options import OPTIONS
 from respkv.embedded.faults import Faults
 from respkv.embedded.full_disk import FullDisk
@@ -208,7 +209,7 @@ def main() -> int:
         os.dup2(nothing.fileno(), 0)
     arguments, wanted, totals = json.loads(requests.readline())
     for name in list(os.environ):  # these variables are meant for other servers, such as production
-        if name.startswith("RESPKV_") and name != "RESPKV_COMPILED":
+        if name.startswith("RESPKV_") and name not in BUILD_VARIABLES:
             del os.environ[name]
     wall, shift = WallClock(), TimeShift(*totals)
     wall.move(1_000_000 * shift.wall_ms)

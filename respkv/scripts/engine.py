@@ -6,6 +6,7 @@ from respkv.errors import CommandError, Refused, quoted
 from respkv.keyspace.cluster_wide.functions import Code, Function, Libraries
 from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts import preemption, shebang
+from respkv.scripts.accelerator import Accelerator, installed
 from respkv.scripts.lua_state import LuaState
 from respkv.scripts.lua_values import integer, reply_of, status
 from respkv.scripts.redis_call import Caller
@@ -35,7 +36,8 @@ class Script:
 class Engine:
     """A pool of Lua states; each running script has a state to itself."""
 
-    def __init__(self) -> None:
+    def __init__(self, accelerator: Accelerator | None) -> None:
+        self._accelerator = accelerator
         self._states: list[LuaState] = []  # also those of running scripts
         self._idle: list[LuaState] = []
         self._grown: list[LuaState] = []  # idle, and in need of garbage collection
@@ -99,7 +101,7 @@ class Engine:
         try:
             result = state.run(program, keyspace, caller, count, argv, now)
             kind = type(result)
-            if kind is bytes or result is None:
+            if kind is bytes or result is None or kind is list:
                 reply = result
             elif kind is bool:
                 reply = result if state.resp == 3 else 1 if result else None
@@ -190,7 +192,7 @@ class Engine:
     def _acquire_state(self) -> LuaState:
         if self._idle or self._grown:
             return self._idle.pop() if self._idle else self._grown.pop()
-        state = LuaState()
+        state = LuaState(self._accelerator)
         self._states.append(state)
         if self._next_seed:
             state.seed(self._next_seed)  # else it would repeat the first state's random numbers
@@ -257,7 +259,7 @@ def engine() -> Engine:
     """Return this process's engine, creating it on first use."""
     global _engine
     if _engine is None:
-        _engine = Engine()
+        _engine = Engine(installed()[0])
     return _engine
 
 

@@ -22,10 +22,11 @@ from respkv.errors import CommandError, Refused, ScriptTooSlow, copy_of
 from respkv.keyspace.cluster_wide.functions import Code, Function, Libraries
 from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts import preemption, shebang
+from respkv.scripts.accelerator import Accelerator
 from respkv.scripts.lua_values import PORTION, append_plain, argument, is_exact_integer, words_of
 from respkv.scripts.machine_memory import require_memory
 from respkv.scripts.memory import MEMORY_MAX, NO_MEMORY, STEP_BYTES, ScriptMemory
-from respkv.scripts.native_json import NativeDecoder
+from respkv.scripts.native_json import NativeDecoder, parse
 from respkv.scripts.redis_call import Caller, find
 from respkv.scripts.shebang import Program
 from respkv.scripts.tail_calls import without_tail_calls
@@ -68,7 +69,7 @@ class _Aborted(Exception):
 class LuaState:
     """One Lua state with its sandbox, and the script that is running in it."""
 
-    def __init__(self) -> None:
+    def __init__(self, accelerator: Accelerator | None) -> None:
         from lupa.lua51 import LuaRuntime  # 8 ms that the tools need not pay for
 
         system.use_ascii_letters()
@@ -86,7 +87,8 @@ class LuaState:
         self.has_grown = False  # needs garbage collection, as when it exceeds `IDLE_MAX`
         # The exception that aborted the script, unless it is the script's own error.
         self.failure: BaseException | None = None
-        self._functions: dict[bytes | tuple[bytes, bytes], Any] = {}  # by `Program.key`
+        # By `Program.key`: its number in the sandbox, and its function, which that holds weakly.
+        self._functions: dict[bytes | tuple[bytes, bytes], tuple[int, Any]] = {}
         self._functions_bytes = 0
         self._loaded: Code | None = None  # the library being loaded
         self._load_until = 0.0  # deadline of that load, by the clock of `CommandStats`
@@ -108,17 +110,22 @@ class LuaState:
         sandbox, *others = map(load, sandbox_chunks())
         table = self._runtime.table_from
         chunks = dict(zip([name.encode() for name in _CHUNKS[1:]], others, strict=True))
+        host = self._host()
+        self._run_accelerated: Any = None
+        if accelerator is not None:
+            attached = accelerator.attach(self._runtime, self._call_with, _parse_json)
+            self._run_accelerated, host[b"accelerator"] = attached
         (
             *(self._compile, self._run, self._add, self._collect, self._take, self.seed),
             self._load_library,
-        ) = sandbox(table(self._host()), table(chunks))
+        ) = sandbox(table(host), table(chunks))
         self.memory.restrict()
         self.collected_bytes = self.memory_bytes()  # its size when it last had no garbage
 
     def close(self) -> None:
         """Free the state. Lua refers to the host functions, so they must not refer to Lua."""
         self._compile = self._run = self._add = self._collect = self._take = self.seed = None
-        self._runtime = self._load_library = self._decoder = None
+        self._runtime = self._load_library = self._decoder = self._run_accelerated = None
         self.memory.close()
         self._functions.clear()
         self._added.clear()
@@ -155,27 +162,25 @@ class LuaState:
             b"version_number": int.from_bytes(bytes([int(n) for n in REDIS_VERSION.split(".")])),
         }
 
-    def compile(self, source: bytes) -> Any:
-        """Return the compiled script.
+    def compile(self, source: bytes) -> int:
+        """Compile a script, unless it is cached; return its number.
 
         Raises:
             CommandError: the script does not compile.
         """
-        function = self._functions.get(source)
-        if function is None:
+        compiled = self._functions.get(source)
+        if compiled is None:
             body = source[source.index(b"\n") :] if source.startswith(b"#!") else source
             check_source_size(source, is_library=False)
             if body.startswith((b"\x1b", b"#")):
                 raise _not_compiled(b"user_script:1: unexpected symbol near '%b'" % body[:1])
             self.memory.begin(None)  # the last script may have left a low limit
-            function, problem = self._compile(body), b""
-            if isinstance(function, tuple):
-                function, problem = function
-            if function is None:
-                raise _not_compiled(problem)
+            number, function_or_problem = self._compile(body)
+            if number is None:
+                raise _not_compiled(function_or_problem)
             self._reserve_cache(len(source))
-            self._functions[source] = function
-        return function
+            compiled = self._functions[source] = number, function_or_problem
+        return compiled[0]
 
     def _reserve_cache(self, size: int) -> None:
         """Clear the cache of compiled code if a source of `size` bytes would overflow it."""
@@ -226,8 +231,8 @@ class LuaState:
                 del self._functions[key]
                 self.collected_bytes = 0
 
-    def _find(self, program: Program, keyspace: Keyspace) -> Any:
-        """Compile a script, or reload a function's library, after a cache miss."""
+    def _find(self, program: Program, keyspace: Keyspace) -> int:
+        """Compile a script, or reload a function's library, after a cache miss; return its number."""
         key = program.key
         if isinstance(key, bytes):
             return self.compile(key)
@@ -235,7 +240,7 @@ class LuaState:
             self.load(program.code, keyspace)
         if key not in self._functions:  # registration depended on the version, which has changed
             raise CommandError(b"ERR Function not found")
-        return self._functions[key]
+        return self._functions[key][0]
 
     def run(
         self,
@@ -251,9 +256,8 @@ class LuaState:
         Raises:
             BaseException: an exception that aborted the script and is not the script's own error.
         """
-        function = self._functions.get(program.key)
-        if function is None:
-            function = self._find(program, keyspace)
+        compiled = self._functions.get(program.key)
+        number = self._find(program, keyspace) if compiled is None else compiled[0]
         self._keyspace = keyspace
         self._caller = caller
         self._is_inline_read = keyspace.context.effects is None
@@ -263,19 +267,24 @@ class LuaState:
         self.memory.begin(keyspace.node.process_memory)
         if self.memory.process is not None:
             caller.reserve = self._require
-        arguments: list[Any] = argv[1:]
         if len(argv) > PORTION + 3 or sum(len(each) for each in argv) > STEP_BYTES:
             self.memory.lift()
             for first in range(3, len(argv), PORTION):
-                self._add(*argv[first : first + PORTION])
-            del arguments[2:]
-        arguments[0], arguments[1] = function, count
+                self._add(count, *argv[first : first + PORTION])
+            count, argv = 0, argv[:3]
+        if self._run_accelerated is not None:
+            return self._guarded(self._run_accelerated, [number, count, argv])
+        arguments: list[Any] = argv[1:]
+        arguments[0], arguments[1] = number, count
         return self._guarded(self._run, arguments)
 
     def _guarded(self, run: Any, arguments: list[Any]) -> Any:
         self._is_running = True
         try:
-            return run(*arguments)
+            result = run(*arguments)
+            if isinstance(result, BaseException):  # the accelerator could not pass a value
+                self.failure, result = result, None
+            return result
         except Exception as error:  # a failure of Lua itself: script errors are in the result
             self.is_broken = True
             if isinstance(error, MemoryError):
@@ -317,7 +326,9 @@ class LuaState:
     # --- host functions, called by the sandbox -----------------------------------------------
 
     def _call(self, *values: Any) -> Any:
-        argv = list(values)
+        return self._call_with(list(values))
+
+    def _call_with(self, argv: list[Any]) -> Any:
         if not argv:
             return False, b"error", NO_ARGUMENT
         for position, value in enumerate(argv):
@@ -342,7 +353,7 @@ class LuaState:
         self._decoder = NativeDecoder(self._runtime, null)
         return self._decode_json
 
-    def _decode_json(self, document: bytes, depth_max: int) -> Any:
+    def _decode_json(self, document: bytes, depth_max: int, _null: Any) -> Any:
         return None if self._decoder is None else self._decoder.decode(document, depth_max)
 
     def _add_arguments(self, *values: Any) -> None:
@@ -350,7 +361,7 @@ class LuaState:
 
     def _call_added(self) -> Any:
         added, self._added = self._added, []
-        return self._call(*added)
+        return self._call_with(added)
 
     def _answer(self, argv: list[Any]) -> Any:
         """Return a command's reply as `redis.lua` expects it; plain values are the fastest."""
@@ -526,12 +537,12 @@ class LuaState:
         return self._must_abort
 
     def _register(
-        self, name: bytes, flags: float, description: bytes | None, function: Any
+        self, name: bytes, flags: float, description: bytes | None, number: int, function: Any
     ) -> None:
         if self._loaded is not None:
             found = Function(self._loaded, name, int(flags), description)
             self._registered.append(found)
-            self._functions[found.key] = function
+            self._functions[found.key] = number, function
 
     def _grown(self) -> None:
         self.has_grown = True
@@ -552,6 +563,10 @@ def sandbox_chunks() -> tuple[bytes, ...]:
     return tuple(
         compiled(folder.joinpath(f"{name}.lua").read_bytes(), name.encode()) for name in _CHUNKS
     )
+
+
+def _parse_json(arguments: list[Any]) -> object:
+    return parse(arguments[0], arguments[1])
 
 
 def _size_of(values: list[Any]) -> int:

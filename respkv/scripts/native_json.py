@@ -11,36 +11,46 @@ from respkv.scripts.lua_values import EXACT_MAX
 
 DEPTH_MAX: Final = 32  # compiled code and lupa recurse on the C stack
 TABLES_MAX: Final = 1_000  # bounds msgspec's recursion
-_find_negative_zero: Final = re.compile(rb"-0(?![\w.])").search  # msgspec reads it as the integer 0
+_find_negative_zero: Final = re.compile(rb"-0[]},\s]").search  # msgspec reads it as the integer 0
+_decode: Any = None
+
+
+def parse(document: bytes, depth_max: int) -> object:
+    """Return a short document's dict or list, or None to decline it."""
+    global _decode
+    # The result does not show the document's depth: a duplicate key can replace a deep value.
+    most = min(depth_max, TABLES_MAX)
+    if len(document) > 2 * most and _count_brackets(document) > most:
+        return None
+    try:
+        if _decode is None:
+            from msgspec.json import Decoder  # a server has loaded it at its start
+
+            _decode = Decoder().decode
+        value = _decode(document)
+        if not isinstance(value, (dict, list)):
+            return None
+        # Looking for one byte is far faster than the pattern, and finds the place to start at.
+        minus = document.find(b"-")
+        return None if minus >= 0 and _find_negative_zero(document, minus) else value
+    except Exception:  # a host function never raises
+        return None
 
 
 class NativeDecoder:
-    """Decodes JSON objects and arrays to tables of one Lua state, whose cjson.null is `null`."""
+    """Without the accelerator: decodes to tables of one Lua state, whose cjson.null is `null`."""
 
     def __init__(self, runtime: Any, null: Any) -> None:
         self._table_from = runtime.table_from
         self._null = null
-        self._decode: Any = None
-        self._has_zero = False
 
     def decode(self, document: bytes, depth_max: int) -> Any:
         """Return a short document's table, or None to decline it."""
-        # The result does not show the document's depth: a duplicate key can replace a deep value.
-        most = min(depth_max, TABLES_MAX)
-        if len(document) > 2 * most and _count_brackets(document) > most:
+        value = parse(document, depth_max)
+        if value is None:
             return None
         try:
-            if self._decode is None:
-                from msgspec.json import Decoder  # a server has loaded it at its start
-
-                self._decode = Decoder().decode
-            self._has_zero = False
-            value = self._converted(self._decode(document), 0)
-            if not isinstance(value, (dict, list)):
-                return None
-            if self._has_zero and _find_negative_zero(document):
-                return None
-            return self._table_from(value, recursive=True)
+            return self._table_from(self._converted(value, 0), recursive=True)
         except Exception:  # a host function never raises
             return None
 
@@ -55,9 +65,7 @@ class NativeDecoder:
         if isinstance(value, bool):
             return value
         if isinstance(value, int):
-            if value == 0:
-                self._has_zero = True
-            elif not -EXACT_MAX <= value <= EXACT_MAX:
+            if not -EXACT_MAX <= value <= EXACT_MAX:
                 raise OverflowError
         elif depth > DEPTH_MAX:
             raise OverflowError

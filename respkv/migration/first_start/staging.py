@@ -13,6 +13,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, Final
 
+from respkv.compiled import BUILD_VARIABLES
 from respkv.config import Config
 from respkv.migration.copy import import_files
 from respkv.migration.errors import MigrationError
@@ -120,7 +121,7 @@ def _private_server(config: Config, directory: str) -> Iterator[Target]:
     environment = {
         name: value
         for name, value in os.environ.items()
-        if not name.startswith("RESPKV_") or name == "RESPKV_COMPILED"
+        if not name.startswith("RESPKV_") or name in BUILD_VARIABLES
     }
     child = system.start_child(
         [*run_module("respkv"), "server", *[f"--{name}={text}" for name, text in options.items()]],

@@ -1,6 +1,6 @@
 -- The `bit` library: operations on 32-bit integers, as in Lua BitOp.
 
-local guard = ...
+local guard, accelerator = ...
 
 local floor, format, huge, select, sub, tonumber, upper
   = math.floor, string.format, math.huge, select, string.sub, tonumber, string.upper
@@ -136,7 +136,7 @@ local function of_one(name, operation)
   end
 end
 
-return {
+local library = {
   tobit = of_one("tobit", function(bits)
     return bits
   end),
@@ -172,3 +172,14 @@ return {
     return sub(count < 0 and upper(text) or text, width >= 8 and 1 or 9 - width)
   end,
 }
+
+for name, general in next, library do
+  local native = accelerator and accelerator[name]
+  if native then
+    library[name] = function(...)
+      return native(...) or general(...)
+    end
+  end
+end
+
+return library

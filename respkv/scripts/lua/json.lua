@@ -1,6 +1,6 @@
 -- The `cjson` library: JSON encoding as in Redis, and its settings, which persist across scripts.
 
-local guard, load_decoder, buffers, new_native_decoder = ...
+local guard, load_decoder, buffers, new_native_decoder, accelerator = ...
 
 local error, getmetatable, next, rawget, select, setmetatable, tonumber, tostring, type
   = error, getmetatable, next, rawget, select, setmetatable, tonumber, tostring, type
@@ -16,7 +16,8 @@ local SHORT_MAX = 200 -- bytes of a string that is quoted by copying it
 local PIECE = 32768 -- bytes of a string that are escaped at once
 local CACHED_BELOW = 10000 -- the texts of smaller positive integers are kept once they are used
 local NATIVE_MIN = 64 -- bytes of a document; a shorter one is decoded faster than Python is called
-local NATIVE_MAX = 32768 -- the native decoder reaches no checkpoint, and its tables must fit in the memory headroom
+-- The native decoder reaches no checkpoint. Without the accelerator, its tables must also fit in the memory headroom.
+local NATIVE_MAX = accelerator and 131072 or 32768
 local limits = guard.limits
 
 local null = newproxy(true)
@@ -259,6 +260,7 @@ local function settings_functions(settings)
       if select("#", ...) > most then
         wrong(most + 1, name, "found too many arguments")
       end
+      settings.may_have_changed = settings.may_have_changed or ... ~= nil or select("#", ...) > 1
       return change(name, ...)
     end
   end
@@ -300,7 +302,8 @@ end
 
 -- --- the library --------------------------------------------------------------------------------------
 
-local decode_natively = new_native_decoder(null)
+local decode_natively = accelerator and accelerator.decode_json or new_native_decoder(null)
+local encode_natively = accelerator and accelerator.encode_json
 
 local function new()
   charge(1000)
@@ -319,6 +322,11 @@ local function new()
   function library.encode(...)
     if select("#", ...) ~= 1 then
       wrong(1, "encode", "expected 1 argument")
+    end
+    local text = encode_natively and not settings.may_have_changed and encode_natively(null, ...)
+    if text then
+      charge(#text)
+      return text
     end
     local out = borrow()
     local ok, length = pcall(put, settings, out, 0, (...), 0)
@@ -341,7 +349,7 @@ local function new()
     end
     if #text >= NATIVE_MIN and #text <= NATIVE_MAX and gcinfo() <= limits.full_kib then
       charge(100 + #text)
-      local decoded = decode_natively(text, settings.decode_depth)
+      local decoded = decode_natively(text, settings.decode_depth, null)
       if decoded then
         return decoded
       end

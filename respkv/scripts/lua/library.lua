@@ -1,7 +1,7 @@
 -- Loads function libraries. While loading, a library sees only a small subset of `redis`. Its functions
 -- later see the same globals as scripts, except that keys and arguments are passed as parameters.
 
-local host, guard, globals, redis, failure, put_environment, refuse_unknown = ...
+local host, guard, globals, redis, failure, put_environment, refuse_unknown, numbered = ...
 
 local error, find, lower, next, rawget, select, setmetatable, tostring, type
   = error, string.find, string.lower, next, rawget, select, setmetatable, tostring, type
@@ -118,11 +118,11 @@ local function register(...)
   end
   known[lower(found.name)] = true
   local callback = found.callback
-  host.registered(found.name, found.flags, found.description, function()
+  host.registered(found.name, found.flags, found.description, numbered(function()
     guard.is_function = true -- until it returns, code that it compiles gets its globals
     put_environment(environment)
     return (callback(globals.KEYS, globals.ARGV))
-  end)
+  end))
 end
 
 -- --- the environment of libraries ---------------------------------------------------------------------

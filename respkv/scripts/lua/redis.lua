@@ -5,8 +5,8 @@ local host, guard, replies = ...
 local error, gcinfo, rawget, select, tonumber, tostring, type, unpack
   = error, gcinfo, rawget, select, tonumber, tostring, type, unpack
 local concat, find, format, sub = table.concat, string.find, string.format, string.sub
-local call, check_call, limits, line_of_script
-  = host.call, guard.check_call, guard.limits, guard.line_of_script
+local call = host.accelerator and host.accelerator.call or host.call
+local check_call, limits, line_of_script = guard.check_call, guard.limits, guard.line_of_script
 
 local AT_ONCE = 50 -- arguments per call into Python, whose cost grows quadratically
 local LOGGED_MAX = 8192 -- bytes of a line that redis.log writes

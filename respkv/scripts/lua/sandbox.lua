@@ -2,6 +2,8 @@
 -- change only its own temporary state; shared state is read-only.
 --
 -- `host` has the functions that Python provides; `chunks` has the other Lua files by name.
+-- `host.accelerator` has the functions of _accelerator.c, if that is in use. Only the sandbox's own functions
+-- call them, so the stack that an error describes is the same without them.
 
 local host, chunks = ...
 
@@ -17,6 +19,9 @@ end
 local collectgarbage, error, gcinfo, pcall, rawget, rawset, select, setfenv, tostring, type, xpcall
   = collectgarbage, error, gcinfo, pcall, rawget, rawset, select, setfenv, tostring, type, xpcall
 local dump, format, loadstring, unpack = string.dump, string.format, loadstring, unpack
+
+local accelerator = host.accelerator
+local keep_result = accelerator and accelerator.keep_result
 
 local items = chunks.pattern_items()
 local guard = chunks.guard(host, items)
@@ -37,9 +42,9 @@ local IDLE_KIB, STEP_BYTES = host.idle_max / 1024, host.step_bytes
 local globals = base
 for name, library in next, {
   string = strings, table = tables, math = numbers, coroutine = coroutines, redis = redis,
-  cjson = chunks.json(guard, chunks.json_decode, buffers, host.json_decoder),
+  cjson = chunks.json(guard, chunks.json_decode, buffers, host.json_decoder, accelerator),
   cmsgpack = chunks.message_pack(guard, binary, buffers),
-  struct = chunks.struct(guard, binary), bit = chunks.bit(guard),
+  struct = chunks.struct(guard, binary), bit = chunks.bit(guard, accelerator),
 } do
   globals[name] = guard.protect(library)
 end
@@ -50,8 +55,17 @@ local function refuse_unknown(_, name)
   error(format("Script attempted to access nonexistent global variable '%s'", tostring(name)), 2)
 end
 
+local programs, programs_count = setmetatable({}, {__mode = "v"}), 0 -- Python keeps them alive
+
+-- Returns the number by which Python runs a script or function, and that function.
+local function numbered(program)
+  programs_count = programs_count + 1
+  programs[programs_count] = program
+  return programs_count, program
+end
+
 local library_environment, load_code = chunks.library(
-  host, guard, globals, redis, failure, put_environment, refuse_unknown
+  host, guard, globals, redis, failure, put_environment, refuse_unknown, numbered
 )
 local environment = guard.protect(setmetatable(globals, {__index = refuse_unknown}))
 globals._G = environment
@@ -83,7 +97,11 @@ local function compile_for(text, name, seen)
 end
 
 local function compile(text)
-  return compile_for(text, "@user_script", environment)
+  local script, problem = compile_for(text, "@user_script", environment)
+  if not script then
+    return nil, problem
+  end
+  return numbered(script)
 end
 
 -- Runs a library so that it registers its functions; returns an error message, if any.
@@ -98,19 +116,19 @@ local function load_library(text)
   return problem and "ERR Error registering functions: " .. problem
 end
 
-local many -- keys and arguments, if they arrive in batches
+local many, many_keys -- keys and arguments, if they arrive in batches; the number of keys
 
-local function add(...)
-  many = many or {}
+local function add(key_count, ...)
+  many, many_keys = many or {}, key_count
   local count = #many
   for position = 1, select("#", ...) do
     many[count + position] = (select(position, ...))
   end
 end
 
--- Sets KEYS to the first `count` of `many`, and ARGV to the others.
-local function set_arguments(count)
-  local all = many
+-- Returns the keys and the arguments in `many`.
+local function split_many()
+  local all, count = many, many_keys
   many = nil
   host.restrict()
   local keys, arguments = {}, {}
@@ -120,7 +138,12 @@ local function set_arguments(count)
   for position = count + 1, #all do
     arguments[position - count] = all[position]
   end
-  globals.KEYS, globals.ARGV = keys, arguments
+  return keys, arguments
+end
+
+-- A script may have put any value into its error.
+local function text_of(value)
+  return (type(value) == "string" or type(value) == "number") and tostring(value) or ""
 end
 
 -- Describes a result that is not a plain value to Python: its kind, then its data.
@@ -137,7 +160,7 @@ local function finish(ok, result)
   local text = rawget(result, "err")
   guard.check()
   return "failed", type(text) == "string" and text or "ERR unknown error",
-    rawget(result, "source") or "", rawget(result, "line") or ""
+    text_of(rawget(result, "source")), text_of(rawget(result, "line"))
 end
 
 local function end_finish(ok, ...)
@@ -152,17 +175,12 @@ local function end_finish(ok, ...)
   return "words", true, "err", "ERR " .. tostring((...))
 end
 
-local function run(script, count, ...)
+local function run(number, keys, arguments)
   if many then
-    set_arguments(count)
-  elseif count > 1 then
-    globals.KEYS, globals.ARGV = {unpack({...}, 1, count)}, {select(count + 1, ...)}
-  elseif count == 1 then
-    globals.KEYS, globals.ARGV = {(...)}, {select(2, ...)}
-  else
-    globals.KEYS, globals.ARGV = {}, {...}
+    keys, arguments = split_many()
   end
-  local ok, result = xpcall(script, explain)
+  globals.KEYS, globals.ARGV = keys, arguments
+  local ok, result = xpcall(programs[number], explain)
   if guard.is_function then
     guard.is_function = false
     put_environment(environment)
@@ -181,12 +199,24 @@ local function run(script, count, ...)
       local status = rawget(result, "ok")
       if type(status) == "string" and rawget(result, "err") == nil then
         return "status", status
+      elseif keep_result and keep_result(result) then
+        return
       end
     elseif kind ~= "string" then
       return nil
     end
   end
   return end_finish(pcall(finish, ok, result))
+end
+
+-- For lupa, which passes `count` keys and then the arguments. The accelerator builds their tables itself.
+local function run_with_values(number, count, ...)
+  if count > 1 then
+    return run(number, {unpack({...}, 1, count)}, {select(count + 1, ...)})
+  elseif count == 1 then
+    return run(number, {(...)}, {select(2, ...)})
+  end
+  return run(number, {}, {...})
 end
 
 -- Runs a bounded amount of garbage collection; returns whether it is complete.
@@ -204,9 +234,12 @@ end
 
 collectgarbage("setstepmul", 10000) -- collect a few large strings as promptly as many small ones
 guard.watch()
+if accelerator then
+  accelerator.connect(run)
+end
 
 for name in next, private do
   host.globals[name] = nil
 end
 
-return compile, run, add, collect, replies.take, seed, load_library
+return compile, run_with_values, add, collect, replies.take, seed, load_library

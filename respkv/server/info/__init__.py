@@ -15,6 +15,7 @@ from respkv.node.host.systemd import notify_address
 from respkv.node.node import Node
 from respkv.node.process_service import SaveStatus
 from respkv.node.stats.activity import activity_fields
+from respkv.scripts import accelerator
 from respkv.server.info.clients import clients_fields
 from respkv.server.info.keyspace import keyspace_fields
 from respkv.server.info.memory import memory_fields
@@ -66,6 +67,7 @@ def _server(node: Node) -> Fields:
         "io_threads_active": 0,
         "availability_zone": node.config["cluster-zone"],
         "python_version": sys.version.split()[0],
+        "lua_accelerator": accelerator.installed()[1],
     }
 
 

@@ -3,6 +3,7 @@
 import pytest
 
 from respkv.scripts import engine
+from tests.accelerator.library import using
 from tests.commands.reference import Ours
 
 MIB = 1 << 20
@@ -20,8 +21,9 @@ redis.register_function('grow', function() large = (large or '') .. ('x'):rep(2^
 
 
 @pytest.fixture(autouse=True)
-def own_engine(monkeypatch):
-    monkeypatch.setattr(engine, "_engine", None)
+def own_engine(used_accelerator):
+    with using(engine.Engine(used_accelerator)):
+        yield
 
 
 def idle_bytes(handlers: Ours) -> int:
