@@ -94,4 +94,5 @@ LAG_SEMANTICS: Final = 9  # the lag of a group omits trimmed entries; RESPKV.ONC
 SCRIPT_EXCHANGE_SEMANTICS: Final = 9
 # A busy leader returns a follower's batches, instead of refusing all their commands.
 BUSY_RETURN_SEMANTICS: Final = 9
+SNAPSHOT_WINDOW_SEMANTICS: Final = 9  # several chunks are in flight, and a follower rejects a gap
 DIVIDED_RUN_SEMANTICS: Final = 9  # the scripts of a forwarded run may be in several entries

@@ -135,6 +135,10 @@ class Peers:
         """Send to `message.recipient`; the message may be lost, duplicated or delayed."""
         raise NotImplementedError
 
+    def chunks_in_flight(self, peer: int) -> int:
+        """Return how many snapshot chunks of all partitions that peer has yet to acknowledge."""
+        raise NotImplementedError
+
     def send_read_round(self) -> None:
         """Send the latest read round, together with those of the node's other partitions."""
         raise NotImplementedError

@@ -22,6 +22,7 @@ from respkv.replica.protocol.codec import PeerMessage
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.server.life_cycle import Environment, LifeCycle
+from respkv.simulation.bandwidth import LimitedLink
 from respkv.simulation.host import DIRECTORY, PORT_BASE, Host
 from respkv.simulation.peers import Frame, SimulatedPeers
 from respkv.simulation.world import MILLISECOND, SECOND, Network, World
@@ -43,6 +44,7 @@ class ClusterNetwork(Protocol):
     world: World
     network: Network
     machine_of: dict[int, int]
+    limited_links: dict[tuple[int, int], LimitedLink]
 
     def node_joined(self, node: Any) -> None: ...
     def node_died(self, node: Any, power_loss: bool) -> None: ...
@@ -369,16 +371,33 @@ class Machine(Host):
 
     def publish(self, number: int, channel: bytes, message: bytes) -> None:
         """Send a pub/sub message to a member."""
-        self._others.publish(self, number, channel, message)
+        transmit = partial(self._others.publish, self, number, channel, message)
+        if (link := self._limited_link(number)) is not None:
+            link.publish(len(channel) + len(message), transmit)
+        else:
+            transmit()
 
     def carry(self, number: int, messages: list[tuple[int, PeerMessage]]) -> None:
-        """Send one turn's messages to a member, sometimes split into separate frames."""
+        """Send one turn's messages to a member."""
+        transmit = partial(self.transmit, number, self.incarnation)
+        if (link := self._limited_link(number)) is not None:
+            link.send(messages, transmit)
+        else:
+            transmit(messages)
+
+    def _limited_link(self, number: int) -> LimitedLink | None:
+        return self._others.limited_links.get((self.id, self._others.machine_of[number]))
+
+    def transmit(
+        self, number: int, incarnation: int, messages: list[tuple[int, PeerMessage]]
+    ) -> None:
+        """Put messages on the network, sometimes split into separate frames."""
         network, recipient = self._others.network, self._others.machine_of[number]
         if len(messages) > 1 and self.world.happens(network.splitting):
             for one in messages:  # as if the connection broke between two messages
-                network.send(Frame(self.id, recipient, [one], self.incarnation))
+                network.send(Frame(self.id, recipient, [one], incarnation))
         else:
-            network.send(Frame(self.id, recipient, messages, self.incarnation))
+            network.send(Frame(self.id, recipient, messages, incarnation))
 
     # --- turns -------------------------------------------------------------------------------
 

@@ -7,6 +7,7 @@ from typing import Generic, TypeVar
 from respkv.cluster.join import Answer
 from respkv.network.peer.link import link_grace_ms
 from respkv.replica.protocol.snapshot_transfer import SnapshotChunk
+from respkv.simulation.bandwidth import LimitedLink
 from respkv.simulation.host import PORT_BASE
 from respkv.simulation.machine import Machine
 from respkv.simulation.peers import Frame
@@ -29,6 +30,7 @@ class Machines(Generic[Kind]):
         self.world = world
         self.network = Network(world, self._deliver, count)
         self.nodes: dict[int, Kind] = {}
+        self.limited_links: dict[tuple[int, int], LimitedLink] = {}  # by sender and recipient
         self.machine_of = {
             number: number for number in range(1, count + 1)
         }  # member number -> machine
@@ -101,6 +103,9 @@ class Machines(Generic[Kind]):
     def node_died(self, node: Kind, power_loss: bool) -> None:
         """Let the other nodes detect the crash after a realistic delay."""
         number = node.number
+        for ends, link in self.limited_links.items():
+            if node.id in ends:
+                link.clear()
 
         def check(other: Kind) -> None:
             if not (node.booted and node.number == number):

@@ -2,7 +2,8 @@
 
 from respkv.replica.protocol.snapshot_transfer import (
     CHUNK_BYTES,
-    RESEND_AFTER_TICKS,
+    IN_FLIGHT_CHUNKS_MAX,
+    OVERDUE_TICKS,
     SnapshotAck,
     SnapshotChunk,
     SnapshotSender,
@@ -41,7 +42,10 @@ class Follower:
         if done:
             self.member.install(chunk.index, chunk.log_term)
         offset = len(self.content)
-        return SnapshotAck(chunk.recipient, chunk.sender, chunk.term, chunk.index, offset, done)
+        rejected = chunk.offset if chunk.offset > offset and not chunk.data else 0
+        return SnapshotAck(
+            chunk.recipient, chunk.sender, chunk.term, chunk.index, offset, done, rejected
+        )
 
 
 CONTENT = bytes(range(256)) * (5 * CHUNK_BYTES // 512)  # two chunks and a half
@@ -55,12 +59,12 @@ def test_chunks_are_sent_in_order_while_entries_commit() -> None:
     offsets = []
     done = False
     while not done:
-        chunk = sender.chunk(1, group[1].term)
+        chunk = sender.next_chunk(1, group[1].term)
         offsets.append(chunk.offset)
         group.propose(1, b"while chunk %d travels" % len(offsets))
         group.settle()
         ack = follower.handle_chunk(chunk)
-        assert sender.acknowledged(ack)
+        sender.acknowledged(ack)
         done = ack.done
     assert offsets == [0, CHUNK_BYTES, 2 * CHUNK_BYTES]
     assert follower.content == CONTENT
@@ -72,34 +76,74 @@ def test_chunks_are_sent_in_order_while_entries_commit() -> None:
     assert len(group.members[3].applied) == len(offsets)
 
 
-def test_a_lost_chunk_is_sent_again_and_a_late_answer_does_no_harm() -> None:
-    """Paper 7: the leader resends an unacknowledged chunk, and a duplicate has no effect."""
-    group = behind()
-    sender = SnapshotSender(Source(5, 1, CONTENT), 3)
-    follower = Follower(group, 3)
-    lost = sender.chunk(1, 1)
-    assert [sender.tick() for _ in range(RESEND_AFTER_TICKS)][-1]
-    again = sender.chunk(1, 1)
-    assert (again.offset, again.data) == (lost.offset, lost.data)
-    first = follower.handle_chunk(again)
-    follower.handle_chunk(again)
-    assert sender.acknowledged(first)
-    assert not sender.acknowledged(first)
-    assert follower.content == CONTENT[:CHUNK_BYTES]
-    assert group[3].commit_index == 0
+def due(sender: SnapshotSender[Source], other_chunks: int = 0) -> list[SnapshotChunk]:
+    chunks = []
+    while sender.may_send(other_chunks):
+        chunks.append(sender.next_chunk(1, 1))
+    return chunks
 
 
-def test_a_transfer_to_a_restarted_follower_resumes_at_its_offset() -> None:
-    """Paper 7: only a complete snapshot is installed; the acknowledged offset is sent next."""
-    group = behind()
-    sender = SnapshotSender(Source(5, 1, CONTENT), 3)
-    follower = Follower(group, 3)
-    assert sender.acknowledged(follower.handle_chunk(sender.chunk(1, 1)))
-    group.restart(3)
-    follower.content = b""
-    assert sender.acknowledged(follower.handle_chunk(sender.chunk(1, 1)))
-    assert (sender.offset, group[3].commit_index) == (0, 0)
-    while not (ack := follower.handle_chunk(sender.chunk(1, 1))).done:
-        assert sender.acknowledged(ack)
+def time_out(sender: SnapshotSender[Source]) -> SnapshotChunk | None:
+    assert [sender.tick() for _ in range(OVERDUE_TICKS)][-2:] == [False, True]
+    return sender.ask(1, 1)
+
+
+def begun(
+    content: bytes = CONTENT, is_pipelined: bool = True
+) -> tuple[SnapshotSender[Source], Follower]:
+    """Return both ends of a transfer whose first chunk is acknowledged."""
+    sender = SnapshotSender(Source(5, 1, content), 3, is_pipelined=is_pipelined)
+    follower = Follower(behind(), 3)
+    [first] = due(sender)
+    sender.acknowledged(follower.handle_chunk(first))
+    return sender, follower
+
+
+def test_the_transfers_to_a_node_share_a_window_but_each_gets_one_chunk() -> None:
+    sender, _ = begun(CONTENT * 10)
+    assert len(due(sender, IN_FLIGHT_CHUNKS_MAX)) == 1
+    assert len(due(sender, IN_FLIGHT_CHUNKS_MAX - 3)) == 2
+    assert len(due(sender)) == IN_FLIGHT_CHUNKS_MAX - 3
+
+
+def test_late_acknowledgements_cause_no_copies() -> None:
+    sender, follower = begun(CONTENT * 10)
+    late = [*due(sender), time_out(sender), time_out(sender)]
+    offsets = [chunk.offset for chunk in late if chunk.data]
+    for chunk in late:
+        sender.acknowledged(follower.handle_chunk(chunk))
+        offsets += [each.offset for each in due(sender)]
+    assert offsets == list(range(CHUNK_BYTES, 25 * CHUNK_BYTES, CHUNK_BYTES))
+
+
+def test_a_lost_chunk_is_sent_again_once_however_many_rejections_report_it() -> None:
+    sender, follower = begun()
+    _, last = due(sender)
+    answers = [follower.handle_chunk(each) for each in (last, time_out(sender), time_out(sender))]
+    again = []
+    for ack in answers:
+        sender.acknowledged(ack)
+        again += due(sender)
+    assert [chunk.offset for chunk in again] == [CHUNK_BYTES]
+    sender.acknowledged(follower.handle_chunk(again[0]))
+    assert [follower.handle_chunk(chunk).done for chunk in due(sender)] == [True]
     assert follower.content == CONTENT
-    assert group[3].commit_index == 5
+
+
+def test_a_follower_of_an_older_release_gets_one_chunk_at_a_time_and_no_empty_one() -> None:
+    sender, _ = begun(is_pipelined=False)
+    [lost] = due(sender)
+    assert time_out(sender) is None
+    assert [(chunk.offset, chunk.data) for chunk in due(sender)] == [(lost.offset, lost.data)]
+
+
+def test_a_restarted_follower_has_discarded_the_file_unlike_one_that_missed_its_start() -> None:
+    sender, follower = begun()
+    follower.content = b""
+    assert sender.is_discarded(follower.handle_chunk(due(sender)[0]))
+    sender = SnapshotSender(Source(5, 1, b"one chunk"), 3)
+    due(sender)
+    rejection = follower.handle_chunk(time_out(sender))
+    assert not sender.is_discarded(rejection)
+    sender.acknowledged(rejection)
+    assert [chunk.data for chunk in due(sender)] == [b"one chunk"]

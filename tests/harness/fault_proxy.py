@@ -1,6 +1,7 @@
 """A TCP proxy between nodes that simulates network partitions: bytes stop, connections stay open.
 
-It can also flip bits, and it records the start of each connection. It runs in its own thread.
+It can also delay all links and flip bits, and it records the start of each connection. It runs in
+its own thread.
 
 Each node dials every peer and sends only on that connection, whose first bytes hold its id. The
 proxy can therefore cut a single direction between two nodes.
@@ -10,11 +11,18 @@ import asyncio
 import contextlib
 import random
 import threading
+from collections import deque
 from collections.abc import Coroutine
 from typing import Any, Final
 
 READ_BYTES: Final = 65536
 RECORDED_BYTES: Final = 4096
+
+
+def _write_first(delayed: deque[bytes], writer: asyncio.StreamWriter) -> None:
+    data = delayed.popleft()
+    if not writer.is_closing():
+        writer.write(data)
 
 
 class FaultProxy:
@@ -25,6 +33,7 @@ class FaultProxy:
         self.targets: list[int] = [0] * count  # each node's real bus port
         self.node_ids: list[bytes] = []  # known once the cluster has bootstrapped
         self.conversations: list[bytes] = []  # the first bytes that each dialer sent, newest last
+        self.delay_seconds = 0.0  # of each direction, between any two nodes; it works with TLS
         self.flips = 0
         self._flip_probability = 0.0  # of one flipped bit per read
         self._rng = random.Random(0)
@@ -113,6 +122,7 @@ class FaultProxy:
     ) -> None:
         is_dialer = bool(data)
         recorded = b""
+        delayed: deque[bytes] = deque()
         while True:
             while (sender, to) in self._cut:
                 await self._changed.wait()
@@ -125,11 +135,15 @@ class FaultProxy:
                 damaged[self._rng.randrange(len(data))] ^= 1 << self._rng.randrange(8)
                 data = bytes(damaged)
                 self.flips += 1
-            if data:
+            if data and (self.delay_seconds or delayed):
+                delayed.append(data)
+                self._loop.call_later(self.delay_seconds, _write_first, delayed, writer)
+            elif data:
                 writer.write(data)
-                await writer.drain()
+            await writer.drain()
             data = await reader.read(READ_BYTES)
             if not data:
+                await asyncio.sleep(self.delay_seconds)  # the close follows the data
                 raise ConnectionResetError("closed")
 
     async def _close(self) -> None:

@@ -20,6 +20,7 @@ from respkv.log.damage import ForeignDirectory
 from respkv.replica.protocol.codec import PeerMessage
 from respkv.scripts import engine
 from respkv.simulation import patches
+from respkv.simulation.bandwidth import LimitedLink
 from respkv.simulation.host import PORT_BASE
 from respkv.simulation.machine import DIRECTORY, PAGE_LIMITS, Machine
 from respkv.simulation.machines import Machines, addresses_of
@@ -80,7 +81,9 @@ class _Machine(Machine):
             network.current = outer
             self._engine, engine._engine = engine._engine, outer_engine
 
-    def carry(self, number: int, messages: list[tuple[int, PeerMessage]]) -> None:
+    def transmit(
+        self, number: int, incarnation: int, messages: list[tuple[int, PeerMessage]]
+    ) -> None:
         """Deliver the messages of a turn after a fixed delay, unless the link is cut."""
         network = self._network
         frame = Frame(self.id, network.machine_of[number], messages)
@@ -313,6 +316,14 @@ class SimulatedCluster(Cluster[SimulatedNode]):
         """Make the link from one node to another take this long."""
         link = sender.machine.id, recipient.machine.id
         self._network.delays[link] = round(seconds * 1000) * MILLISECOND
+
+    def limit(
+        self, sender: SimulatedNode, recipient: SimulatedNode, bytes_per_second: int
+    ) -> LimitedLink:
+        """Give the link from one node to another a bandwidth; the result counts its bytes."""
+        link = LimitedLink(self.world, bytes_per_second)
+        self._network.limited_links[sender.machine.id, recipient.machine.id] = link
+        return link
 
     def stall(self, sender: SimulatedNode, recipient: SimulatedNode, seconds: float) -> None:
         """Hold a link's messages for this long and then deliver them, as TCP does in an outage."""

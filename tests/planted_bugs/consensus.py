@@ -2,7 +2,41 @@
 
 from tests.planted_bugs.bug import PlantedBug
 
+_SLOW_LINKS = "tests/cluster/failover/test_slow_links.py::"
+
 BUGS = [
+    PlantedBug(
+        "entries resent after a timeout",
+        "consensus/raft.py",
+        [("self._ask_after_appends(progress)", "progress.probe(progress.match + 1)")],
+        test=_SLOW_LINKS + "test_a_burst_of_writes_crosses_once",
+    ),
+    PlantedBug(
+        "snapshot chunks resent after a timeout",
+        "replica/protocol/snapshot_transfer.py",
+        [("if self._is_pipelined or self.offset >=", "if self.offset >=")],
+        test=_SLOW_LINKS
+        + "test_a_snapshot_crosses_once_although_a_chunk_takes_longer_than_the_timeout",
+    ),
+    PlantedBug(
+        "snapshot chunks dropped while the follower writes",
+        "replica/snapshots/manager.py",
+        [("self._receiver.add(chunk)", "pass")],
+        test=_SLOW_LINKS + "test_a_snapshot_crosses_a_distance_at_10_mb_a_second",
+    ),
+    PlantedBug(
+        "lost snapshot chunk not rejected",
+        "replica/snapshots/manager.py",
+        [("chunk.offset > offset and not chunk.data", "False")],
+        test=_SLOW_LINKS + "test_a_snapshot_continues_after_lost_chunks",
+    ),
+    PlantedBug(
+        "pub/sub messages resent after a timeout",
+        "member/pubsub/message_sequencer.py",
+        [("self._barriers.add(resend)", "resend()")],
+        test=_SLOW_LINKS
+        + "test_a_published_message_is_sent_to_the_leader_again_only_if_it_is_lost",
+    ),
     PlantedBug(
         "follower commits a vouched entry before its own sync",
         "consensus/raft.py",

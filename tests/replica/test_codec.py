@@ -35,7 +35,7 @@ chunks = st.builds(
     numbers, numbers, numbers, numbers, numbers, st.integers(0, 1 << 40), st.binary(max_size=50),
     st.integers(0, 100),
 )  # fmt: skip
-acks = st.builds(SnapshotAck, numbers, numbers, numbers, numbers, numbers, st.booleans())
+acks = st.builds(SnapshotAck, numbers, numbers, numbers, numbers, numbers, st.booleans(), numbers)
 numbers_32 = st.integers(0, (1 << 32) - 1)
 pair_messages = st.builds(
     PairMessage, st.sampled_from(sorted(PAIR_KIND_NAMES)), numbers_32, numbers_32, numbers, numbers,

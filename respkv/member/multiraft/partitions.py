@@ -643,6 +643,11 @@ class PartitionPeers(Peers):
         """Queue a message to a peer."""
         self._partitions.send(self._partition, message)
 
+    def chunks_in_flight(self, peer: int) -> int:
+        """Add up the snapshot transfers to a peer, which share one window."""
+        managers = self._partitions.snapshot_managers.values()
+        return sum([manager.chunks_in_flight(peer) for manager in managers])
+
     def send_read_round(self) -> None:
         """Send the latest read round with this turn's messages."""
         self._partitions.rounds.unsent.append(self._partition)

@@ -33,7 +33,7 @@ CHANNEL_MARK: Final = b"c"  # these two are the whole prefix before `SESSION_SEM
 SHARD_MARK: Final = b"s"
 _PREFIX: Final = struct.Struct("<c?QQQQ")  # kind, to a shard channel, origin, number, term, ...
 
-RESEND_TICKS: Final = 5
+OVERDUE_TICKS: Final = 5
 WAIT_TICKS_MAX: Final = 15  # long enough for an election at the default timeout
 
 
@@ -175,7 +175,7 @@ class MessageSequencer:
                 self.inbox.add(term, last, self._pop_pending())
 
     def tick(self) -> None:
-        """Send pending messages again, or give up on the leader."""
+        """Ask after overdue messages, or give up on the leader."""
         timeout_ms: int = self._config["cluster-election-timeout-ms"]
         now_ms = self._clock.monotonic_ms()
         self._is_prompt, self._stalled_at_ms = now_ms < self._stalled_at_ms, now_ms + timeout_ms
@@ -192,9 +192,21 @@ class MessageSequencer:
             self._waited_ticks += 1
             if self._waited_ticks >= WAIT_TICKS_MAX:
                 self.send_unordered()
-            elif self._waited_ticks % RESEND_TICKS == 0:
-                self._submit_pending()
+            elif self._pending and self._waited_ticks % OVERDUE_TICKS == 0:
+                self._ask_after(self._pending[0][0].number)
         self._barriers.tick()
+
+    def _ask_after(self, number: int) -> None:
+        """Send a barrier behind a message, which is lost only if that barrier returns first."""
+        resend = partial(self._resend_if_oldest, number)
+        if self._view.semantics < MESSAGE_ORDER_SEMANTICS:
+            resend()
+        else:
+            self._barriers.add(resend)
+
+    def _resend_if_oldest(self, number: int) -> None:
+        if self._pending and self._pending[0][0].number == number:
+            self._submit_pending()
 
     def _complete_terms(self) -> None:
         """Raise `reported_term`. A former leader may have yet to publish for its last entries."""

@@ -43,6 +43,7 @@ _ENTRY_BYTES: Final = 31  # before the payload
 # configuration. The configuration and the data follow.
 _CHUNK: Final = struct.Struct("<BIQQQQQQQI")
 _ACK: Final = struct.Struct("<BIQQQQQB")  # kind, partition, sender, recipient, term, index, ...
+_REJECTED: Final = struct.Struct("<Q")  # follows it in a rejection
 
 _PAIR: Final = struct.Struct("<BQQQQQI")  # kind, sender, recipient, number, digest, acked, rows
 _ROW: Final = struct.Struct("<IQQ")  # partition, term, index
@@ -86,7 +87,7 @@ def encode_message(partition: int, message: PeerMessage) -> list[bytes]:
         message.offset,
         message.done,
     )
-    return [ack]
+    return [ack + _REJECTED.pack(message.rejected) if message.rejected else ack]
 
 
 def _encode_message(partition: int, message: Message) -> list[bytes]:
@@ -254,12 +255,13 @@ def _decode_chunk(data: bytes, start: int, end: int) -> tuple[int, PeerMessage]:
 
 
 def _decode_ack(data: bytes, start: int, end: int) -> tuple[int, PeerMessage]:
-    if end - start != _ACK.size:
+    if end - start not in (_ACK.size, _ACK.size + _REJECTED.size):
         raise PeerCodecError(f"a snapshot acknowledgement of {end - start} bytes")
     _, partition, sender, recipient, term, index, offset, done = _ACK.unpack_from(data, start)
     if done > 1:
         raise PeerCodecError(f"done is {done}, expected 0 or 1")
-    return partition, SnapshotAck(sender, recipient, term, index, offset, done == 1)
+    rejected = int.from_bytes(data[start + _ACK.size : end], "little")
+    return partition, SnapshotAck(sender, recipient, term, index, offset, done == 1, rejected)
 
 
 def _decode_pair(data: bytes, start: int, end: int) -> tuple[int, PeerMessage]:

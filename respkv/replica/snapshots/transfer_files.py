@@ -91,15 +91,16 @@ class IncomingSnapshot:
         return is_due and bool(self._unwritten)
 
     def writing(self) -> Work[None]:
-        """Write and sync what was added. After an error, the file must be abandoned.
+        """Write and sync what was added so far. After an error, the file must be abandoned.
 
         Raises:
             LogDamaged: the complete file would replace an own one, and cannot be verified.
         """
-        yield self._write
-        self._unwritten, self._written = [], self.offset
+        parts, self._unwritten, end = self._unwritten, [], self.offset
+        yield partial(self._write, parts)
+        self._written = end
         fs, path = self._volume.fs, self._volume.path(self._name)
-        if self.offset >= self._size and self.state.name in fs.names(self._volume.directory):
+        if end >= self._size and self.state.name in fs.names(self._volume.directory):
             try:
                 with closing(fs.open(path)) as file:
                     read_snapshot_head(file.read_at, path)
@@ -115,8 +116,8 @@ class IncomingSnapshot:
         """Have the file deleted."""
         self._file_set.obsolete.append(self._name)
 
-    def _write(self) -> None:
+    def _write(self, parts: list[bytes]) -> None:
         path = self._volume.path(self._name)
         with closing(self._volume.fs.open(path, create=not self._written)) as file:
-            file.write_at(self._written, b"".join(self._unwritten))
+            file.write_at(self._written, b"".join(parts))
             file.datasync()

@@ -72,4 +72,5 @@ def test_an_abandoned_transfer_starts_again_and_leaves_no_file(transferring: Sce
     wait_caught_up(leader)
     assert transfers(leader) == 2
     assert "needs another snapshot" not in leader.log_text()
+    cluster.advance(0.5)  # the installed snapshot has such a name while it is deleted
     assert not unfinished()

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from respkv.consensus.messages import TIMEOUT_NOW, Message
 from respkv.replica.maxmemory import NO_EVICTION
 from respkv.replica.replica import Replica
+from respkv.simulation.bandwidth import LimitedLink
 from respkv.simulation.world import MILLISECOND, SECOND
 from tests.simulation.model.damage import keep_flipping
 from tests.simulation.model.limits import Limits
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
 
 EIO = 5
 ENOSPC = 28
+THIN_LINK_BYTES_PER_SECOND = 250_000  # a snapshot takes some ticks
 # Of every five seeds of a profile, one adds memory shortages, one blocking clients, one clients
 # that run scripts, and one poison entries.
 SHARES = ("", "shortages", "waiting", "scripts", "fatal")
@@ -145,7 +147,10 @@ class Faults:
             world.after(world.between(4000, 36_000) * MILLISECOND, self._wipe)
 
     def _slow_down(self) -> None:
-        """Give each link and each disk a delay of its own, so that nodes learn of commits apart."""
+        """Give each link and each disk a delay of its own, so that nodes learn of commits apart.
+
+        The longest links are thin too.
+        """
         world, nodes = self.world, self.cluster.nodes
         world.count("seeds with distant nodes")
         for node in nodes.values():
@@ -155,6 +160,9 @@ class Faults:
             for other in nodes:
                 distance = (1, 5, 25)[world.rng.below(3)] * MILLISECOND
                 self.cluster.network.distances[node.id, other] = distance
+                if distance == 25 * MILLISECOND:
+                    link = LimitedLink(world, THIN_LINK_BYTES_PER_SECOND)
+                    self.cluster.limited_links[node.id, other] = link
 
     def end(self) -> None:
         """Heal all faults, and restart all crashed nodes."""
@@ -162,6 +170,7 @@ class Faults:
         network = self.cluster.network
         network.cut.clear()
         network.distances.clear()
+        self.cluster.limited_links.clear()
         network.loss = network.duplication = network.straggling = network.splitting = 0
         for node in self.cluster.nodes.values():
             node.disk.crash_at = -1
