@@ -79,7 +79,19 @@ def test_an_emptied_secret_does_not_replace_its_copies(tmp_path, name):
 
 
 @pytest.mark.parametrize(
-    "line", ["a b", "a b b", "a b ../c", "a b c:6379", "a b c --backup here", "a b c --renew"]
+    "line",
+    [
+        "a",
+        "a b b",
+        "a b ../c",
+        "a b c:6379",
+        "a b c --backup here",
+        "a b c --renew",
+        "a=east a=west",
+        "a=east b",
+        "a=east b=x,y",
+        "=east b=west",
+    ],
 )
 def test_a_mistake_writes_nothing(tmp_path, line):
     assert respkv("init", "--dir", str(tmp_path), *line.split()).returncode == 2
@@ -98,6 +110,50 @@ def options_of(folder, names):
             path.write_bytes(path.read_bytes().replace(b"/etc/respkv", bytes(installed)))
         config = parse_arguments([str(installed / "respkv.conf")])
     return [config[name] for name in names.split()]
+
+
+def test_zones_outlast_renewals_and_changes_of_the_hosts(tmp_path):
+    def zones(*hosts):
+        return " ".join(options_of(tmp_path / host, "cluster-zone")[0] for host in hosts)
+
+    init(tmp_path, "10.0.0.1=east", "DB.example=east", "[fd00::3]=West-1")
+    init(tmp_path, "--renew")
+    assert zones(*HOSTS) == "east east West-1"
+    refused = respkv("init", "--dir", str(tmp_path), *HOSTS, "fourth")
+    assert (refused.returncode, "as in fourth=east" in refused.stderr) == (2, True)
+    init(tmp_path, f"{HOSTS[1]}=north", HOSTS[2], "fourth=east")
+    assert zones(*HOSTS[1:], "fourth") == "north West-1 east"
+    init(tmp_path, f"{HOSTS[1]}=", f"{HOSTS[2]}=", "fourth=")
+    assert zones(*HOSTS[1:], "fourth").strip() == ""
+
+
+@pytest.mark.parametrize(
+    ("line", "notes"),
+    [
+        ("a b", ["neither serves alone", "respkv cluster takeover"]),
+        ("a=east b=east c=west --cluster", ["respkv cluster check"]),
+        ("a=east b=east c=west d=west --cluster", ["respkv cluster check", "replication-factor 4"]),
+        ("a=east b=north c=west", []),
+    ],
+)
+def test_a_layout_that_cannot_fail_over_gets_a_note(tmp_path, line, notes):
+    output = respkv("init", "--dir", str(tmp_path), *line.split()).stdout
+    known = (
+        "neither serves alone",
+        "respkv cluster takeover",
+        "respkv cluster check",
+        "replication-factor 4",
+    )
+    assert "setup.sh" in output
+    assert [note for note in known if note in output] == notes
+
+
+def test_a_cluster_of_two_hosts_has_two_replicas_until_it_grows(tmp_path):
+    init(tmp_path, "a", "b", "--cluster")
+    assert options_of(tmp_path / "a", "cluster-replication-factor") == [2]
+    output = respkv("init", "--dir", str(tmp_path), "a", "b", "c").stdout
+    assert "respkv cluster replication-factor 3" in output
+    assert options_of(tmp_path / "a", "cluster-replication-factor") == [3]
 
 
 def edit(path, old, new):

@@ -37,6 +37,7 @@ class State:
     backup: str = LOCAL_BACKUP
     backup_host: str = ""
     proxy_port: int = 6379
+    zones: dict[str, str] = field(default_factory=dict)  # by host: of all hosts, or of none
     initial_hosts: list[str] = field(default_factory=list)  # only while the files are 0.7.0's
     digests: dict[str, str] = field(default_factory=dict)  # of the files, as last generated
 
@@ -67,10 +68,12 @@ def create_secrets(folder: Folder, state: State, renews: bool) -> None:
 def generate(private: Path, state: State) -> dict[str, bytes]:
     """Return the generated files by relative path, with the defaults of the `SHARED_FILES`."""
     is_on_local_path = state.backup[0] == "/"
+    is_pair = state.is_cluster and len(state.hosts) == 2  # a third replica would be missing forever
     values = {
         "FUNCTIONS": _render("functions.sh", {"IDENTITY": state.identity}),
         "IS_CLUSTER": "yes" if state.is_cluster else "no",
         "PEERS": _peers(state.hosts),
+        "FACTOR_LINE": "\ncluster-replication-factor 2" * is_pair,
         "BACKUP_URL": state.backup,
         "BACKUP_PATH": state.backup * is_on_local_path,
         "OTHER_BACKUP_PATH": state.backup * (is_on_local_path and state.backup != LOCAL_BACKUP),
@@ -89,7 +92,7 @@ def generate(private: Path, state: State) -> dict[str, bytes]:
     for name in ("ca.crt", "password"):
         files[f"applications/{name}"] = shared[name]
     for host in state.hosts:
-        values |= _own_values(host)
+        values |= _own_values(host, state.zones.get(host, ""))
         values["RUNS_BACKUP"] = "yes" if host == state.backup_host else "no"
         for name in _HOST_FILES:
             files[f"{host}/{name}"] = _render(name, values)
@@ -124,8 +127,9 @@ def _peers(hosts: list[str]) -> str:
     return " ".join(["cluster-peers", *map(address_of, hosts)])
 
 
-def _own_values(host: str) -> dict[str, str]:
-    return {"HOST": host, "BIND": "::* *" if ":" in host else "*"}
+def _own_values(host: str, zone: str = "") -> dict[str, str]:
+    zone_line = f"cluster-zone {zone}\n" if zone else ""
+    return {"HOST": host, "BIND": "::* *" if ":" in host else "*", "ZONE_LINE": zone_line}
 
 
 def _render(name: str, values: dict[str, str]) -> str:

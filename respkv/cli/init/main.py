@@ -6,6 +6,7 @@ import os
 import re
 import shlex
 import sys
+from collections import Counter
 from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Final
@@ -25,6 +26,18 @@ from respkv.cli.suggestions import parse_options
 from respkv.config.option import ConfigError
 
 _STATE_FILE: Final = "respkv-init.json"
+_NAME: Final = re.compile(r"\w+([.-]+\w+)*", re.ASCII)
+_NAME_ADVICE: Final = "use letters and digits, with .-_ between them"
+_TWO_HOSTS: Final = """
+Two hosts both store every acknowledged write, but neither serves alone, and nothing fails over
+automatically. While one is down or restarts, or the link between them is cut, commands fail.
+If a host is lost, run `respkv cluster takeover` on the other. A third host avoids all this."""
+_TWO_ZONES: Final = """
+With two zones, the loss of one can stop the service. `respkv cluster check` says for each zone what
+its loss would mean."""
+_FOUR_REPLICAS: Final = """\
+Either zone can take over only if it has half of each partition's replicas. For that, put
+`cluster-replication-factor 4` into settings.conf before the first start."""
 
 
 def _host(text: str) -> str:
@@ -36,6 +49,14 @@ def _host(text: str) -> str:
             f"'{text}' is not a host name or an address without a port"
         )
     return host
+
+
+def _host_and_zone(text: str) -> tuple[str, str | None]:
+    """Parse HOST or HOST=ZONE. The zone is None if it is not given, and empty after `HOST=`."""
+    host, equals, zone = text.partition("=")
+    if zone and not _NAME.fullmatch(zone):
+        raise argparse.ArgumentTypeError(f"'{zone}' cannot be a zone: {_NAME_ADVICE}")
+    return _host(host), zone if equals else None
 
 
 def _backup_url(text: str) -> str:
@@ -52,8 +73,8 @@ def _backup_url(text: str) -> str:
 
 
 def _name(text: str) -> str:
-    if not re.fullmatch(r"\w+([.-]+\w+)*", text, re.ASCII):
-        raise argparse.ArgumentTypeError("use letters and digits, with .-_ between them")
+    if not _NAME.fullmatch(text):
+        raise argparse.ArgumentTypeError(_NAME_ADVICE)
     return text
 
 
@@ -70,7 +91,13 @@ def _parser() -> argparse.ArgumentParser:
         "keeps the secrets, the options and the files that you have edited.",
     )
     add = parser.add_argument
-    add("hosts", nargs="*", type=_host, metavar="HOST", help="all hosts, by address or name")
+    add(
+        "hosts",
+        nargs="*",
+        type=_host_and_zone,
+        metavar="HOST[=ZONE]",
+        help="all hosts, by address or name; later runs keep a host's zone, and HOST= removes it",
+    )
     add("--dir", type=Path, default="respkv-deploy", help="where to write (default: %(default)s)")
     add("--cluster", action="store_true", help="use cluster mode instead of replicated mode")
     add("--backup", type=_backup_url, metavar="URL", help=f"s3://... or a path ({LOCAL_BACKUP})")
@@ -105,25 +132,34 @@ def init(arguments: list[str]) -> int:
         print(f"respkv init: {error}", file=sys.stderr)
         return 1
     _print_steps(options.dir, state, before.hosts)
+    _print_limits(state, is_new=not before.hosts)
     return 0
 
 
 def _changed(before: State, options: argparse.Namespace, parser: argparse.ArgumentParser) -> State:
     """Return the state that the options ask for, or exit."""
-    hosts = options.hosts or before.hosts
-    if len(set(hosts)) < max(3, len(hosts)):
-        parser.error("name all hosts of the deployment, each once: at least three")
+    hosts = [host for host, _ in options.hosts] or before.hosts
+    if len(set(hosts)) < max(2, len(hosts)):
+        parser.error("name all hosts of the deployment, each once: at least two, and better three")
     if before.hosts and (
         set(hosts).isdisjoint(before.hosts) or options.cluster > before.is_cluster
     ):
         parser.error(f"{options.dir} has other hosts or another mode; choose another --dir")
     if options.backup_host not in (None, *hosts):
         parser.error(f"--backup-host must be one of the hosts: {' '.join(hosts)}")
+    given = before.zones | {host: zone for host, zone in options.hosts if zone is not None}
+    zones = {host: zone for host, zone in given.items() if zone and host in hosts}
+    if zones and (without := [host for host in hosts if host not in zones]):
+        example = f"{without[0]}={next(iter(zones.values()))}"
+        parser.error(
+            f"other hosts have a zone, so give {' and '.join(without)} one too, as in {example}"
+        )
     hosts = [host for host in dict.fromkeys(before.hosts + hosts) if host in hosts]
     backup_host = before.backup_host if before.backup_host in hosts else hosts[0]
     return replace(
         before,
         hosts=hosts,
+        zones=zones,
         name=options.name or (before.name if before.hosts else hosts[0].replace(":", "_")),
         backup=options.backup or before.backup,
         backup_host=options.backup_host or backup_host,
@@ -168,6 +204,8 @@ def _print_steps(directory: Path, state: State, before: list[str]) -> None:
     for host in sorted({*before} ^ {*state.hosts}, key=lambda each: (each in before, each)):
         if before:
             print(f"  respkv cluster {'remove' if host in before else 'add'} {address_of(host)}")
+    if state.is_cluster and len(before) == 2 < len(state.hosts):
+        print("  respkv cluster replication-factor 3   # or 4, for two zones of equal size")
     print(f"\nCopy {directory / 'applications'}, which has the password, and run as root:")
     print("  sh applications/setup.sh prometheus   # on the Prometheus host")
     if state.is_cluster:
@@ -179,3 +217,14 @@ def _print_steps(directory: Path, state: State, before: list[str]) -> None:
     if state.backup.startswith("s3://"):
         step = f"put the bucket's keys into {directory / 'backup.env'}, and run this command again"
     print(f"\n{state.backup_host} stores the backup in {state.backup}.\nBefore its set-up, {step}.")
+
+
+def _print_limits(state: State, is_new: bool) -> None:
+    """Say what a layout with two hosts or two zones does not survive."""
+    sizes = Counter(state.zones.values()).values()
+    if len(state.hosts) == 2:
+        print(_TWO_HOSTS)
+    elif len(sizes) == 2:
+        print(_TWO_ZONES)
+        if is_new and state.is_cluster and min(sizes) >= 2:
+            print(_FOUR_REPLICAS)
