@@ -28,10 +28,10 @@ _TABLES: Final = {
     "connections": ("Are clients served?", "Connections", "host|Host|text, name|Name|text, "
                     "connections|Count|count, unread_bytes|Unread|bytes"),
     "nodes": ("What runs out next?", "Resources", "node|Node|word, role|Role|word, cpu|CPU|share, "
-              "memory_bytes|Memory|bytes, memory_share|Of limit|share, "
+              "memory_bytes|Memory|bytes, memory_share|Used|share, "
               "disk_free_bytes|Free disk|bytes, descriptors|Files|count, "
-              "descriptor_share|Of limit|share, connections|Clients|count, "
-              "connection_share|Of limit|share"),
+              "descriptor_share|Used|share, connections|Clients|count, "
+              "connection_share|Used|share"),
 }  # fmt: skip
 
 Row = dict[str, Any]

@@ -81,13 +81,13 @@ export function chartSection(redraw) {
   const operations = [total("Writes", "first", "writes_per_second"), total("Reads", "second", "reads_per_second"), total("Other", "third", "others_per_second")];
   const definitions = [
     { title: "Operations", unit: "per second", series: operations, format: rate, peakMin: 4 },
-    { title: "Errors", unit: "replies per second", series: byNode("errors_per_second"), format: rate, peakMin: 4 },
-    { title: "Evictions", unit: "keys per second", series: byNode("evictions_per_second"), format: rate, peakMin: 4 },
     percentiles("Write latency", "write"),
     percentiles("Read latency", "read"),
     { title: "Fsync time", unit: "mean", series: byNode("fsync_ms"), format: latency, peakMin: 0.02, whenEmpty: "No fsyncs in this range" },
     { title: "Replication lag", unit: "log entries", series: byNode("lag_entries"), format: rate, peakMin: 4, whenEmpty: "No followers in this range" },
     { title: "Data size", unit: "all data, cached or not", series: byNode("memory_bytes"), format: bytes, peakMin: 1000 },
+    { title: "Errors", unit: "replies per second", series: byNode("errors_per_second"), format: rate, peakMin: 4 },
+    { title: "Evictions", unit: "keys per second", series: byNode("evictions_per_second"), format: rate, peakMin: 4 },
     { title: "Admission wait", unit: "mean, under overload", series: byNode("admission_ms"), format: latency, peakMin: 1, whenEmpty: "No writer had to wait in this range" },
   ];
   const card = (definition) =>

@@ -109,7 +109,7 @@ function memory(overview) {
 
 function clients(overview) {
   const fullest = Math.max(...reachable().map((node) => node.connections / node.connections_limit || 0));
-  return [count(overview.clients), fullest >= LIMIT_WARNING ? "degraded" : "", `${coverage()}, not counting HTTP; up to ${Math.round(100 * fullest)}% of maxclients`];
+  return [count(overview.clients), fullest >= LIMIT_WARNING ? "degraded" : "", `${coverage()}, not counting HTTP; up to ${Math.ceil(100 * fullest)}% of maxclients`];
 }
 
 function clocks() {
