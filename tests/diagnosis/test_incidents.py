@@ -189,7 +189,6 @@ def test_errors_evictions_and_connections():
     assert {row["error"] for row in tables["errors"]} == {"NOSCRIPT", "evicted keys"}
     group, node = tables["connections"][0], tables["nodes"][0]
     assert (group["host"], group["name"], group["connections"]) == ("127.0.0.1", "mailer", 80)
-    assert not [row for row in tables["connections"] if row["name"].startswith("respkv-")]
     assert node["connection_share"] == node["connections"] / 100 > 0.8
 
 

@@ -165,7 +165,7 @@ class Pool:
     ) -> None:
         """With a `db`, the connections examine its keys, which does not count as their use."""
         self.login = login
-        self.name = name
+        self._name = name
         self._db = db
         self._tls = tls
         self._open: set[Connection] = set()
@@ -207,7 +207,7 @@ class Pool:
             return
         auth = () if login == ANONYMOUS else ("AUTH", *login)
         try:  # HELLO needs no permission, unlike CLIENT SETNAME
-            reply = await connection.call("HELLO", 2, *auth, "SETNAME", self.name)
+            reply = await connection.call("HELLO", 2, *auth, "SETNAME", self._name)
         except OutcomeUnknown as error:
             raise ConnectionError(str(error)) from None
         if isinstance(reply, ResponseError):

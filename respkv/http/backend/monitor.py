@@ -53,9 +53,9 @@ class Monitor:
         self.has_used_other_user = False  # so it may know more than `default` may see
         self._was_rejected = False
         self._credentials = credentials
+        self._without_login = Pool(None, tls)
         self._probing = asyncio.Lock()  # one connection suffices, and maxclients may allow no other
         self._own, self._is_default = own or Pool(None, tls), own is None
-        self._without_login = Pool(None, tls, self._own.name)
         self._borrowed: list[Pool] = []  # newest first
         self._denied: dict[tuple[Pool, Address, Word], tuple[float, str]] = {}  # until, and why
 
