@@ -73,11 +73,13 @@ def read_state(directory: str) -> dict[str, Any] | None:
 
 
 def write_state(directory: str, state: dict[str, Any]) -> None:
-    """Replace the state file atomically."""
+    """Replace the state file atomically. An empty one, as after a power loss, would fail a start."""
     path = os.path.join(directory, _FILE)
     with open(path + ".new", "w", encoding="utf-8") as file:
         json.dump(state, file, indent=1)
         file.write("\n")
+        file.flush()
+        os.fsync(file.fileno())
     os.replace(path + ".new", path)
 
 

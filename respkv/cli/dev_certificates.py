@@ -10,6 +10,7 @@ from typing import Final
 from respkv.admin.dev_state import DevError
 from respkv.cli.init.certificates import create_authority, issue
 from respkv.network.tls.certificates import parse_expiries
+from respkv.system import system
 
 MIN_REMAINING_SECONDS: Final = 86_400  # validity that a certificate must have left to be reused
 _NAMES: Final = "subjectAltName=DNS:localhost,IP:127.0.0.1,IP:::1"
@@ -80,5 +81,8 @@ class DevCertificates:
         try:
             create_authority(directory, _CA_NAME)
             issue(directory, "node", ["localhost", "127.0.0.1", "::1"])
+            for name in _FILES:
+                system.sync_file(self._path(name))
+            system.sync_directory(self._directory)
         except OSError as error:
             raise DevError(f"--tls: {error}") from None

@@ -6,9 +6,11 @@ import sys
 
 import pytest
 
+from respkv.backup.store.interface import LOCK
 from respkv.simulation.machine import DIRECTORY
 from tests.harness.client import Client
-from tests.harness.process import ServerProcess
+from tests.harness.dev_cluster import environment, free_ports
+from tests.harness.process import Process, ServerProcess
 from tests.harness.simulated import SimulatedReplicatedCluster, SimulatedServer
 from tests.harness.wait import wait_until
 
@@ -79,3 +81,30 @@ def test_init_syncs_what_it_writes(tmp_path, is_synced):
         [sys.executable, "-m", NOTING, "init", "--dir", folder, "a", "b", "c"], check=True
     )
     assert [path for path in [folder, *folder.rglob("*")] if not is_synced(path)] == []
+
+
+@pytest.mark.system
+def test_a_dev_cluster_syncs_the_files_that_its_next_start_reads(tmp_path, is_synced):
+    folder, port = tmp_path / "cluster", str(free_ports(3))
+    command = [sys.executable, "-m", NOTING, "dev-cluster", "--tls", "--dir", folder]
+    with Process(tmp_path / "log").spawn([*command, "--port", port, "--http-port", "0"]) as cluster:
+        cluster.wait((folder / "dev-cluster.json").exists)
+    files = [folder / "dev-cluster.json", folder / "tls", *(folder / "tls").iterdir()]
+    assert [path for path in files if not is_synced(path)] == []
+
+
+@pytest.mark.system
+def test_export_and_the_backup_tools_sync_what_they_write(tmp_path, server, is_synced):
+    with Client(server.port) as client:
+        client.call("SET", "key", "1")
+    written = tmp_path / "written"
+    written.mkdir()
+    for line in (
+        f"export keys.rdb --port {server.port}",
+        f"backup create first --port {server.port}",
+        "backup copy first second",
+    ):
+        command = [sys.executable, "-m", NOTING, *line.split()]
+        subprocess.run(command, cwd=written, env=environment(), check=True)
+    unsynced = [path for path in [written, *written.rglob("*")] if not is_synced(path)]
+    assert [path for path in unsynced if path.name != LOCK] == []
