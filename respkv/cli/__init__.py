@@ -20,6 +20,7 @@ _TABLE = {
 """),
         "init": ("init.main:init", """
   respkv init HOST HOST HOST [--dir DIR] [--cluster] [--backup URL] [--renew]
+              [--backup-host HOST] [--name NAME] [--proxy-port PORT]
                                         write the secrets and set-up files for production hosts
 """),
         "http": ("http:http", """
