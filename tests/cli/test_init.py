@@ -178,6 +178,14 @@ def test_a_setting_reaches_every_host_wherever_it_was_edited(tmp_path, edited):
         assert ("runs_backup=yes" in files[f"{host}/setup.sh"]) == (host == hosts[0])
 
 
+@pytest.mark.parametrize("name", ["settings.conf", "backup.env", "10.0.0.1/settings.conf"])
+def test_emptied_settings_are_restored_from_their_copies(tmp_path, name):
+    (tmp_path / name).write_text(init(tmp_path, *HOSTS)[name] + "# edited\n")
+    files = init(tmp_path)
+    (tmp_path / name).write_text("")
+    assert init(tmp_path) == files
+
+
 def test_of_two_different_edits_that_of_the_backup_host_wins_and_the_other_is_kept(tmp_path):
     init(tmp_path, *HOSTS, "--backup-host", HOSTS[1])
     edit(tmp_path / HOSTS[0] / "backup.env", "=7d", "=1d")

@@ -59,9 +59,14 @@ class Folder:
         """Return the content of a file that exists once, and of which each host has a copy.
 
         An edit of a copy counts as an edit of the file. Of several different edits the first wins,
-        and the others are set aside, so that no two hosts differ.
+        and the others are set aside, so that no two hosts differ. An empty file is no edit: as
+        settings.conf, it would start the nodes without their password and their directory.
         """
         names = [name, *[f"{host}/{name}" for host in hosts]]
+        for each in names:
+            if (self.path / each).exists() and not self.read(each).strip():
+                (self.path / each).unlink()
+                print(f"{self.path / each} was empty, and is written again")
         edited = list(filter(self.is_edited, names))
         sources = edited or [each for each in names if (self.path / each).exists()]
         content = self.read(sources[0]) if sources else default
