@@ -17,6 +17,7 @@ from tests.deploy.service import Service
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 ADDRESSES = ("10.0.0.1", "10.0.0.2", "10.0.0.3")
+UNKNOWN_NAME = "unknown.invalid"
 _REQUESTS = "/run/systemctl"
 
 
@@ -92,7 +93,8 @@ class Host:
 
     def _start_haproxy(self) -> None:
         command = [shutil.which("haproxy"), "-db", "-f", "/etc/haproxy/haproxy.cfg"]
-        assert "WARNING" not in self.machine.run(shlex.join([*command, "-c"]))
+        checked = self.machine.run(shlex.join([*command, "-c"])).splitlines()
+        assert [line for line in checked if "WARNING" in line and UNKNOWN_NAME not in line] == []
         with self.machine.root.with_name("haproxy.log").open("ab") as log:
             self._haproxy = subprocess.Popen(self.machine.command(command), stdout=log, stderr=log)
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import httpx
 
-from tests.deploy.hosts import ADDRESSES, Deployment, Host, step
+from tests.deploy.hosts import ADDRESSES, UNKNOWN_NAME, Deployment, Host, step
 from tests.deploy.writer import Writer, assert_stored
 from tests.harness.wait import wait_until
 
@@ -55,6 +55,13 @@ def _exchange_a_host(deployment: Deployment) -> None:
         deployment.nodes[0].follow_until_it_works(TOOLS + line)
     _connect_applications(deployment)
     retired.follow(disable)
+
+
+def _name_a_host_that_does_not_resolve(deployment: Deployment) -> None:
+    hosts = " ".join(node.machine.address for node in deployment.nodes)
+    deployment.own.follow(f"respkv init {hosts} {UNKNOWN_NAME}")
+    _connect_applications(deployment)
+    deployment.own.follow(f"respkv init {hosts}")
 
 
 def _move_the_backup(deployment: Deployment) -> None:
@@ -115,6 +122,7 @@ def run(directory: Path) -> None:
 
         after(_raise_limits)
         _wait_for_backup_of(after(_exchange_a_host), deployment.nodes[0])
+        after(_name_a_host_that_does_not_resolve)
         after(_move_the_backup)
         _wait_for_backup_of(last := after(_renew), deployment.nodes[1])
         backed_up = writer.keys[: writer.keys.index(last) + 1]

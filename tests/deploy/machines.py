@@ -150,6 +150,7 @@ class Machine:
     def unplug(self) -> None:
         """Remove the machine from the network at once, so that another can take its address."""
         ip(f"link delete {self._port}")
+        ip(f"neighbour flush to {self.address}")  # or the next machine is unreachable for 30 s
 
 
 def output_of(command: list[str], seconds: float = WAIT_TIMEOUT_SECONDS, **options: object) -> str:

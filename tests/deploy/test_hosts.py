@@ -37,6 +37,11 @@ def test_a_deployment_keeps_its_writes_through_every_step_of_the_manual() -> Non
     run_part("life")
 
 
+@pytest.mark.system
+def test_the_sandbox_of_the_units_allows_what_respkv_does() -> None:
+    run_part("units")
+
+
 def test_the_rebuild_has_at_most_10_command_lines() -> None:
     assert "".join(blocks("maintenance.md", "Everything is lost")).count("\n") <= 10
 

@@ -5,6 +5,7 @@ import re
 import signal
 from pathlib import Path
 
+from respkv.replica.snapshots.saved_states import IN_PROCESS_BYTES
 from tests.deploy.hosts import Deployment, step
 from tests.deploy.machines import output_of
 from tests.deploy.service import Service
@@ -50,11 +51,11 @@ def run(directory: Path) -> None:
     (verify_backup,) = step("5. Back up")
     with deployment.client_of(host) as client:
         assert client.eval("return redis.call('SET', KEYS[1], cjson.encode({1}))", 1, "a")
-        client.config_set("snapshot-log-bytes", "1mb")  # starts a snapshot at a low priority
-        for _ in range(4):
-            client.set("large", bytes(1 << 20))
+        client.config_set("snapshot-log-bytes", "1mb")
         trace = host.machine.path("/tmp/trace")
-        wait_until(lambda: client.info("persistence")["rdb_saves"])
+        # Once the log has outgrown the data, a child computes a digest at a low priority.
+        value = bytes(IN_PROCESS_BYTES + 1024)
+        wait_until(lambda: client.set("large", value) and b"setpriority(" in trace.read_bytes())
         assert client.save()
     host.follow_until_it_works(verify_backup)
     for name, service in reversed(host.services.items()):
@@ -66,6 +67,5 @@ def run(directory: Path) -> None:
         assert host.machine.run(f"systemd-analyze verify {path}") == ""
         security = f"systemd-analyze security --offline=true --threshold={EXPOSURE_MAX} {path}"
         print(host.machine.run(security).splitlines()[-1], flush=True)
-    assert "setpriority(" in trace.read_text()
     for service in host.services.values():
         _check_trace(trace.read_text(), service)

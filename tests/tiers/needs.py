@@ -19,7 +19,13 @@ from tests.migration.sources import REDIS_6, program_of
 
 DEBIAN_PACKAGES = {  # by tier: a program or a pattern of files, and the package that has it
     "reference": {"openssl": "openssl"},
-    "system": {"openssl": "openssl", "ip": "iproute2", "curl": "curl"},
+    "system": {
+        "openssl": "openssl",
+        "ip": "iproute2",
+        "curl": "curl",
+        "strace": "strace",
+        "systemd-analyze": "systemd",
+    },
     "ecosystem": {
         "openssl": "openssl",
         "node": "nodejs",

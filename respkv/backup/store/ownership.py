@@ -41,7 +41,7 @@ class OwnerPreservingFileSystem(RealFileSystem):
         """Create the directory and its parents where missing."""
         super().make_directory(directory)
         with suppress(OSError):  # as in `_create`
-            if owner := self._owner():
+            if (owner := self._owner()) and _differs(os.lstat(directory), owner):
                 os.lchown(directory, owner.st_uid, owner.st_gid)
 
     def _create(self, path: str) -> RealFile:
@@ -52,7 +52,7 @@ class OwnerPreservingFileSystem(RealFileSystem):
             if os.name == "posix" and path.endswith(".new") and os.path.exists(path[:-4]):
                 owner = os.stat(path[:-4])
                 os.fchmod(fd, owner.st_mode & 0o777)
-            if owner:
+            if owner and _differs(os.fstat(fd), owner):
                 os.fchown(fd, owner.st_uid, owner.st_gid)
         return RealFile(fd)
 
@@ -64,3 +64,8 @@ class OwnerPreservingFileSystem(RealFileSystem):
             return top
         is_shared = top.st_mode & stat.S_ISVTX  # like /tmp, where the sample may be anyone's
         return None if is_shared or not os.path.exists(self._sample) else os.lstat(self._sample)
+
+
+def _differs(new: os.stat_result, owner: os.stat_result) -> bool:
+    """A service's sandbox forbids even a chown that changes nothing."""
+    return (new.st_uid, new.st_gid) != (owner.st_uid, owner.st_gid)

@@ -48,4 +48,4 @@ another name, and copy this folder again"
     exit 2
     ;;
 esac
-sync -f /etc "$memory" # also the new directories
+sync -f /etc/ "$memory" # also the new directories

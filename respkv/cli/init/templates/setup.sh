@@ -61,6 +61,6 @@ chown -R respkv: $backup_path. Then run this script again"
     systemctl enable respkv-backup
     systemctl restart respkv-backup
 fi
-sync -f /etc "$memory" # also the user, the enabled units and the new directories
+sync -f /etc/ "$memory" # also the user, the enabled units and the new directories
 echo "respkv is running. If it ran before, changed settings need: systemctl restart respkv"
 echo "You can delete $PWD, which has secrets."
