@@ -12,7 +12,7 @@ from importlib import import_module
 from types import ModuleType
 from typing import Final, Literal, NamedTuple
 
-from respkv.semantics import JSON_SEMANTICS
+from respkv.semantics import BLOOM_SEMANTICS, JSON_SEMANTICS
 
 
 class Module(NamedTuple):
@@ -26,6 +26,7 @@ class Module(NamedTuple):
 # By the name of the folder, which is also the command group and the ACL category.
 MODULES: Final[dict[str, Module]] = {
     "json": Module(JSON_SEMANTICS, b"ReJSON", 20800),
+    "bloom": Module(BLOOM_SEMANTICS, b"bf", 20802),
 }
 
 

@@ -9,6 +9,7 @@ Keep the constants `Final` integer literals, which mypyc inlines into compiled c
 from typing import Final
 
 SEMANTICS: Final = 9  # the newest that this release supports
+RELEASE_0_6_SEMANTICS: Final = 8  # the newest of releases 0.6.0 and 0.7.0
 DEFAULT_SEMANTICS: Final = 3  # assumed for a node of an older release, which announces none
 
 # Removing a large part of a set or sorted set rebuilds the rest, instead of removing members one by
@@ -89,6 +90,7 @@ HEALTH_SEMANTICS: Final = 8  # nodes report their conditions and applied indexes
 
 # The numbers that a script passes to a command have the digits of Valkey 9.1, not 17 digits.
 SCRIPT_NUMBER_SEMANTICS: Final = 9
+BLOOM_SEMANTICS: Final = 9  # the Bloom filter type and its commands
 LAG_SEMANTICS: Final = 9  # the lag of a group omits trimmed entries; RESPKV.ONCE may store it
 # Nodes copy each other's cached scripts. Nothing is stored, so support on both nodes is enough.
 SCRIPT_EXCHANGE_SEMANTICS: Final = 9

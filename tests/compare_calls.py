@@ -126,6 +126,16 @@ MODULE_CALLS: Final = """
     JSON.FORGET j $.n
     JSON.GET j
     JSON.MGET j j2 $.s
+    BF.RESERVE f 0.001 2 EXPANSION 3
+    BF.ADD f a
+    BF.MADD f a b c
+    BF.INSERT f ITEMS a-longer-item
+    BF.EXISTS f a
+    BF.MEXISTS f b z
+    BF.CARD f
+    BF.INFO f
+    BF.LOADCHUNK f 2 x
+    BF.SCANDUMP f 1
     FT.INFO i
     FT.AGGREGATE i * GROUPBY 1 @s REDUCE SUM 1 @n AS sum
     FT.CURSOR READ i 1

@@ -53,6 +53,7 @@ _SHORT = (
 _OTHER_GROUPS = (
     *("WATCH a", "MULTI", "INCR a", "EXEC", "SUBSCRIBE news", "UNSUBSCRIBE news", "INFO"),
     *("CLIENT SETNAME training", "ECHO a", "TIME"),
+    *("BF.ADD bloom a", "BF.MADD bloom a b", "BF.MEXISTS bloom a c"),
     *("JSON.SET j $ [1,[2]]", "JSON.GET j $", "JSON.SET j $[0] 3", "JSON.GET j $[1]", "FT._LIST"),
 )
 

@@ -59,6 +59,7 @@ MODULES = {
     "keyspace/types/streams/": ("node", "stream"),
     "keyspace/watch/": ("recent_changes", "table"),
     "log/": ("durable_end", "entry_index", "file_io", "partition", "records", "segment", "wal"),
+    "modules/bloom/": ("bitmap", "commands", "value"),
     "modules/json/": ("budget", "decorators", "paths", "reads", "sizes", "value", "writes"),
     "network/": ("socket_writer",),
     "network/peer/": (

@@ -8,7 +8,7 @@ from respkv.acl.user import Unmatched, joined_selectors
 ALL_CHANNELS: Final = b"allchannels"
 # Categories and commands of those servers. A name with a dot is a module's command.
 _FOREIGN: Final = frozenset(
-    b"""@array @bloom @cms @cuckoo @tdigest @timeseries @topk
+    b"""@array @cms @cuckoo @tdigest @timeseries @topk
     host: post stralgo client|import-source cluster|cancelslotmigrations cluster|flushslot
     cluster|getslotmigrations cluster|migrateslots cluster|migration cluster|syncslots
     trimslots xidmprecord arcount ardel ardelrange arget argetrange argrep arinfo arinsert

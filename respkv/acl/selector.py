@@ -13,6 +13,7 @@ from respkv.commands.common.released import RELEASED_NAMES
 from respkv.commands.introspection.describe import commands, find
 from respkv.commands.table import ACL_CATEGORIES, ADMIN, INTERNAL, NO_AUTH, Argv, Command
 from respkv.errors import CommandError
+from respkv.semantics import RELEASE_0_6_SEMANTICS
 
 READ: Final = 1
 WRITE: Final = 2
@@ -58,7 +59,10 @@ def all_names() -> frozenset[bytes]:
 @cache
 def _needed_for_import() -> frozenset[bytes]:
     """Return all commands of release 0.6.0, whose replicas must come to the same decision."""
-    return all_names().difference(_with_subcommands(_command(b"hotkeys")))
+    newer = [
+        each for each in commands() if each.name == b"HOTKEYS" or each.since > RELEASE_0_6_SEMANTICS
+    ]
+    return all_names().difference(*map(_with_subcommands, newer))
 
 
 def _with_subcommands(command: Command) -> list[bytes]:

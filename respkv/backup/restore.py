@@ -29,8 +29,10 @@ from respkv.keyspace.cluster_wide.users import Users
 from respkv.keyspace.database import Database
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.forgotten import Forgotten
+from respkv.keyspace.type_table.table import TYPES
 from respkv.keyspace.types.hash import has_only_expired_fields
 from respkv.keyspace.types.values import Container, type_name
+from respkv.modules.json.value import Document
 from respkv.remote.capacity import (
     EVICTED,
     PROBED_KEY,
@@ -46,7 +48,7 @@ from respkv.remote.indexes import Definitions, put_index
 from respkv.remote.layout import layout_of, read_status, routing_keys
 from respkv.remote.refusals import code_of, is_missing_feature
 from respkv.remote.router import Router
-from respkv.semantics import AGGREGATE_SEMANTICS, JSON_SEMANTICS
+from respkv.semantics import AGGREGATE_SEMANTICS
 
 UNFENCED: Final = (
     "The target could not protect this run from other restores and imports, or count existing keys "
@@ -180,7 +182,7 @@ class Restore:
             self._marker = json.dumps({"request": request, "time_ms": self._cut.time_ms})
         if self._fence is None:
             outcome.warnings.append(UNFENCED)
-            self._missing_types = missing_types(partial(router.call, key=PROBED_KEY))
+        self._missing_types = missing_types(partial(router.call, key=PROBED_KEY))
         if self._missing_types:  # any partition may have them, so this takes a pass of its own
             replay(self._history, self._cut, self._check_types)
         seconds, microseconds = map(int, router.call(b"TIME"))
@@ -220,7 +222,7 @@ class Restore:
         """Only a single partition can have indexes, so this fails before anything is written."""
         options = self._options
         if options.restores_indexes and options.db in (None, 0) and not options.prefix:
-            is_old = bool(self._missing_types)  # search came with the JSON type
+            is_old = Document.type_name in self._missing_types  # search came with the JSON type
             planned, warnings = plan_indexes(keyspace, options.matches, self._router, is_old)
             self._indexes |= planned
             self.outcome.warnings += warnings
@@ -448,9 +450,9 @@ class Restore:
 
     def _set_user(self, name: bytes, stored: bytes) -> list[bytes]:
         rules = literal_rules(stored)
-        if self._missing_types:  # such a target refuses rules about JSON and search
-            rules = without_newer_commands(rules, JSON_SEMANTICS - 1)
-        elif self._lacks_aggregation:
+        for missing in self._missing_types:  # the target refuses rules about commands as new as it
+            rules = without_newer_commands(rules, TYPES[missing].since - 1)
+        if self._lacks_aggregation:
             rules = without_newer_commands(rules, AGGREGATE_SEMANTICS - 1)
         return [b"ACL", b"SETUSER", name, *_RESET_RULES, *joined_selectors(rules.split())]
 

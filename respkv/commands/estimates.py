@@ -57,6 +57,7 @@ class Need:
         self.advice = b""
         self.cost_bytes = 0  # see `Work`
         self.disk_bytes = 0
+        self._reserved_bytes = 0  # the most of one call
         self._reply_copies = reply_copies
         self._results: dict[bytes, Work] = {}  # the largest for each key
         self._has_exempt_call = False  # see `COUNTED`
@@ -79,6 +80,13 @@ class Need:
             return DoesNotFit(self.name, self.largest_bytes, room_bytes, self.advice)
         advice = b"Send fewer commands in one transaction"
         return DoesNotFit(b"EXEC", self.total_bytes(), room_bytes, advice)
+
+    def maxmemory_refusal(self) -> bytes:
+        """Return the error for a call that reserves more than evicting all keys would free."""
+        if not 0 < self.sizes.keyspace.node.maxmemory_bytes < self._reserved_bytes:
+            return b""
+        error = b"OOM %b needs about %d MiB, which exceeds maxmemory. %b, or raise maxmemory."
+        return error % (self.name, (self._reserved_bytes >> 20) + 1, self.advice)
 
     def add(self, command: Command, argv: Argv, is_one_of_many: bool = False) -> None:
         """Add the next call."""
@@ -137,6 +145,7 @@ class Need:
         self._count(name, work.kept_bytes, work.working_bytes, work.advice or rule.advice)
         self.cost_bytes += work.cost_bytes
         self.disk_bytes += work.disk_bytes
+        self._reserved_bytes = max(self._reserved_bytes, work.reserved_bytes)
         key = work.key
         if key is None:
             return

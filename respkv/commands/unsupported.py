@@ -21,7 +21,6 @@ _COMMANDS: Final = {
 }
 _FEATURES: Final = {name: feature for feature, names in _COMMANDS.items() for name in names.split()}
 _FEATURES_BY_PREFIX: Final = {
-    b"BF.": b"Bloom filters",
     b"CF.": b"cuckoo filters",
     b"CMS.": b"count-min sketches",
     b"FT.": b"search commands other than those in docs/search.md",

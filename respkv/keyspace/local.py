@@ -96,6 +96,7 @@ class NodeEnvironment:
         # Calls that cluster mode would refuse, by hour and name. Empty except in replicated mode.
         self.cross_slot: list[dict[str, int]] = []
         self.is_paused: bool = False  # during CLIENT PAUSE, no expiry or eviction is logged
+        self.maxmemory_bytes: int = 0  # 0: no limit
         self.refuses_huge: bool = False  # see `respkv.commands.estimates`
         # Takes the bytes that a command needs, and returns the free ones. None: no memory limit.
         self.memory_room: Callable[[int], int] | None = None
@@ -117,6 +118,7 @@ class NodeEnvironment:
         self.limits.configure(option)
         self.in_cluster = bool(option("cluster-enabled"))
         self.refuses_huge = bool(option("refuse-huge-commands"))
+        self.maxmemory_bytes = option("maxmemory")
 
 
 class KeyStats:

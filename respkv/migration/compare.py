@@ -17,7 +17,7 @@ from respkv.migration.compare_parts import PartComparison
 from respkv.migration.key_reader import Dumped, KeyChanged, KeyReader
 from respkv.migration.sizes import LARGE_BYTES, LENGTH_COMMANDS, in_groups
 from respkv.migration.target.json_numbers import differ_by_rounding
-from respkv.migration.unsupported import refused_kind, unsupported_kind
+from respkv.migration.unsupported import JSON_TYPE, refused_kind, unsupported_kind
 from respkv.remote.indexes import is_same_index
 
 TTL_TOLERANCE_MS: Final = 1_000  # for a server that reports only TTLs
@@ -207,7 +207,9 @@ class Comparison:
     ) -> tuple[bytes, bytes] | None:
         if not (one and other and one[0][0] == MODULE) or unsupported_kind(one[0]):
             return None
-        first = self._readers[0].value_of(key, one[0])[1]
+        name, first = self._readers[0].value_of(key, one[0])
+        if name != JSON_TYPE:
+            return None
         second = self._readers[1].value_of(key, other[0])[1]
         return (first, second) if differ_by_rounding(first, second) else None
 

@@ -168,8 +168,8 @@ def _translator(
     doubts: Unsupported,
 ) -> Translator:
     """Only a snapshot names the server, so commands without one count as those of Redis."""
-    has_redis_json = not any([file.is_from_valkey for file in files])
-    return Translator(deployment, request, unsupported, doubts, has_redis_json)
+    is_from_valkey = any([file.is_from_valkey for file in files])
+    return Translator(deployment, request, unsupported, doubts, not is_from_valkey, is_from_valkey)
 
 
 def import_by_scan(

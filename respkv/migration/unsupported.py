@@ -5,15 +5,15 @@ from contextlib import suppress
 from typing import Final
 
 from respkv.admin.formatting import shown
-from respkv.errors import BadDataFormat, CommandError
+from respkv.errors import BadDataFormat
 from respkv.keyspace.rdb.file_format import KEY_METADATA
 from respkv.keyspace.rdb.modules import read_module_name, skip_module_items
 from respkv.keyspace.rdb.payload import FOOTER_BYTES, version_of
 from respkv.keyspace.rdb.primitives import Reader
 from respkv.keyspace.rdb.values import MODULE, Neutral
 from respkv.keyspace.rdb.versions import is_known, is_valkey
-from respkv.keyspace.type_table.table import is_readable, load_value, value_kind
-from respkv.modules.json.value import Document, canonical
+from respkv.keyspace.type_table.table import TYPES, is_readable, load_value, value_kind
+from respkv.modules.json.value import Document
 
 ARRAY: Final = 28
 KINDS_MAX: Final = 100  # that are listed; a corrupt file may have any number
@@ -92,12 +92,7 @@ def unsupported_kind(payload: bytes) -> str | None:
 
 def refused_kind(value: Neutral) -> str | None:
     """Return the kind of a value that is beyond the limits of its type, and otherwise None."""
-    try:
-        if value[0] == JSON_TYPE:
-            canonical(value[1])
-    except CommandError as error:
-        return f"JSON documents [{error.text.decode().removeprefix('ERR ')}]"
-    return None
+    return TYPES[value[0]].refused_kind(value[1])
 
 
 def skip_value(reader: Reader, kind: int) -> str:

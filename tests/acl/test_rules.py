@@ -11,6 +11,7 @@ from respkv.acl.denial import CHANNEL, COMMAND, KEY
 from respkv.acl.selector import BadRule, all_names, categories
 from respkv.acl.user import Unmatched, User, joined_selectors, user_of
 from respkv.commands.table import resolve
+from respkv.module_list import MODULES
 from tests.commands.reference import Reference, split
 from tests.harness.client import BytesClient
 
@@ -54,7 +55,7 @@ def shared_commands(reference: Reference) -> list[bytes]:
 
 def rule(rng: random.Random, commands: list[bytes]) -> str:
     command = rng.choice(commands).lower().decode()
-    of_redis = [name for name in categories() if name not in (b"json", b"search")]
+    of_redis = [name for name in categories() if name.decode() not in (*MODULES, "search")]
     category = rng.choice([*of_redis, b"all"]).decode()
     pattern = rng.choice(PATTERNS)
     simple = [

@@ -42,7 +42,7 @@ def test_newer_values_get_a_substitute_and_a_warning(tmp_path: Path) -> None:
         b"user\ta\ton\t>pw\t~k\t+get\t(+set)",
         b"user a on >pw\t~k +get (+set)  # not +del",
         b"user a on >pw ~k alldbs +get (alldbs +set)",
-        b"user a on >pw ~k +get +@bloom -TS.GET +stralgo (+set -@array)",
+        b"user a on >pw ~k +get +@cuckoo -TS.GET +stralgo (+set -@array)",
     ],
 )
 def test_spellings_of_one_user(line: bytes) -> None:

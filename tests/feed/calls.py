@@ -28,7 +28,8 @@ _RARE = """
     GEORADIUS @geo 15 37 200 km STORE @other; GEORADIUSBYMEMBER @geo a 200 km STORE @other
     FT.CREATE i PREFIX 1 @h SCHEMA a TAG; FT.DROPINDEX i DD
     JSON.STRAPPEND @j $..* "x"; JSON.NUMINCRBY @j $..* 1; JSON.NUMMULTBY @j $..* 2
-    JSON.NUMPOWBY @j $..* 2
+    JSON.NUMPOWBY @j $..* 2; BF.RESERVE @filter 0.1 1; BF.MADD @filter a b; BF.ADD @filter c
+    BF.INSERT @filter ITEMS d; BF.LOADCHUNK @filter 2 x
 """
 
 

@@ -146,3 +146,12 @@ def test_a_document_is_read_patched_and_deleted_as_a_key(http):
     replies = http.post("/upstash/pipeline", json=calls).json()
     assert [each["result"] for each in replies] == ['["1"]', 1, []]
     assert http.delete("/kv/d", headers={"If-Match": after.headers["ETag"]}).status_code == 204
+
+
+def test_a_bloom_filter_is_described_and_deleted_as_a_key(http):
+    http.post("/command", json="BF.INSERT f NONSCALING ITEMS a".split()).raise_for_status()
+    before = http.get("/kv/f")
+    assert before.json()["value"]["Number of items inserted"] == 1
+    http.post("/command", json=["BF.ADD", "f", "b"]).raise_for_status()
+    assert http.delete("/kv/f", headers={"If-Match": before.headers["ETag"]}).status_code == 412
+    assert http.delete("/kv/f", headers={"If-Match": http.get("/kv/f").headers["ETag"]}).is_success

@@ -26,6 +26,7 @@ from respkv.errors import (
 )
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.restore import FINISHED, TEMPORARY_PREFIX, RestoreState
+from respkv.keyspace.type_table.table import MODULE_TYPES
 from respkv.semantics import RESTORE_SEMANTICS
 from respkv.wire.reply import OK, Reply
 from respkv.wire.request import parse_batch
@@ -40,6 +41,10 @@ _CREATED_AT: Final = {
     b"SET": 1, b"RESTORE": 1, b"HSET": 1, b"SADD": 1, b"ZADD": 1, b"RPUSH": 1, b"RENAME": 2,
     b"RENAMENX": 2, b"APPEND": 0, b"HSETEX": 0, b"XADD": 0, b"XSETID": 0, b"PEXPIREAT": 0, b"DEL": 0,
 }  # fmt: skip
+# Those of module types, with the semantics from which a batch may have them
+_MODULE_COMMANDS: Final = {
+    each.piece_command: each.since for each in MODULE_TYPES.values() if each.piece_command
+}
 
 _subcommand: Final = ToolCommand("RESPKV.RESTORE", RESTORE_SEMANTICS).subcommand
 
@@ -82,7 +87,7 @@ def apply(keyspace: Keyspace, argv: Argv) -> Reply:
         raise InvalidDatabase
     if serial != state.serial + 1:
         raise BadSyntax
-    calls = _checked_calls(b"".join(argv[6:]))
+    calls = _checked_calls(b"".join(argv[6:]), keyspace.context.semantics)
     if state.evicted and state.temporary == key and not keyspace.contains_in(db, key):
         raise CommandError(b"OOM a large value was evicted while it was being restored")
     state.serial = serial
@@ -144,10 +149,11 @@ def _delete_temporary(keyspace: Keyspace) -> None:
     state.temporary = b""
 
 
-def _checked_calls(commands: bytes) -> list[Argv]:
+def _checked_calls(commands: bytes, semantics: int) -> list[Argv]:
     calls = [argv for run in parse_batch(commands) for argv in run[0]]
-    if not all([argv[0] in _CREATED_AT for argv in calls]):
-        raise BadSyntax
+    for name in {argv[0] for argv in calls} - _CREATED_AT.keys():
+        if name not in _MODULE_COMMANDS or semantics < _MODULE_COMMANDS[name]:
+            raise BadSyntax
     return calls
 
 
@@ -164,7 +170,7 @@ def _run_in(keyspace: Keyspace, db: int, calls: list[Argv]) -> int:
 
 
 def _run(keyspace: Keyspace, argv: Argv) -> int:
-    found, at = resolve(argv), _CREATED_AT[argv[0]]
+    found, at = resolve(argv), _CREATED_AT.get(argv[0], 0)
     key = argv[at or 1]
     existed = at > 0 and keyspace.contains(key) and not key.startswith(TEMPORARY_PREFIX)
     try:

@@ -16,7 +16,7 @@ _LAST_RANK_BIT: Final = 1 << 50
 
 def index_and_rank(element: bytes) -> tuple[int, int]:
     """Hash an element; return its register index and its rank (trailing zeros + 1)."""
-    hashed = _murmur64a(element)
+    hashed = murmur64a(element, _SEED)
     ranked = hashed >> _INDEX_BITS | _LAST_RANK_BIT
     rank = 1
     while not ranked & 1:
@@ -36,12 +36,12 @@ def add_elements(registers: bytearray, elements: list[bytes]) -> bool:
     return changed
 
 
-def _murmur64a(data: bytes) -> "u64":
+def murmur64a(data: bytes, seed: "u64") -> "u64":
     """Return the 64-bit hash of `data`, independent of the machine's byte order."""
     size = len(data)
     whole = size & ~7
     hashed: u64 = size
-    hashed = _SEED ^ (hashed * _MULTIPLIER & _MASK)
+    hashed = seed ^ (hashed * _MULTIPLIER & _MASK)
     mixed: u64
     if whole:
         for words in iter_unpack("<Q", data[:whole]):

@@ -24,6 +24,7 @@ from respkv.modules.json.value import Document
 
 DENIED_SECONDS: Final = 60.0  # for which `_write` avoids its script after the ACL has denied it
 
+_KEY_HAS_CHANGED: Final = ("WRONGTYPE", "ERR not found")  # between TYPE and the read
 _CONTAINERS: Final = {name: each for name, each in TYPES.items() if each.read_command}
 
 
@@ -128,7 +129,7 @@ async def read(nodes: Nodes, key: bytes) -> Stored | None:
         if declared := _CONTAINERS.get(kind):
             name, *arguments = declared.read_command
             items, now = await nodes.pipeline([(name, key, *arguments), ("TYPE", key)])
-            if isinstance(items, ResponseError) and str(items).startswith("WRONGTYPE"):
+            if isinstance(items, ResponseError) and str(items).startswith(_KEY_HAS_CHANGED):
                 continue
             if not declared.replies_array and checked(items) is not None:
                 items = [items]

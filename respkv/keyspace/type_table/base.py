@@ -64,6 +64,10 @@ class DataType(ABC):
         """Estimate the memory of the value that `read_rdb` would read, without unpacking it."""
         return estimate_memory(reader, kind)
 
+    def refused_kind(self, content: Any, /) -> str | None:
+        """Return what an import calls such values, if `value_of` would refuse this one."""
+        return None
+
     def needed_version(self, content: Any) -> int:
         """Return the RDB version that holds all of it; Valkey's, where Redis has one too."""
         return REDIS_7_0

@@ -20,6 +20,7 @@ class ModuleType(DataType):
     encoding: int  # the version of the RDB form
     export_warning: str  # what a server needs to load a file with such a value
     suits_valkey: bool  # whether a module of Valkey reads the RDB form
+    piece_command = b""  # what `building_commands` sends, unless that is RESTORE
 
     def __init__(self, since: int) -> None:
         if lacking := [name for name in self.REQUIRED if getattr(self, name, ()) == ()]:
@@ -36,3 +37,7 @@ class ModuleType(DataType):
     @abstractmethod
     def rdb_memory(self, reader: Reader, kind: int) -> int:
         """Estimate the memory of the value that `read_rdb` would read."""
+
+    def imported_call(self, argv: list[bytes], /) -> list[bytes]:
+        """Return the call that has the same effect here as one that Redis has replicated."""
+        return argv

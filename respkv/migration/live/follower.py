@@ -228,8 +228,14 @@ class Follower:
     def _apply_stream(self, link: Link) -> None:
         batches, stream, unsupported = self._batches, CommandStream(link.offset), Unsupported()
         modules = self._server.call(self._shard.address, "INFO", "modules")
+        is_valkey = b"valkey_version:" in self._server.call(self._shard.address, "INFO", "server")
         translator = Translator(
-            self._deployment, self._request, unsupported, self._doubts, _VALKEY_JSON not in modules
+            self._deployment,
+            self._request,
+            unsupported,
+            self._doubts,
+            _VALKEY_JSON not in modules,
+            is_valkey,
         )
         translator.db = batches.stream_db
         self._begin(FOLLOWING)

@@ -16,6 +16,7 @@ from respkv.remote.layout import IS_SPLITTING, has_split, layout_of, read_status
 from respkv.remote.refusals import code_of, is_unknown_command
 from respkv.remote.router import Router
 from respkv.remote.target import Target
+from respkv.semantics import SEMANTICS
 
 COMMAND: Final = b"RESPKV.IMPORT"
 NO_OFFSET: Final = -1  # the partition lacks a complete snapshot, so the stream cannot continue
@@ -93,7 +94,7 @@ class Deployment:
             self.has_fencing = False
         self.semantics: int = max([0, *[each.get("semantics", 0) for each in status["replicas"]]])
         probe = partial(self.router.call, key=PROBED_KEY)
-        self.missing_types = set() if self.has_fencing else missing_types(probe)
+        self.missing_types = set() if self.semantics >= SEMANTICS else missing_types(probe)
         if refuses_writes and not self.has_fencing:
             raise MigrationError(
                 "--refuse-writes needs respkv 0.4.0 on all nodes of the target: complete its "

@@ -4,7 +4,7 @@ from typing import Final
 
 from respkv.errors import CommandError
 from respkv.migration.target.deployment import Deployment
-from respkv.migration.unsupported import Unsupported
+from respkv.migration.unsupported import JSON_TYPE, Unsupported
 from respkv.remote.capacity import UPGRADE
 from respkv.remote.indexes import NO_SEARCH_IN_CLUSTER
 from respkv.search.schema import parse_schema
@@ -32,7 +32,7 @@ def can_run(argv: Argv, deployment: Deployment, unsupported: Unsupported) -> boo
     problem = ""
     if deployment.is_cluster_mode:
         problem = NO_SEARCH_IN_CLUSTER
-    elif deployment.missing_types:  # search came with the JSON type
+    elif JSON_TYPE in deployment.missing_types:  # search came with the JSON type
         problem = UPGRADE
     elif argv[0] == CREATE:
         try:

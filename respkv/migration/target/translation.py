@@ -10,13 +10,13 @@ from respkv.keyspace.rdb.payload import body_bytes, seal, version_of
 from respkv.keyspace.rdb.values import MODULE, Neutral
 from respkv.keyspace.rdb.versions import REDIS_8_8, VALKEY_9
 from respkv.keyspace.slots import slot_of
-from respkv.keyspace.type_table.table import dump_value, load_value
+from respkv.keyspace.type_table.table import MODULE_TYPES, dump_value, load_value
 from respkv.migration.errors import MigrationError
 from respkv.migration.target.deployment import Deployment, Request
 from respkv.migration.target.indexes import CREATE, can_run, index_command
 from respkv.migration.target.json_numbers import as_redis_stores
 from respkv.migration.target.json_writes import JsonWrites
-from respkv.migration.unsupported import JSON_TYPE, Unsupported, unsupported_kind
+from respkv.migration.unsupported import JSON_TYPE, Unsupported, refused_kind, unsupported_kind
 from respkv.module_list import load
 from respkv.modules.json.decorators import JSON_WRITES
 from respkv.remote.capacity import UPGRADE
@@ -51,6 +51,7 @@ class Translator:
         unsupported: Unsupported,
         doubts: Unsupported,
         has_redis_json: bool,
+        is_from_valkey: bool,
     ) -> None:
         self.db = 0
         self.is_in_transaction = False
@@ -61,6 +62,7 @@ class Translator:
         self._unsupported = unsupported
         self._doubts = doubts
         self._has_redis_json = has_redis_json
+        self._is_from_valkey = is_from_valkey
         self._has_created_index = False
 
     def translate(self, argv: Argv, time_ms: int) -> list[Write]:
@@ -128,7 +130,7 @@ class Translator:
             self._has_created_index |= call[0] == CREATE
             return [(0, b"", call)] if can_run(call, self._deployment, self._unsupported) else []
         if name in JSON_WRITES:
-            if self._deployment.missing_types:
+            if JSON_TYPE in self._deployment.missing_types:
                 raise MigrationError(
                     f"the target lacks the source's command {_shown(argv)}: {UPGRADE}"
                 )
@@ -140,6 +142,13 @@ class Translator:
         if command is None or b"FT." in name or not (is_importable(command) or name in GEO_STORES):
             self._unsupported.add(f"the command {shown(name)}", *argv[1:2])
             return []
+        if module := MODULE_TYPES.get(command.group):
+            is_foreign = self._is_from_valkey and not module.suits_valkey
+            if is_foreign or module.name in self._deployment.missing_types:
+                cause = "of Valkey's module" if is_foreign else f"[{UPGRADE}]"
+                self._unsupported.add(f"the command {shown(name)} {cause}", argv[1])
+                return []
+            argv = module.imported_call(argv)
         if name == b"SORT" and {b"BY", b"ALPHA"} <= set(map(bytes.upper, argv[2:])):
             self._doubts.add("SORT with BY and ALPHA, which leaves the order of ties open", argv[1])
         if name in _RESTORES:
@@ -161,6 +170,9 @@ class Translator:
         may_misread = version >= REDIS_8_8 and self._deployment.semantics < PAYLOAD_SEMANTICS
         if payload[0] == MODULE or (version > REDIS_8_8 and version != VALKEY_9) or may_misread:
             name, content = load_value(payload, body_bytes(payload), version)
+            if name != JSON_TYPE and (kind := refused_kind((name, content))):
+                self._unsupported.add(kind, argv[1])
+                return [b"DEL", argv[1]]
             if name == JSON_TYPE and self._has_redis_json:  # which has parsed the text again
                 content = as_redis_stores(content)
             argv[3] = portable_payload((name, content))

@@ -51,6 +51,13 @@ class DocumentType(ModuleType):
         reader.length()
         return DOCUMENT_BYTES + estimate_memory(reader, STRING)
 
+    def refused_kind(self, content: bytes) -> str | None:
+        try:
+            canonical(content)
+        except CommandError as error:
+            return f"JSON documents [{error.text.decode().removeprefix('ERR ')}]"
+        return None
+
     def comparable(self, content: bytes, now_ms: int, /) -> Any:
         """Servers differ in how they print numbers and escapes, and in the order of members."""
         try:

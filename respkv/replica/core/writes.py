@@ -261,7 +261,7 @@ class WritePath(ReadPath):
         if need is None or need.total_bytes() <= ALWAYS_FITS_BYTES:
             return b""
         room = memory_room(self.keyspace, need.total_bytes())
-        return need.refusal(room).text if need.total_bytes() > room else b""
+        return need.refusal(room).text if need.total_bytes() > room else need.maxmemory_refusal()
 
     def _writes_in_flight(self, client: Client) -> list[Call]:
         calls: list[Call] = []

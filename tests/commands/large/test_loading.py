@@ -54,6 +54,10 @@ COMMANDS = {
     ],
     "zset": lambda: [[b"ZADD", b"k", *pairs(lambda name: name[::-1])]],
     "stream": stream,
+    "Bloom filter": lambda: [
+        b"BF.RESERVE k 0.01 4000000".split(),
+        [b"BF.MADD", b"k", *NAMES[:200]],
+    ],
     "document": lambda: [[b"JSON.SET", b"k", b"$", b'"%b"' % (b"x" * 5 * MIB)]],
 }
 

@@ -31,6 +31,14 @@ OTHER_CASES = [
             "ARRPOP doc $.list|ARRTRIM doc $.list 0 1"
         ).split("|")
     ],
+    *[
+        Case(f"BF.{line}", ("BF.INSERT filter CAPACITY 1 EXPANSION 90000 ITEMS a",))
+        for line in (
+            "RESERVE new 0.01 90000|ADD filter b|MADD filter b c|INSERT new CAPACITY 90000 ITEMS a|"
+            "EXISTS filter a|MEXISTS filter a b|CARD filter|INFO filter|LOADCHUNK filter 2 x"
+        ).split("|")
+    ],
+    Case("BF.SCANDUMP filter 1", ("BF.RESERVE filter 0.01 90000",)),
     Case("SET string x GET"),
     Case("HSCAN hash 0 COUNT 2"),
     Case("SSCAN intset 0"),

@@ -5,13 +5,14 @@ import pytest
 import respkv.server.commands  # noqa: F401  (declares all commands)
 from respkv.commands.introspection import describe
 from respkv.commands.table import Command
+from respkv.module_list import MODULES
 from tests.commands.newer.versions import decoded, docs_at, is_changed, is_new, tokens_in
 from tests.commands.reference import Reference
 
 DECLARED = [
     part
     for one in describe.commands()
-    if one.group not in ("json", "search")  # the reference servers have no modules
+    if one.group not in (*MODULES, "search")  # the reference servers have no modules
     for part in (one, *one.subcommands.values())
 ]
 pytestmark = pytest.mark.parametrize(

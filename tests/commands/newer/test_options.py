@@ -88,7 +88,7 @@ def test_random_polygons(valkey: Reference, handlers: Ours) -> None:
     [
         ("arset a 0 x", b"arrays"),
         ("VCARD v", b"vector sets"),
-        ("BF.ADD k a", b"Bloom filters"),
+        ("CF.ADD k a", b"cuckoo filters"),
         ("TS.GET k", b"time series"),
         ("FT.HYBRID i *", b"hybrid queries"),
         ("ft.sugget k a", b"suggestions"),

@@ -40,6 +40,7 @@ OTHER_CALLS = rf"""
     JSON.ARRTRIM doc $.a 0 2
     JSON.CLEAR doc $.b
     JSON.DEL doc $.b
+    BF.INSERT filter CAPACITY 1 ITEMS a b
     JSON.FORGET doc $.on
     MULTI
     JSON.GET doc INDENT ' ' '$..[?search(@, "\\N{{LATIN SMALL LETTER A}}n")]'

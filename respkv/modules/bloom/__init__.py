@@ -1,0 +1,1 @@
+"""Scalable Bloom filters, with the bits and the formats of RedisBloom; see DESIGN.md."""

@@ -1,0 +1,63 @@
+"""The sizes of Bloom commands. A layer counts in full from its creation, as adds soon fill it."""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from respkv.commands.sizes.rules import CREATES, MULTIPLIES, Keys, SizeRule, Work
+from respkv.commands.sizes.values import Size, Sizes
+from respkv.commands.table import Argv
+from respkv.modules.bloom.arguments import DEFAULTS, Options, insert_options, reserve_options
+from respkv.modules.bloom.header import SCALING, fits, next_shape, unpack_header
+from respkv.modules.bloom.value import Bloom
+
+CHUNK_BYTES: Final = 1 << 20  # at most, in a reply of BF.SCANDUMP
+_ADVICE: Final = b"Use filters with a lower capacity or expansion"
+
+
+def _new_layers(parse: Callable[[Argv], Options], sizes: Sizes, keys: Keys, argv: Argv) -> Work:
+    options, value = parse(argv), sizes.keyspace.databases[sizes.db].peek(keys[0])
+    items = len(argv) - options.items_at
+    if isinstance(value, Bloom):
+        if value.layers[-1].count + items <= value.layers[-1].capacity:
+            return Work()
+        header, earlier = value.header(), len(value.layers)
+    elif value is None and options.may_create:
+        header, earlier = options.header(), 0
+    else:
+        return Work()
+    shapes = header.shapes
+    items -= shapes[-1].capacity - header.counts[-1]
+    while items > 0 and header.flags == SCALING and (shape := next_shape(shapes, header.expansion)):
+        shapes.append(shape)
+        items -= shape.capacity
+    return _reserving(keys[0], [shape.size for shape in shapes], earlier)
+
+
+def _loaded(sizes: Sizes, keys: Keys, argv: Argv) -> Work:
+    header = unpack_header(argv[3]) if argv[2] == b"1" else None
+    if header is None or not fits(header.shapes):
+        return Work()
+    return _reserving(keys[0], [shape.size for shape in header.shapes], 0)
+
+
+def _reserving(key: bytes, layer_bytes: list[int], earlier_layers: int) -> Work:
+    work = Work(0, sum(layer_bytes[earlier_layers:]))
+    work.key, work.result, work.replaces = key, Size(1, sum(layer_bytes)), False
+    work.reserved_bytes = work.kept_bytes
+    return work
+
+
+def _chunk(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
+    return Size(1, 0 if argv[2] == b"0" else min(sizes.of(keys[0]).total_bytes, CHUNK_BYTES))
+
+
+ADDS: Final = SizeRule(None, _ADVICE, MULTIPLIES, work=partial(_new_layers, lambda _: DEFAULTS))
+INSERTS: Final = SizeRule(
+    None, _ADVICE, CREATES | MULTIPLIES, work=partial(_new_layers, insert_options)
+)
+RESERVES: Final = SizeRule(
+    None, _ADVICE, CREATES | MULTIPLIES, work=partial(_new_layers, reserve_options)
+)
+LOADS: Final = SizeRule(None, _ADVICE, CREATES | MULTIPLIES, work=_loaded)
+RETURNS_CHUNK: Final = SizeRule(_chunk)
