@@ -7,10 +7,14 @@ time: an instance stored in a module constant would grow its traceback on every 
 from typing import ClassVar, Final, TypeVar
 
 # The only way out once a majority of some Raft group has lost its data; follows a comma or colon.
-LOST_QUORUM_ADVICE: Final = (
+RESTORE_ADVICE: Final = (
     "stop the surviving nodes, start a new deployment with empty directories, and run "
     "'respkv restore --from-dir DIR...' against it with the survivors' directories, or restore a "
     "backup; see docs/backup.md#lost-quorum"
+)
+LOST_QUORUM_ADVICE: Final = (
+    "run 'respkv cluster takeover' if half of the voters survive (docs/sites.md). With fewer, "
+    + RESTORE_ADVICE
 )
 
 # A TRYAGAIN reply promises that the command had no effect if, and only if, it has one of these.

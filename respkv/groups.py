@@ -3,6 +3,7 @@
 from typing import Final
 
 METADATA_GROUP: Final = 1 << 16  # every other group has the number of its partition
+TAKEOVER_VERSIONS: Final = 10**9  # a takeover raises the topology's version to the next multiple
 
 
 def group_name(number: int) -> str:

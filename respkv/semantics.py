@@ -98,3 +98,5 @@ SCRIPT_EXCHANGE_SEMANTICS: Final = 9
 BUSY_RETURN_SEMANTICS: Final = 9
 SNAPSHOT_WINDOW_SEMANTICS: Final = 9  # several chunks are in flight, and a follower rejects a gap
 DIVIDED_RUN_SEMANTICS: Final = 9  # the scripts of a forwarded run may be in several entries
+# A takeover makes a topology without a quorum, and RESPKV.FEEDGAP marks the writes that it may lose.
+TAKEOVER_SEMANTICS: Final = 9

@@ -25,8 +25,15 @@ from respkv.admin.service import CONNECTIONS_ADVICE, service_problems, service_w
 from respkv.admin.survey import Survey
 from respkv.cluster.health import DOWN
 from respkv.cluster.repair.status import REPAIRED
+from respkv.cluster.takeover import AUTOMATIC, RESTORE, SERVING, TAKEOVER
 
 _NO_BACKUP: Final = "the deployment has no backup; respkv backup follow URL starts one"
+_ZONE_LOSSES: Final = {
+    AUTOMATIC: "the other nodes fail over by themselves, and no acknowledged write is lost",
+    SERVING: "clients are still served, but changing the members needs respkv cluster takeover",
+    TAKEOVER: "writes stop until you run respkv cluster takeover, which loses none",
+    RESTORE: "the deployment must be restored, and the latest writes may be lost",
+}
 
 
 @dataclass
@@ -94,9 +101,10 @@ def _notes(survey: Survey, backup: BackupStatus, tolerated: int | None) -> list[
     notes = [_NO_BACKUP] if survey.infos and backup.age_seconds is None else []
     if tolerated is not None:
         notes.append(f"the cluster tolerates {tolerance_text(tolerated)}")
+    outcomes = (survey.membership or {}).get("zones", {})  # releases up to 0.7.0 lack it
     if zones := (survey.membership or {}).get("critical_zones"):
         notes.append(f"the cluster does not survive the loss of host or zone {' or '.join(zones)}")
-    return notes
+    return notes + [f"if {zone} is lost, {_ZONE_LOSSES[it]}" for zone, it in outcomes.items()]
 
 
 def _unreachable_text(survey: Survey) -> str:

@@ -48,5 +48,12 @@ def confirm(warnings: list[str], is_confirmed: bool) -> None:
             raise Declined("nothing was changed; --yes skips the question")
 
 
+def confirm_explicitly(warnings: list[str], is_confirmed: bool) -> None:
+    """Like `confirm`, but do not go ahead merely because there is no terminal."""
+    confirm(warnings, is_confirmed)
+    if not (is_confirmed or _has_terminal()):
+        raise Declined("nothing was changed; without a terminal, confirm with --yes")
+
+
 def _has_terminal() -> bool:
     return sys.stdin.isatty() and sys.stderr.isatty()

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
+from respkv.admin import takeover
 from respkv.admin.check import pending_steps, unreachable_at
 from respkv.admin.cluster_health import survey_cluster, survey_nodes
 from respkv.admin.formatting import megabytes, plural
@@ -21,7 +22,7 @@ from respkv.admin.shard import IRREVERSIBLE, begin_sharding, plan_sharding
 from respkv.admin.upgrade import finalize_upgrade
 from respkv.admin.verdict import judge
 from respkv.admin.waiting import POLL_SECONDS
-from respkv.cli.confirmation import add_yes_option, confirm, confirm_change
+from respkv.cli.confirmation import add_yes_option, confirm, confirm_change, confirm_explicitly
 from respkv.cluster.repair.status import REBUILDING
 from respkv.config.options import OPTIONS
 from respkv.remote.client import Refused, Unreachable
@@ -89,6 +90,14 @@ def add_subcommands(subcommands: Any, shared: argparse.ArgumentParser) -> None:
     subcommands.add_parser(
         "cancel", parents=[shared, confirming], help="cancel pending replica moves and splits"
     )
+    takeover = subcommands.add_parser(
+        "takeover", parents=[shared, confirming], help="go on without a site that is lost"
+    )
+    add_timeout_option(takeover, 60)
+    takeover.add_argument("--dry-run", action="store_true", help="only check and print the plan")
+    takeover.add_argument(
+        "--accept-loss", action="store_true", help="go on although writes may be lost"
+    )
     subcommands.add_parser("check", parents=[shared], help="diagnose problems and suggest remedies")
 
 
@@ -106,6 +115,8 @@ def run_subcommand(
         return _grow(target, show)
     if subcommand == "check":
         return _check(target, show)
+    if subcommand == "takeover":
+        return _take_over(options, target, show)
     if subcommand == "upgrade":
         return finalize_upgrade(target, options.timeout, show)
     if subcommand == "rebalance" and options.dry_run:
@@ -177,6 +188,29 @@ def _replace(
     wait_for_goal(reader, replacement.is_reached, deadline, show)
     show("partitions: {done} of {partitions} done".format_map(replacement.summary))
     return {**replacement.summary, "warnings": warnings}
+
+
+def _take_over(
+    options: argparse.Namespace, target: Target, show: Callable[[str], None]
+) -> dict[str, Any]:
+    plan = takeover.plan_takeover(target, time.monotonic() + options.timeout)
+    for line in takeover.plan_lines(plan):
+        show(line)
+    verdict = takeover.MAY_BE_LOST if plan["doubts"] else takeover.NOTHING_LOST
+    if options.dry_run:
+        show(f"nothing was changed. After a takeover, {verdict}")
+        return {**plan, "verdict": verdict, "done": False}
+    if plan["doubts"] and not options.accept_loss:
+        raise Refused(
+            f"nothing was changed, because writes may be lost: {'; '.join(plan['doubts'])}. Start "
+            "the other site if you can, or else add --accept-loss"
+        )
+    confirm_explicitly([takeover.ONLY_ONE_SITE], options.yes)
+    membership = takeover.take_over(target, plan, time.monotonic() + options.timeout, show)
+    show(f"done: {verdict}")
+    if membership["moving"]:
+        show("replicas are being rebuilt: respkv cluster check shows the progress")
+    return {**plan, "verdict": verdict, "done": True}
 
 
 def _partitions(
@@ -407,6 +441,7 @@ def _check(target: Target, show: Callable[[str], None]) -> dict[str, Any]:
         "state": verdict.state,
         "reason": verdict.reason,
         "critical_zones": membership.get("critical_zones", []),  # releases up to 0.2.0 lack it
+        "zones": membership.get("zones", {}),  # releases up to 0.7.0 lack it
         "problems": problems,
         "warnings": verdict.warnings,
         "notes": verdict.notes,

@@ -22,7 +22,7 @@ from respkv.config import Config, ConfigError, read_config
 from respkv.config.options import OPTIONS
 from respkv.config.rewrite import AUTOMATIC
 from respkv.errors import InvariantViolation, LogFailed
-from respkv.log.damage import ForeignDirectory, LogDamaged, UnknownFormat
+from respkv.log.damage import ForeignDirectory, LogDamaged, TakenOver, UnknownFormat
 from respkv.log.directory import holds_data
 from respkv.log.files import DirectoryLocked
 from respkv.log.filesystem import RealFileSystem
@@ -194,6 +194,9 @@ def _exit_status(run: Callable[[], int], directory: str) -> int:
     except ConfigError as error:
         logging.getLogger("respkv").critical("%s", error)
         return 2
+    except TakenOver as notice:
+        logging.getLogger("respkv").warning("%s", notice)
+        return 0
     except (
         CannotPreload,
         DirectoryLocked,

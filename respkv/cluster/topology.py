@@ -8,11 +8,11 @@ and reports the resulting Raft configuration.
 import json
 from collections import Counter
 from collections.abc import Callable, Collection
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from respkv.cluster.initial_cluster import COPYSET_PLACEMENT, RING_PLACEMENT, InitialCluster, Member
 from respkv.cluster.placement.copysets import place_copysets
-from respkv.cluster.placement.partition import PartitionPlacement
+from respkv.cluster.placement.partition import PartitionPlacement, config_epoch_of
 from respkv.cluster.placement.ring import (
     Placement,
     RingNode,
@@ -24,7 +24,7 @@ from respkv.cluster.placement.ring import (
 from respkv.cluster.replacements import MemberList, joined_node_number
 from respkv.config.tokenizer import to_bytes
 from respkv.errors import CommandError
-from respkv.groups import METADATA_GROUP
+from respkv.groups import METADATA_GROUP, TAKEOVER_VERSIONS
 from respkv.keyspace.slots import PARTITIONS_MAX, Layout
 from respkv.semantics import SPLIT_SEMANTICS
 
@@ -48,6 +48,15 @@ class TopologyMember:
         self.member = member
         self.ring_id = ring_id
         self.state = state
+
+
+class Successors(NamedTuple):
+    """The configuration that a takeover gives a group, from a term that the group has not reached."""
+
+    term: int
+    voters: list[int]
+    learners: list[int]
+    may_lack_writes: bool
 
 
 class Topology:
@@ -86,6 +95,11 @@ class Topology:
         self.repaired: dict[int, int] = {}
         self.unstable: list[int] = []  # they keep failing, and get no leadership or new replicas
         self.is_rebalance_due = False  # the planner has passed over a node that may return
+        # Of the groups that have yet to commit their configuration after a takeover
+        self.successors: dict[int, Successors] = {}
+        # For each node that a takeover has removed, by id: the members that went on without it
+        self.taken_over: dict[str, list[int]] = {}
+        self.lossy_version = 0  # made by the last takeover that may have lost writes
 
     @property
     def partitions(self) -> int:
@@ -143,6 +157,12 @@ class Topology:
             fields["rebalance_due"] = True
         if self.moved_from:
             fields["moved_from"] = list(self.moved_from.items())
+        if self.version >= TAKEOVER_VERSIONS:
+            fields["takeover"] = [
+                list(self.successors.items()),
+                self.taken_over,
+                self.lossy_version,
+            ]
         return json.dumps(fields, separators=(",", ":"))
 
     @staticmethod
@@ -188,6 +208,9 @@ class Topology:
             topology.unstable = fields.get("unstable", [])
             topology.is_rebalance_due = fields.get("rebalance_due", False)
             topology.moved_from = {at: tuple(was) for at, was in fields.get("moved_from", [])}
+            if "takeover" in fields:
+                successors, topology.taken_over, topology.lossy_version = fields["takeover"]
+                topology.successors = {group: Successors(*each) for group, each in successors}
             return topology
         except (KeyError, TypeError, AttributeError) as error:
             raise ValueError(f"invalid topology: {error!r}") from None
@@ -393,6 +416,27 @@ class Topology:
             self.rebalance()
         else:
             self._release(number, LEAVING)
+
+    def take_over(self, survivors: list[int], successors: dict[int, Successors]) -> None:
+        """Remove all other nodes, in a version above any that they can reach."""
+        self.version = (self.version // TAKEOVER_VERSIONS + 1) * TAKEOVER_VERSIONS
+        for number in sorted(self.members.keys() - set(survivors)):
+            self.taken_over[self.members[number].member.node_id] = survivors
+            self._forget(number)
+        for number in survivors:
+            self.set_state(number, ACTIVE)
+        for group, each in successors.items():
+            before = self.placements[group]
+            holders = {*before.voters, *before.others, *each.learners}
+            others = dict.fromkeys(sorted(holders.intersection(survivors) - set(each.voters)), 0)
+            self.placements[group] = PartitionPlacement(
+                each.voters, config_epoch_of(each.term, 0), [], others, each.voters[0]
+            )
+            if each.may_lack_writes:
+                self.lossy_version = self.version
+        self.successors |= successors
+        self.rebalance()
+        self.choose_leaders()
 
     def drain(self, number: int) -> None:
         """Move all replicas off a node, which stays a member."""

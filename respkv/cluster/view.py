@@ -97,6 +97,7 @@ class ClusterView:
         self.nodes: dict[int, NodeInfo] = {}
         self.repaired: list[int] = []  # see `Topology.repaired`
         self.unstable: list[int] = []  # see `Topology.unstable`
+        self.lossy_version = 0  # see `Topology.lossy_version`
         self.semantics: int = SEMANTICS  # the semantics in use, see replica/DESIGN.md
         self.leaders: list[int] = [0] * partitions
         self.terms: list[int] = [0] * partitions

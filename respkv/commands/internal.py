@@ -4,6 +4,7 @@ from typing import Final
 
 from respkv.commands.streams.feed import recheck_waiting_readers
 from respkv.commands.table import INTERNAL, WRITE, Argv, command
+from respkv.groups import TAKEOVER_VERSIONS
 from respkv.keyspace.cluster_wide.settings import EDIT, RESET, setting_item
 from respkv.keyspace.cluster_wide.versioned import PUT
 from respkv.keyspace.eviction import evict_keys
@@ -197,10 +198,12 @@ def settings(keyspace: Keyspace, argv: Argv) -> str:
 def set_topology(keyspace: Keyspace, argv: Argv) -> int:
     """Compare-and-set the cluster topology: store argv[2] as version argv[1].
 
-    Returns 1 if the stored version is argv[1] - 1; otherwise changes nothing and returns 0. Only
-    the metadata group logs this command. Version 1 is implicit and never stored.
+    Returns 1 if the stored version is argv[1] - 1, or precedes a takeover that argv[1] follows.
+    Otherwise changes nothing and returns 0. Only the metadata group logs this command. Version 1 is
+    implicit and never stored.
     """
-    if int(argv[1]) != topology_version(keyspace) + 1:
+    version, stored = int(argv[1]), topology_version(keyspace)
+    if version != stored + 1 and version // TAKEOVER_VERSIONS <= stored // TAKEOVER_VERSIONS:
         return 0
     keyspace.set(VERSION_KEY, argv[1])
     keyspace.set(TOPOLOGY_KEY, argv[2])

@@ -46,3 +46,14 @@ def next_configuration(
     if len(ready) == len(joining):
         return Configuration(wanted, [], outgoing=voters)
     return None
+
+
+def with_consent_of_each_half(current: Configuration, change: Configuration) -> Configuration:
+    """Return the configuration that begins a change, such that no half of the voters can miss it.
+
+    A single change commits with a majority of the new voters, and half of an even number of old
+    ones can be that. A joint configuration needs more than half. A takeover relies on this.
+    """
+    if current.outgoing or len(current.voters) % 2 or change.voters == current.voters:
+        return change
+    return Configuration(change.voters, change.learners, outgoing=current.voters)

@@ -41,6 +41,11 @@ class Feed:
         self.stream.horizon = self.stream.last_id = max(now_ms << 64, old.last_id + 1)
         return old
 
+    def mark_gap(self, now_ms: int) -> None:
+        """Forget all events, and put every reader and group behind the horizon."""
+        self.trim(0)
+        self.stream.horizon = self.stream.last_id = max(now_ms << 64, self.stream.last_id + 1)
+
     def covers(self, key: bytes) -> bool:
         """Return whether changes of a key are recorded."""
         for prefix in self.prefixes:

@@ -66,6 +66,10 @@ class ForeignDirectory(Exception):
     """The data directory was written by a different kind of server."""
 
 
+class TakenOver(ForeignDirectory):
+    """Other nodes have gone on without this one. It is no failure, so nothing should restart it."""
+
+
 class UnknownFormat(Exception):
     """The data directory was written by a newer version."""
 

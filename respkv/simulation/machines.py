@@ -76,7 +76,7 @@ class Machines(Generic[Kind]):
         target = self.nodes[self.machine_of[number]]
 
         def arrive() -> None:
-            if target.booted and target.number == number:
+            if target.booted and target.number == number and not self._refuses(target, node):
                 target.handle(lambda: target.member.gossip._handle_announcement(announcement))
 
         def try_again() -> None:
@@ -160,6 +160,18 @@ class Machines(Generic[Kind]):
         world.count("bootstrap requests")
         transmit(origin.id, number, arrive)
 
+    def _refuses(self, node: Kind, sender: Kind) -> bool:
+        """Return whether a takeover has removed the sender; if so, answer as a handshake would."""
+        if not node.booted or node.is_standalone or not node.member.network.taken_over:
+            return False
+        survivors = node.member.network.taken_over.get(sender.discovery.membership.node_id)
+        if survivors and sender.booted and (node.id, sender.id) not in self.network.cut:
+            witness_id = node.member.membership.node_id
+            sender.later(
+                MILLISECOND, partial(sender.member.gossip.handle_takeover, witness_id, survivors)
+            )
+        return survivors is not None
+
     def _deliver(self, frame: Addressed) -> None:
         assert isinstance(frame, Frame)
         node, sender = self.nodes[frame.recipient], self.nodes[frame.sender]
@@ -168,7 +180,7 @@ class Machines(Generic[Kind]):
         is_overtaken = sender.booted and 0 < frame.incarnation < sender.incarnation
         if is_overtaken and sender.config["appendfsync"] != "always":
             return
-        if node.alive:
+        if node.alive and not self._refuses(node, sender):
             for _, message in frame.messages:
                 if isinstance(message, SnapshotChunk):
                     self.world.count("snapshot chunks")

@@ -66,6 +66,7 @@ class SimulatedPeers:
         self.links: dict[int, SimulatedLink] = {}  # by member number
         self.announcement = b""
         self.replaced: set[str] = set()
+        self.taken_over: dict[str, list[int]] = {}
         self.last_received: dict[int, float] = {}
         self._view = view
         self._wires = wires

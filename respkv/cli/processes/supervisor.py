@@ -21,6 +21,7 @@ from respkv.cli.processes.node_options import configure_node
 from respkv.config import Config
 from respkv.log.damage import LogDamaged
 from respkv.log.filesystem import RealFileSystem
+from respkv.member.membership.rollback_guard import is_marked_taken_over
 from respkv.node.host.logging_setup import label_log_lines
 from respkv.node.host.systemd import DESCRIPTOR_PREFIX, READY, ServiceManager
 from respkv.node.node import Node
@@ -261,11 +262,17 @@ class Supervisor:
             return False  # the node that owns the file reports this when it starts
 
     def _log_removal(self, number: int) -> None:
+        directory = directory_of(self._directory, number)
+        if is_marked_taken_over(RealFileSystem(), directory):
+            cause, step = "another site has taken over", f"move {directory} away"
+        else:
+            cause, step = "its node was removed from the cluster", f"delete {directory}"
         logger.warning(
-            "process %d does not run, because its node was removed from the cluster. To let it "
-            "join as a new node, delete %s and restart the server",
+            "process %d does not run, because %s. To let it join as a new node, %s and restart the "
+            "server",
             number,
-            directory_of(self._directory, number),
+            cause,
+            step,
         )
 
     def _restart_later(self, child: _Child, outcome: str) -> None:

@@ -36,7 +36,12 @@ from respkv.keyspace.snapshots.feed_streams import (
     own_names,
     stream_name,
 )
-from respkv.semantics import NEWER_COMMANDS_SEMANTICS, SPLIT_SEMANTICS, TRIM_SEMANTICS
+from respkv.semantics import (
+    NEWER_COMMANDS_SEMANTICS,
+    SPLIT_SEMANTICS,
+    TAKEOVER_SEMANTICS,
+    TRIM_SEMANTICS,
+)
 from respkv.wire.reply import OK, Reply
 
 PREFIXES_MAX: Final = 100  # each change is compared with all of them
@@ -171,6 +176,20 @@ def trim_feed(keyspace: Keyspace, argv: Argv) -> Reply:
     keyspace.feed.trim(int(argv[1]))
     if keyspace.local.changed is not None:
         keyspace.local.changed.append(keyspace.feed.name)
+    return OK
+
+
+@command(name="RESPKV.FEEDGAP", arity=1, flags=WRITE | INTERNAL | FREES, group="internal",
+         since=TAKEOVER_SEMANTICS)  # fmt: skip
+def mark_gap(keyspace: Keyspace, argv: Argv) -> Reply:
+    """Tell all readers of a gap, because they may have seen writes that a takeover has lost."""
+    if keyspace.has_feed:
+        keyspace.feed.mark_gap(keyspace.to_unix_ms(keyspace.now_ms))
+        fail_waiting_calls(
+            keyspace,
+            b"FEEDGAP a takeover may have lost writes. Read the keys again, and continue from %b "
+            b"or later" % format_id(keyspace.feed.stream.horizon),
+        )
     return OK
 
 

@@ -12,6 +12,7 @@ from respkv.member.coordination.health_monitor import HealthMonitor
 from respkv.member.coordination.metadata_group import MetadataGroup
 from respkv.member.coordination.settings_sync import SettingsSync
 from respkv.member.coordination.sharding import Sharding
+from respkv.member.coordination.takeover import Takeover
 from respkv.member.membership.member import ClusterMember
 from respkv.member.membership.member_options import check_leader_zones, check_password
 from respkv.member.membership.modes import ReplicatedMode
@@ -51,6 +52,7 @@ class ClusterCoordinator:
         self._read_reports = ReadReports(node, self.view, calls)
         self.health = HealthMonitor(node, partitions, calls)
         self.metadata = MetadataGroup(member)
+        self.takeover = Takeover(member, self.health.has_caught_up_since_start)
         self.early_replacement = EarlyReplacement(member)
         if partitions.router is None:
             node.mode = ReplicatedMode(member, self.sharding.counts)
@@ -73,6 +75,7 @@ class ClusterCoordinator:
         self.clocks.tick()
         self._read_reports.tick()
         self.early_replacement.tick()
+        self.takeover.tick()
         member.retry_topology()
         member.rebalancer.tick(self.topology)
         member.children.tick(member.gossip.reports)
@@ -88,7 +91,7 @@ class ClusterCoordinator:
         if topology.version:
             report = member.rebalancer.report(topology) | member.children.report()
             report |= member.splits.report(topology) | {"zone": self.node.config["cluster-zone"]}
-            member.gossip.announce_replicas(report)
+            member.gossip.announce_replicas(report | self.takeover.report())
 
     def confirm_acl(self, done: Callable[[bool], None]) -> None:
         self._acl_sync.confirm(self._settings_sync.polling_first(done))

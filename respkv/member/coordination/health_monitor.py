@@ -34,7 +34,10 @@ EVICTION_TICKS: Final = 10
 REPLAY_POLL_SECONDS: Final = 0.005
 REPLAY_STALLED_MS: Final = 1_500
 
-IF_DATA_IS_LOST: Final = "If most replicas have lost their data, see docs/backup.md#lost-quorum"
+IF_DATA_IS_LOST: Final = (
+    "If one of two sites is lost, run respkv cluster takeover. If most replicas have lost their "
+    "data, see docs/backup.md#lost-quorum"
+)
 
 
 class HealthMonitor:
@@ -51,6 +54,7 @@ class HealthMonitor:
         self._was_blocked = False  # by an alarm
         self._has_seen_leader = False
         self._behind = set(partitions.replicas)  # not yet shown to have caught up
+        self._never_caught_up = set(partitions.replicas)  # at any pace, since this node's start
         self._reads: dict[int, InternalClient] = {}  # by partition: the linearizable read in flight
         self._caught_up_ms = 0  # when such a read last completed promptly
         self._ticked_ms = node.runtime.monotonic_ms()
@@ -180,6 +184,10 @@ class HealthMonitor:
 
     # --- catching up -------------------------------------------------------------------------
 
+    def has_caught_up_since_start(self, partition: int) -> bool:
+        """Return whether a leader has shown that a replica's directory is not an older copy."""
+        return partition not in self._never_caught_up
+
     def _check_replicas(self) -> None:
         replicas = self._partitions.replicas
         self._behind.intersection_update(replicas)
@@ -207,6 +215,8 @@ class HealthMonitor:
 
         def ended(has_succeeded: bool) -> None:
             self._reads.pop(partition, None)
+            if has_succeeded:
+                self._never_caught_up.discard(partition)
             if has_succeeded and runtime.monotonic_ms() - began_ms <= self._lag.limit_ms / 2:
                 self._caught_up_ms = runtime.monotonic_ms()
                 self._behind.discard(partition)
@@ -247,6 +257,7 @@ class HealthMonitor:
         view, replicas = self._view, self._partitions.replicas
         if self._behind:
             self._behind -= {number for number, replica in replicas.items() if replica.serving}
+        self._never_caught_up &= self._behind
         if not self._has_seen_leader:
             self._has_seen_leader = any(map(view.live_leader, range(view.partitions)))
         behind, state, pace = self._behind - self._unavailable, "", ""

@@ -470,6 +470,9 @@ def _apply_report(topology: Topology, number: int, report: dict[str, Any]) -> No
         )
     for partition, released in report["deleted"].items():
         topology.placements[int(partition)].apply_deletion(number, released)
+    for group, term in report.get("succeeded", []):
+        if group in topology.successors and topology.successors[group].term == term:
+            del topology.successors[group]
 
 
 def _record_saved_child(topology: Topology, reports: dict[int, dict[str, Any]]) -> None:

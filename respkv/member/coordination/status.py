@@ -10,6 +10,7 @@ from respkv.cluster.join import has_address_of, is_quorum_lost
 from respkv.cluster.placement.partition import PartitionPlacement
 from respkv.cluster.planner import NodeReport, missing_quorum
 from respkv.cluster.redirect import ClientEndpoint, address_of
+from respkv.cluster.takeover import outcomes_by_zone
 from respkv.cluster.topology import METADATA, Topology
 from respkv.member.coordination.coordinator import ClusterCoordinator
 from respkv.member.membership.rebalancer import replica_condition
@@ -74,6 +75,8 @@ def members_status(cluster: ClusterCoordinator, client_endpoint: ClientEndpoint)
         "quorum_lost": is_quorum_lost(topology, set(wiped)),
         "crowded": topology.count_zone_violations(),
         "critical_zones": topology.critical_zones(),
+        "zones": outcomes_by_zone(topology),
+        "taking_over": len(topology.successors),
         "without_majority": sum(
             [bool(missing_quorum(topology, [at], up)) for at in range(topology.partitions)]
         ),

@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import json
 import logging
-from typing import Any, Protocol
+from typing import Any, Final, Protocol
 
 from respkv.cluster.addresses import (
     bound_hosts,
@@ -23,6 +23,7 @@ from respkv.cluster.replacements import (
     encode_replacements,
 )
 from respkv.cluster.signing import accepted_secrets
+from respkv.cluster.takeover import has_quorum_without
 from respkv.cluster.topology import Topology
 from respkv.cluster.view import PORT_MAX, announced_node, bus_port, has_tls_links
 from respkv.log.files import FileSystem
@@ -38,6 +39,8 @@ from respkv.node.node import Node
 from respkv.replica.snapshots.consistency_check import ConsistencyChecker
 
 logger = logging.getLogger("respkv")
+
+TAKEN_OVER_ALARM: Final = "taken_over"
 
 
 class GossipOwner(Protocol):
@@ -134,6 +137,7 @@ class Gossip:
             tls=self._node.certificates.links,
             older_secrets=older_secrets,
             on_removal=self._handle_removal,
+            on_takeover=self.handle_takeover,
             on_introduction=self._handle_introduction,
             on_announcement=self._handle_announcement,
             on_publication=self._owner.relay.receive,
@@ -173,7 +177,13 @@ class Gossip:
                 self._view.nodes[number].up = False
             if number != self._view.own_number:
                 self._dial(number)
-        self.network.replaced = set(self._owner.topology.removed)
+        topology = self._owner.topology
+        self.network.replaced = set(topology.removed)
+        # Until the survivors serve, the lost nodes may have the only usable copy.
+        self.network.taken_over = {
+            node_id: [] if topology.successors else survivors
+            for node_id, survivors in topology.taken_over.items()
+        }
 
     def _semantics_raised(self) -> None:
         self._partitions.use_semantics()
@@ -260,6 +270,24 @@ class Gossip:
             self._is_removed = True
             logger.warning("node %s reports that this node is no longer a member", witness_id)
             self.guard.stop_as_removed()
+
+    def handle_takeover(self, witness_id: str, survivors: list[int]) -> None:
+        """Stop, because these members have gone on alone; but never end a possible quorum."""
+        topology, replicas = self._owner.topology, self._partitions.replicas
+        groups = [
+            replicas[at].raft.electorates if at in replicas else [topology.placements[at].voters]
+            for at in range(topology.partitions)
+        ]
+        if any([has_quorum_without(electorates, survivors) for electorates in groups]):
+            self._node.alarms.set(
+                TAKEN_OVER_ALARM,
+                f"node {witness_id} has taken over with outdated data, although this side can have "
+                "a quorum. Both sides may take writes: stop one of them, and see "
+                "docs/sites.md#if-both-sites-serve",
+            )
+        elif not self._is_removed:
+            self._is_removed = True
+            self.guard.stop_as_removed(successor_id=witness_id)
 
     def _update_peer(self, node_id: str, peer_info: dict[str, Any]) -> None:
         """Store and dial a peer's announced address; gossip it to the others if it is new."""

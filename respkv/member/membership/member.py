@@ -9,6 +9,7 @@ from respkv.cluster.initial_cluster import Member
 from respkv.cluster.replacements import MemberList, Replacement
 from respkv.cluster.topology import METADATA, Topology, first_topology
 from respkv.cluster.view import ClusterView
+from respkv.consensus.configuration import Configuration
 from respkv.errors import InvariantViolation
 from respkv.keyspace.keyspace import Keyspace
 from respkv.log.damage import ForeignDirectory
@@ -60,7 +61,8 @@ class ClusterMember(ClusterService):
             raise InvariantViolation("a confirmed membership without an initial cluster")
         self.member_list = MemberList(initial_cluster, membership.replacements)
         self.topology = topology = membership.stored_topology()
-        self._unsaved_topology: Topology | None = None  # the disk was full
+        self._unsaved_topology: Topology | None = None  # the disk was full, or it is deferred
+        self.deferred_below = 0  # topologies of a lower version are not applied for now
         own_number = topology.number_of(node_id)
         if not own_number:
             raise ForeignDirectory(REMOVED.format(directory=discovery.directory, node_id=node_id))
@@ -129,7 +131,15 @@ class ClusterMember(ClusterService):
 
     def adopt(self, replica: Replica) -> None:
         self.witnesses.restore(replica)
+        self._follow_takeover(replica)
         self._adopt(replica)
+
+    def _follow_takeover(self, replica: Replica) -> None:
+        successors, raft = self.topology.successors.get(replica.partition), replica.raft
+        if successors is not None:
+            replacements = raft.configuration.replacements
+            configuration = Configuration(successors.voters, successors.learners, replacements)
+            raft.force_configuration(successors.term, configuration)
 
     def parent_split(self, parent: Replica) -> None:
         self.children.parent_split(parent)
@@ -161,6 +171,7 @@ class ClusterMember(ClusterService):
             self.view.nodes[number].zone = each.member.zone
         self.view.repaired = list(self.topology.repaired)
         self.view.unstable = self.topology.unstable
+        self.view.lossy_version = self.topology.lossy_version
         self.view.replication_factor = min(self.topology.replication_factor, len(members))
         count = self.topology.partitions  # the view may know of one more
         self.partitions.grow(count)
@@ -189,17 +200,21 @@ class ClusterMember(ClusterService):
 
     def learn_topology(self, topology: Topology) -> None:
         """Apply a topology if its version is newer than the current one."""
-        if topology.version > self.topology.version:
+        # Whether the nodes of a lost site may stop is decided by `Gossip.handle_takeover`.
+        is_for_survivors = self.membership.node_id in topology.taken_over
+        if topology.version > self.topology.version and not is_for_survivors:
             newest = max(topology, self._unsaved_topology or topology, key=lambda at: at.version)
             self._unsaved_topology = None if self._apply_topology(newest) else newest
 
     def retry_topology(self) -> None:
-        """Apply a topology for which the disk had no space. Peers do not announce it again."""
+        """Apply a topology that could not be applied before. Peers do not announce it again."""
         if self._unsaved_topology is not None:
             self.learn_topology(self._unsaved_topology)
 
     def _apply_topology(self, topology: Topology) -> bool:
-        """Persist a topology and apply it; return False if the disk is full."""
+        """Persist a topology and apply it; return False if the disk is full or it is deferred."""
+        if topology.version < self.deferred_below:
+            return False
         if topology.version:
             try:
                 self.membership.persist_topology(topology.encode())
@@ -211,8 +226,13 @@ class ClusterMember(ClusterService):
         for old_id in topology.removed.keys() - self.topology.removed.keys():
             new_id = topology.removed[old_id]
             outcome = f"replaced by node {new_id}" if new_id else "removed"
+            outcome += " by a takeover" if old_id in topology.taken_over else ""
             logger.info("node %s was %s", old_id, outcome)
-        self.topology = topology
+        before, self.topology = self.topology, topology
+        for group, replica in self.partitions.groups.items():
+            if topology.successors.get(group) != before.successors.get(group):
+                self._follow_takeover(replica)
+                self.node.runtime.log_writer.touch(replica)
         self._first_voters[METADATA] = topology.founders
         self._follow_topology()
         if not topology.on_every_node:

@@ -13,7 +13,7 @@ from respkv.cluster.placement.partition import config_epoch_of
 from respkv.cluster.topology import METADATA, Topology
 from respkv.cluster.view import ClusterView
 from respkv.consensus.configuration import Configuration
-from respkv.consensus.reconfiguration import next_configuration
+from respkv.consensus.reconfiguration import next_configuration, with_consent_of_each_half
 from respkv.errors import NotLeader, NotReady
 from respkv.groups import group_name
 from respkv.member.multiraft.cluster_file import DeletedReplicaState, Membership
@@ -121,6 +121,8 @@ class Rebalancer:
                 raft.transfer(candidates[self._ticks // TRANSFER_TICKS % len(candidates)])
                 self._runtime.log_writer.touch(replica)
                 return
+        if topology.version:  # an older release cannot read a joint configuration
+            next_config = with_consent_of_each_half(current, next_config)
         next_config.replacements = current.replacements
         self.propose(partition, replica, next_config)
 

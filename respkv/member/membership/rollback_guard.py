@@ -23,7 +23,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from respkv.cluster.incarnations import Position, decode_positions, is_rolled_back
-from respkv.log.damage import ForeignDirectory
+from respkv.log.damage import ForeignDirectory, TakenOver
 from respkv.log.files import FileSystem, join, replace_file
 from respkv.member.multiraft.cluster_file import Membership
 from respkv.member.multiraft.partitions import Partitions
@@ -50,6 +50,12 @@ ROLLED_BACK: Final = (
 REMOVED: Final = (
     "{directory} belongs to node {node_id}, which was replaced or removed: start this node with an "
     "empty directory to join the cluster again"
+)
+TAKEN_OVER: Final = (
+    "node {successor} has taken over while this node could not be reached, so this node serves "
+    "nothing and stops. Its files in {directory} are unchanged: keep them until the takeover has "
+    "been checked. To join again, move that directory away and start this node with an empty one; "
+    "see docs/sites.md#failback"
 )
 
 
@@ -82,6 +88,7 @@ class RollbackGuard:
         self._committed: dict[int, tuple[int, int]] = {}  # term and index, by partition
         self._witness = ""  # the node that found this directory rolled back
         self._is_removed = False
+        self._successor = ""  # if a takeover has removed this node: the node that said so
         self._sent_lsn: dict[int, int] = {}  # by the number of each peer that understands reports
         self._stored = b""
         self._ticks = 0
@@ -229,14 +236,18 @@ class RollbackGuard:
             replace_file(self._fs, self._directory, FILE, self._encode())
         self._node.runtime.fail(self._rolled_back())
 
-    def stop_as_removed(self) -> None:
+    def stop_as_removed(self, successor_id: str = "") -> None:
         """Stop, and record that this node was replaced or removed while it could not be reached."""
-        self._is_removed = True
+        self._is_removed, self._successor = True, successor_id
         with contextlib.suppress(OSError):
             replace_file(self._fs, self._directory, FILE, self._encode())
         self._node.runtime.fail(self._removed())
 
     def _removed(self) -> ForeignDirectory:
+        if self._successor:
+            return TakenOver(
+                TAKEN_OVER.format(successor=self._successor, directory=self._directory)
+            )
         node_id = self._membership.node_id
         return ForeignDirectory(REMOVED.format(directory=self._directory, node_id=node_id))
 
@@ -257,6 +268,7 @@ class RollbackGuard:
             "committed": self._committed,
             "witness": self._witness,
             "removed": self._is_removed,
+            "successor": self._successor,
         }
         payload = json.dumps(fields).encode()
         return b"%08x %b\n" % (zlib.crc32(payload), payload)
@@ -280,6 +292,7 @@ class RollbackGuard:
         self._committed = {int(key): (at[0], at[1]) for key, at in fields["committed"].items()}
         self._witness = fields["witness"]
         self._is_removed = fields.get("removed", False)
+        self._successor = fields.get("successor", "")
 
 
 def is_marked_rolled_back(fs: FileSystem, directory: str) -> bool:
@@ -290,6 +303,11 @@ def is_marked_rolled_back(fs: FileSystem, directory: str) -> bool:
 def is_marked_removed(fs: FileSystem, directory: str) -> bool:
     """Return whether a peer has proved that a directory's node is no longer a member."""
     return _is_marked(fs, directory, "removed")
+
+
+def is_marked_taken_over(fs: FileSystem, directory: str) -> bool:
+    """Return whether a directory's node was removed by a takeover, and knows it."""
+    return _is_marked(fs, directory, "successor")
 
 
 def _is_marked(fs: FileSystem, directory: str, field: str) -> bool:

@@ -59,6 +59,8 @@ class Membership:
         self.peers: dict[str, dict[str, Any]] = {}
         self.semantics = DEFAULT_SEMANTICS  # the semantics in use, see replica/DESIGN.md
         self.topology = ""
+        # The takeover to which this node has agreed, while its outcome is open: id and topology
+        self.pending_takeover: list[str] = []
         self.deleted_replicas: dict[int, DeletedReplicaState] = {}  # by partition
         self.witnessed: dict[int, tuple[int, int]] = {}  # (term, index) by partition
         self.incarnations: list[Position] = []  # the latest, oldest first
@@ -160,6 +162,10 @@ class Membership:
     def persist_topology(self, topology: str) -> None:
         """Persist a newer version of the topology."""
         self._persist("topology", topology)
+
+    def persist_pending_takeover(self, takeover: list[str]) -> None:
+        """Persist this node's agreement to a takeover or, with an empty list, that it has ended."""
+        self._persist("pending_takeover", takeover)
 
     def persist_deleted_replica(self, partition: int, state: DeletedReplicaState) -> None:
         """Persist the Raft state of a replica that is about to be deleted."""
@@ -276,6 +282,7 @@ class Membership:
                 self.peers = fields["peers"]
             self.semantics = fields.get("semantics", DEFAULT_SEMANTICS)
             self.topology = fields.get("register", "")
+            self.pending_takeover = fields.get("takeover", [])
             self.deleted_replicas = {
                 int(partition): DeletedReplicaState(*state)
                 for partition, state in fields.get("left", {}).items()
@@ -306,6 +313,7 @@ class Membership:
             "peers": self.peers,
             "semantics": self.semantics,
             "register": self.topology,
+            "takeover": self.pending_takeover,
             "runs": self.incarnations,
             "configured": self.configured,
             "address": self.own_address,

@@ -90,6 +90,8 @@ class Partitions:
         self.detector = FailureDetector(self._set_reachable, self._probe)
         self._senders: set[int] = set()  # the peers that have sent a message since the last tick
         self._earlier_senders: set[int] = set()  # likewise, in the interval before
+        self._heard_ms: dict[int, int] = {}  # see `last_contacts`
+        self.ignored: set[int] = set()  # peers whose messages are dropped
         self._elections = ElectionLog(view)
         self.calls = LeaderRpc(
             view,
@@ -281,6 +283,7 @@ class Partitions:
             and not self._node.users.acl_unverified
             and self._is_in_contact()
         )
+        self._heard_ms = self.last_contacts()
         self._earlier_senders, self._senders = self._senders, set()
         if self._ticks % ANNOUNCE_TICKS == 0:
             for partition in self.groups:
@@ -312,6 +315,10 @@ class Partitions:
         elif self._node.replication_waits:
             self.replicas[0].request_replication_progress()
         self.retry_held()
+
+    def last_contacts(self) -> dict[int, int]:
+        """Return when each peer has last sent a message: in Unix milliseconds, to within a tick."""
+        return self._heard_ms | dict.fromkeys(self._senders, self._runtime.now_ms())
 
     def _is_in_contact(self) -> bool:
         """Return whether the leader and a majority of some partition were heard within two ticks."""
@@ -545,6 +552,8 @@ class Partitions:
 
     def handle_message(self, partition: int, message: PeerMessage) -> None:
         """Route a peer's message to the replica, snapshot manager or RPC layer that handles it."""
+        if self.ignored and message.sender in self.ignored:
+            return
         self._senders.add(message.sender)
         if isinstance(message, Message):
             replica = self.groups.get(partition)

@@ -85,11 +85,19 @@ class Malformed(Refused):
 class ReplacedNode(Refused):
     """The node was permanently replaced or removed.
 
-    The node stops when it learns this, so this refusal alone is signed.
+    The node stops when it learns this, so this refusal alone is signed, together with `survivors`.
     """
 
     code = 6
     reason = "removed or replaced node id (that node can return only with an empty directory)"
+    survivors = b""
+
+
+class TakenOverNode(ReplacedNode):
+    """The node was removed by a takeover. `survivors` follows the signature."""
+
+    code = 8
+    reason = "node of a lost site (the other site has taken over)"
 
 
 class CopiedNode(Refused):
@@ -112,6 +120,7 @@ REASONS: Final[dict[int, str]] = {
         Malformed,
         ReplacedNode,
         CopiedNode,
+        TakenOverNode,
     )
 }
 
@@ -166,6 +175,7 @@ class Identity:
 DIALER: Final = b"respkv dialer"
 ACCEPTOR: Final = b"respkv acceptor"
 REMOVER: Final = b"respkv remover"  # an acceptor that knows that the dialer is no longer a member
+SUCCESSOR: Final = b"respkv successor"  # likewise, after a takeover
 
 
 class Dialer:
@@ -226,7 +236,14 @@ class Dialer:
         expected = bytes([ReplacedNode.code]) + self._prove(REMOVER)
         return bool(self._peer_nonce) and hmac.compare_digest(refusal, expected)
 
-    def _prove(self, role: bytes) -> bytes:
+    def proved_survivors(self, refusal: bytes) -> list[int]:
+        """Return the members that have taken over, if a REFUSAL is a signed statement of that."""
+        survivors = refusal[1 + _HMAC_BYTES :]
+        expected = bytes([TakenOverNode.code]) + self._prove(SUCCESSOR, survivors) + survivors
+        is_proved = bool(self._peer_nonce) and hmac.compare_digest(refusal, expected)
+        return list(map(int, survivors.split())) if is_proved else []
+
+    def _prove(self, role: bytes, statement: bytes = b"") -> bytes:
         me = self._identity
         return me.prove(
             self._secret_number,
@@ -236,7 +253,7 @@ class Dialer:
             self._peer_id,
             self._nonce,
             self._peer_nonce,
-            me.introduction,
+            me.introduction + statement,
         )
 
 
@@ -308,11 +325,13 @@ class Acceptor:
             raise WrongSecret
         self._check_member(self.peer_id)  # it may have been removed since its HELLO
         if self._removal is not None:
-            self._removal.signature = self._prove(REMOVER, matching[0])
+            survivors = self._removal.survivors
+            role = SUCCESSOR if survivors else REMOVER
+            self._removal.signature = self._prove(role, matching[0], survivors) + survivors
             raise copy_of(self._removal)
         return self._prove(ACCEPTOR, matching[0])
 
-    def _prove(self, role: bytes, secret_number: int) -> bytes:
+    def _prove(self, role: bytes, secret_number: int, statement: bytes = b"") -> bytes:
         me = self._identity
         return me.prove(
             secret_number,
@@ -322,7 +341,7 @@ class Acceptor:
             me.node_id,
             self._peer_nonce,
             self._nonce,
-            self.introduction,
+            self.introduction + statement,
         )
 
 

@@ -83,7 +83,9 @@ class DialingProtocol(PeerProtocol):
             return
         super().handle_refusal(body)
         if self._dialer.proves_removal(body):
-            self._link.on_removal(self.peer_id)
+            self._link.on_removal(self.peer_id, [])
+        elif survivors := self._dialer.proved_survivors(body):
+            self._link.on_removal(self.peer_id, survivors)
 
     def send(self, parts: list[bytes]) -> None:
         """Write to the socket immediately."""
@@ -127,7 +129,7 @@ class PeerLink:
         announcement: Callable[[], bytes],
         tls: PeerTls,
         grace_seconds: Callable[[], float],
-        on_removal: Callable[[str], None],
+        on_removal: Callable[[str, list[int]], None],
         on_reopened: Callable[[], None],
     ) -> None:
         self._on_reopened = on_reopened

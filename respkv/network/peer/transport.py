@@ -17,7 +17,14 @@ from typing import Final
 from respkv.errors import FrameError, PeerCodecError
 from respkv.network.listener import ListeningPorts
 from respkv.network.peer.fault_hook import FaultHook
-from respkv.network.peer.handshake import NONCE_BYTES, Acceptor, Identity, Malformed, ReplacedNode
+from respkv.network.peer.handshake import (
+    NONCE_BYTES,
+    Acceptor,
+    Identity,
+    Malformed,
+    ReplacedNode,
+    TakenOverNode,
+)
 from respkv.network.peer.link import PeerLink
 from respkv.network.peer.protocol import (
     ANNOUNCEMENT,
@@ -173,7 +180,8 @@ class PeerNetwork:
     take to reopen before `on_state` reports it down. `older_secrets` are accepted besides `secret`.
     `on_reopened(number)` is called when a link reopens within that time; it may have lost messages.
     `on_chunk(size)` is called for each part of a large message that is kept until the rest arrives.
-    `on_removal(node_id)` is called when that peer proves that this node is no longer a member.
+    `on_removal(node_id)` is called when that peer proves that this node is no longer a member,
+    or `on_takeover(node_id, survivors)` if a takeover is the cause.
     `on_introduction` gets a node id, its introduction, that of a process with the same id that is
     connected already (empty: none), and the host that it connects from. It may raise `Refused`.
     """
@@ -200,18 +208,22 @@ class PeerNetwork:
         fault_hook: FaultHook,
         on_reopened: Callable[[int], None] = lambda _: None,
         on_chunk: Callable[[int], None] = lambda _: None,
+        on_takeover: Callable[[str, list[int]], None] = lambda *_: None,
     ) -> None:
         self.node_number = node_number
         self.identity = Identity(
             node_id, cluster_id, secret, introduction=introduction, older_secrets=older_secrets
         )
         self._on_removal = on_removal
+        self._on_takeover = on_takeover
         self.on_introduction = on_introduction
         self.on_announcement = on_announcement
         self.on_publication = on_publication
         self.fault_hook = fault_hook
         self.announcement = b""  # sent to each peer when its link opens
         self.replaced: set[str] = set()  # ids of nodes that have been replaced
+        # For those of them that a takeover has removed: the survivors; empty: do not tell them yet
+        self.taken_over: dict[str, list[int]] = {}
         self._names = NameResolver(resolve)
         self._tls = PeerTls() if tls is None else tls
         self.on_message = on_message
@@ -275,8 +287,11 @@ class PeerNetwork:
         hosts = dict.fromkeys([known for known in (host, *others) if known])
         link.set_target(node_id, tuple(hosts), port, wants_tls)
 
-    def _removed(self, witness_id: str) -> None:
-        self._on_removal(witness_id)
+    def _removed(self, witness_id: str, survivors: list[int]) -> None:
+        if survivors:
+            self._on_takeover(witness_id, survivors)
+        else:
+            self._on_removal(witness_id)
 
     def introduce(self, introduction: bytes) -> None:
         """Set this node's introduction; a change reopens every link."""
@@ -387,6 +402,12 @@ class PeerNetwork:
         Raises:
             ReplacedNode: the node was a member, and has been removed or replaced.
         """
+        if node_id in self.taken_over:
+            refusal = TakenOverNode(node_id)
+            refusal.survivors = b" ".join([b"%d" % at for at in self.taken_over[node_id]])
+            if refusal.survivors:
+                raise refusal
+            return False
         if node_id in self.replaced:
             raise ReplacedNode(node_id)
         return any(link.node_id == node_id for link in self.links.values())

@@ -14,7 +14,7 @@ from typing import Final
 from respkv.cluster.view import ClusterView
 from respkv.commands.table import Command, resolve_logged
 from respkv.errors import CommandError, LeadersChanged
-from respkv.keyspace.cluster_wide.versioned import ALL, VersionedState
+from respkv.keyspace.cluster_wide.versioned import ALL, PUT, VersionedState
 from respkv.keyspace.keyspace import Keyspace
 from respkv.node.clients.internal_client import InternalClient
 from respkv.node.routing.leader_rpc import LeaderRpc
@@ -157,7 +157,8 @@ class Propagator:
         if isinstance(reply, CommandError) and not self._is_applied(argv):
             client.reply(reply)
             return
-        self._waiting.append(_WaitingClient(client, self._version, self._now_ms() + WAIT_MS_MAX))
+        version = self._version and max(self._version, self._view.lossy_version)
+        self._waiting.append(_WaitingClient(client, version, self._now_ms() + WAIT_MS_MAX))
         self._propagate()
 
     def _propagate(self) -> None:
@@ -223,9 +224,17 @@ class Propagator:
             if self._state_of(replica.keyspace).version != self._version:
                 self._read(self._propagate, lambda: None)
             elif self._version:
+                if self._version < self._view.lossy_version:
+                    self._overtake()
                 self._propagate()
         elif self._waiting:
             self._propagate()  # until the waiting clients time out
+
+    def _overtake(self) -> None:
+        """Raise the version above those of changes that only other partitions have kept."""
+        if SOURCE_PARTITION not in self._in_flight:
+            argv = [self._name, b"%d" % self._view.lossy_version, PUT]
+            self._send(SOURCE_PARTITION, argv, encode_command(argv))
 
     def _command(self) -> Command:
         return resolve_logged([self._name, b"", b""])

@@ -236,6 +236,26 @@ def replace(session: ClientSession, argv: Argv) -> Any:
 
 
 @command(
+    name="RESPKV.TAKEOVER",
+    arity=-1,
+    flags=CONNECTION | INTERNAL | ADMIN | STALE | DIVIDES | NO_MULTI,
+    group="cluster",
+)
+def take_over(session: ClientSession, argv: Argv) -> Any:
+    """Plan a takeover. With CONFIRM or ACCEPT-LOSS, and the lost nodes' ids, also carry it out.
+
+    `respkv cluster takeover` sends this to any surviving node; the reply is JSON.
+    """
+    cluster, consent = _bootstrapped_cluster(session), b"".join(argv[1:2]).upper()
+    if len(argv) > 1 and consent not in (b"CONFIRM", b"ACCEPT-LOSS"):
+        raise BadSyntax
+    lost = list(map(to_text, argv[2:])) if consent else None
+    wait = session.inbox.begin_wait(reasons.COMMAND)
+    cluster.takeover.request(lost, consent == b"ACCEPT-LOSS", partial(session.finish, wait))
+    return wait
+
+
+@command(
     name="RESPKV.REPLACEMENT", arity=2, flags=CONNECTION | INTERNAL | ADMIN | STALE, group="cluster"
 )
 def replacement(session: ClientSession, argv: Argv) -> Reply:
