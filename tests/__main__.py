@@ -30,6 +30,7 @@ GROUPS = {
         "pipelines": "tests.simulation.whole_pipelines",
         "data": "tests.simulation.data",
         "upgrades": "tests.simulation.upgrades",
+        "takeovers": "tests.simulation.sites.seeds",
         "planted-bugs": "tests.planted_bugs.__main__",
     },
     "Real processes": {

@@ -22,6 +22,7 @@ from tests.planted_bugs import (
     search,
     security,
     settings,
+    sites,
     storage,
 )
 
@@ -45,4 +46,5 @@ BUGS = [
     *admission.BUGS,
     *feed.BUGS,
     *search.BUGS,
+    *sites.BUGS,
 ]
