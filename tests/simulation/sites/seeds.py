@@ -21,7 +21,14 @@ from functools import partial
 from respkv.errors import NOTHING_CHANGED
 from respkv.simulation.violation import Violation
 from tests.simulation.runs import run_seeds
-from tests.simulation.sites.two_sites import BRIEF, TwoSites, consent_to, is_complete, node_id, parsed
+from tests.simulation.sites.two_sites import (
+    BRIEF,
+    TwoSites,
+    consent_to,
+    is_complete,
+    node_id,
+    parsed,
+)
 
 # Layouts with their replication factors; 0 is replicated mode.
 SHAPES = [
@@ -87,7 +94,9 @@ class Drill:
         self.pushes += 1
         value, keys, sent_at = str(self.pushes), keys_of(tag), self.world.now
         transaction = ["MULTI", f"RPUSH {keys[0]} {value}", f"INCR {keys[1]}", "EXEC"]
-        reply = self.send(site, *self.rng.choice([transaction, [["EVAL", PUSH, "2", *keys, value]]]))
+        reply = self.send(
+            site, *self.rng.choice([transaction, [["EVAL", PUSH, "2", *keys, value]]])
+        )
         position = reply[-1] if isinstance(reply, list) else reply
         if isinstance(position, int):
             self.acknowledged.append((tag, position, value.encode(), sent_at, site))
@@ -212,7 +221,10 @@ class Drill:
         elif kind == "second operator":
             self.confirm(plan, node)
         elif kind == "full disk":
-            capacity, node.machine.disk.capacity = node.machine.disk.capacity, node.machine.disk.used
+            capacity, node.machine.disk.capacity = (
+                node.machine.disk.capacity,
+                node.machine.disk.used,
+            )
             sites.wait(rng.random() * 3)
             node.machine.disk.capacity = capacity
         elif kind == "cut a survivor" and len(sites.b) > 1:

@@ -23,7 +23,9 @@ def save_checkpoint(sites, node):
     return manager
 
 
-@pytest.mark.parametrize("seed", [1, 2, *[pytest.param(at, marks=pytest.mark.slow) for at in (3, 4)]])
+@pytest.mark.parametrize(
+    "seed", [1, 2, *[pytest.param(at, marks=pytest.mark.slow) for at in (3, 4)]]
+)
 def test_seed(seed):
     assert run_seed(Drill, seed, 60).failure == ""
 
@@ -109,7 +111,7 @@ def test_half_of_the_voters_cannot_remove_one_of_the_other_half():
     """The link fails when the removal of b2 is decided, and before the voters change."""
     with TwoSites("aabb") as sites:
         sites.lead_at("a")
-        a1, a2, b1, b2 = sites.cluster.nodes
+        a1, a2, _, b2 = sites.cluster.nodes
         b2.kill()
         sites.wait(2)
         a1.raw_client().send("RESPKV.MEMBERS", "REMOVE", node_id(b2))
@@ -127,10 +129,11 @@ def test_a_takeover_that_one_survivor_has_stored_never_takes_effect_later():
         sites.cut()
         plan = sites.plan()
         sites.cluster.delay(b2, b1, 0.02)
-        b1.raw_client().send(*consent_to(plan))
+        client = b1.raw_client()
+        client.send(*consent_to(plan))
         sites.wait(0.01)  # b2 has answered the survey
         sites.cut([b1], [b2])
-        sites.until("b1 has stored it", lambda: b1.machine.member.membership.pending_takeover)
+        assert "a takeover is undecided" in parsed(client.reply())
         b1.kill()
         sites.heal()
         assert sites.ask(a1, "SET", "key", "later") == b"OK"
