@@ -3,7 +3,7 @@
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, Final
+from typing import Any
 
 from respkv.admin.formatting import plural
 from respkv.admin.waiting import (
@@ -12,21 +12,10 @@ from respkv.admin.waiting import (
     sleep_before_retry,
     wait,
 )
-from respkv.backup.times import format_duration, format_time
 from respkv.errors import NOTHING_CHANGED
 from respkv.remote.client import Refused, Unreachable
 from respkv.remote.refusals import is_brief, is_outcome_unknown, is_unknown_command
 from respkv.remote.target import Target
-
-NOTHING_LOST: Final = "no acknowledged write is lost, unless the other site has taken over"
-MAY_BE_LOST: Final = (
-    "acknowledged writes may be lost, and the other site may still take writes: keep clients away "
-    "from it"
-)
-ONLY_ONE_SITE: Final = (
-    "only one site may take over. If the other one has, or does later, both take writes and never "
-    "meet again"
-)
 
 
 def plan_takeover(target: Target, deadline: float) -> dict[str, Any]:
@@ -47,23 +36,6 @@ def plan_takeover(target: Target, deadline: float) -> dict[str, Any]:
             if not is_brief(error):
                 raise
             sleep_before_retry(deadline, str(error).removeprefix("TRYAGAIN "))
-
-
-def plan_lines(plan: dict[str, Any]) -> list[str]:
-    """Describe a plan to the operator who must confirm it."""
-    contact_ms = plan["last_contact_ms"]
-    age = format_duration(max(0, round(time.time() * 1000) - contact_ms))
-    return [
-        f"these nodes go on:         {_nodes(plan['survivors'])}",
-        f"these are removed forever: {_nodes(plan['lost'])}",
-        f"last contact with them:    {format_time(contact_ms)}, {age} ago",
-        *[f"writes may be lost: {doubt}" for doubt in plan["doubts"]],
-    ]
-
-
-def _nodes(nodes: list[dict[str, str]]) -> str:
-    names = [each["address"] + (f" ({each['zone']})" if each["zone"] else "") for each in nodes]
-    return ", ".join(names) or "none"
 
 
 def take_over(

@@ -7,7 +7,6 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
-from respkv.admin import takeover
 from respkv.admin.check import pending_steps, unreachable_at
 from respkv.admin.cluster_health import survey_cluster, survey_nodes
 from respkv.admin.formatting import megabytes, plural
@@ -22,7 +21,8 @@ from respkv.admin.shard import IRREVERSIBLE, begin_sharding, plan_sharding
 from respkv.admin.upgrade import finalize_upgrade
 from respkv.admin.verdict import judge
 from respkv.admin.waiting import POLL_SECONDS
-from respkv.cli.confirmation import add_yes_option, confirm, confirm_change, confirm_explicitly
+from respkv.cli.confirmation import add_yes_option, confirm, confirm_change
+from respkv.cli.takeover import run_takeover
 from respkv.cluster.repair.status import REBUILDING
 from respkv.config.options import OPTIONS
 from respkv.remote.client import Refused, Unreachable
@@ -116,7 +116,7 @@ def run_subcommand(
     if subcommand == "check":
         return _check(target, show)
     if subcommand == "takeover":
-        return _take_over(options, target, show)
+        return run_takeover(options, target, show)
     if subcommand == "upgrade":
         return finalize_upgrade(target, options.timeout, show)
     if subcommand == "rebalance" and options.dry_run:
@@ -188,29 +188,6 @@ def _replace(
     wait_for_goal(reader, replacement.is_reached, deadline, show)
     show("partitions: {done} of {partitions} done".format_map(replacement.summary))
     return {**replacement.summary, "warnings": warnings}
-
-
-def _take_over(
-    options: argparse.Namespace, target: Target, show: Callable[[str], None]
-) -> dict[str, Any]:
-    plan = takeover.plan_takeover(target, time.monotonic() + options.timeout)
-    for line in takeover.plan_lines(plan):
-        show(line)
-    verdict = takeover.MAY_BE_LOST if plan["doubts"] else takeover.NOTHING_LOST
-    if options.dry_run:
-        show(f"nothing was changed. After a takeover, {verdict}")
-        return {**plan, "verdict": verdict, "done": False}
-    if plan["doubts"] and not options.accept_loss:
-        raise Refused(
-            f"nothing was changed, because writes may be lost: {'; '.join(plan['doubts'])}. Start "
-            "the other site if you can, or else add --accept-loss"
-        )
-    confirm_explicitly([takeover.ONLY_ONE_SITE], options.yes)
-    membership = takeover.take_over(target, plan, time.monotonic() + options.timeout, show)
-    show(f"done: {verdict}")
-    if membership["moving"]:
-        show("replicas are being rebuilt: respkv cluster check shows the progress")
-    return {**plan, "verdict": verdict, "done": True}
 
 
 def _partitions(

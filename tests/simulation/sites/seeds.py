@@ -37,7 +37,7 @@ SHAPES = [
 ]  # fmt: skip
 EVENTS = ("none", "none", "remove", "remove a stopped node", "add", "kill", "split")
 FORGETTING = ("", "", "", "", "", "restart", "older disk", "fsync off")
-TROUBLES = ("crash", "crash", "flap", "heal", "second operator", "full disk", "cut a survivor")
+FAULTS = ("crash", "crash", "flap", "heal", "second operator", "full disk", "cut a survivor")
 PUSH = "redis.call('rpush', KEYS[1], ARGV[1]) return redis.call('incr', KEYS[2])"
 TAGS = "ab"  # in different partitions
 
@@ -75,7 +75,7 @@ class Drill:
             for site in (sites.a, sites.a, sites.b):
                 self.cluster.spawn(partial(self.client, site))
             self.lose_site()
-            self.operate_under_trouble()
+            self.operate_under_faults()
             self.check()
 
     # --- clients -----------------------------------------------------------------------------
@@ -165,11 +165,11 @@ class Drill:
 
     # --- the command -------------------------------------------------------------------------
 
-    def operate_under_trouble(self):
+    def operate_under_faults(self):
         sites, rng = self.sites, self.rng
-        troubles = rng.sample(TROUBLES, rng.randrange(3))
+        faults = rng.sample(FAULTS, rng.randrange(3))
         if self.may_forget:  # the old nodes would find that out, and stop the survivor
-            troubles = [each for each in troubles if each not in ("flap", "heal")]
+            faults = [each for each in faults if each not in ("flap", "heal")]
         if rng.random() < 0.7:  # so that the steps of the command are further apart
             for node in sites.b[1:]:
                 for link in sites.links([node], [at for at in sites.b if at is not node]):
@@ -186,7 +186,7 @@ class Drill:
         if not isinstance(plan, dict):
             self.world.count("plans refused")
             return
-        tasks = [self.cluster.spawn(partial(self.trouble, each, plan)) for each in troubles]
+        tasks = [self.cluster.spawn(partial(self.inject, each, plan)) for each in faults]
         self.confirm(plan, node)
         for task in tasks:
             task.result()
@@ -204,7 +204,7 @@ class Drill:
         self.outcomes.append((outcome, plan))
         self.world.count(f"command: {outcome}")
 
-    def trouble(self, kind, plan):
+    def inject(self, kind, plan):
         sites, rng = self.sites, self.rng
         sites.wait(rng.random() ** 2 * rng.choice([0.01, 0.2, 1.0]))
         node = rng.choice(sites.b)

@@ -7,7 +7,7 @@ from respkv.simulation.host import PORT_BASE
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 from tests.harness.sockets import let_pass
 
-PATIENCE_SECONDS = 40
+TIMEOUT_SECONDS = 40
 BRIEF = ("TRYAGAIN", "LOADING", "CLUSTERDOWN", "MASTERDOWN")
 
 
@@ -40,7 +40,7 @@ class TwoSites:
 
     def until(self, what, condition):
         """Return the condition's first true result. A node that does not answer is asked again."""
-        deadline = self.world.now + PATIENCE_SECONDS * 1_000_000
+        deadline = self.world.now + TIMEOUT_SECONDS * 1_000_000
         while self.world.now < deadline:
             with suppress(OSError):
                 if result := condition():
