@@ -17,7 +17,7 @@ from respkv.cluster.placement.ring import (
     Placement,
     RingNode,
     balance_leaders,
-    critical_zone,
+    critical_zones,
     place,
     spread,
 )
@@ -320,7 +320,9 @@ class Topology:
 
     def critical_zones(self) -> list[str]:
         """Return the zones whose loss would leave some group without a quorum, after all moves."""
-        return sorted({self._critical_zone(each) for each in self.placements.values()} - {""})
+        return sorted(
+            {at for each in self.placements.values() for at in self._critical_zones(each)}
+        )
 
     def _crowded(self) -> list[int]:
         """Return the partitions that span fewer zones than they could.
@@ -332,7 +334,7 @@ class Topology:
         crowded = []
         for partition, each in self.placements.items():
             if partition == METADATA:
-                is_crowded = zones >= ZONES_MIN and bool(self._critical_zone(each))
+                is_crowded = zones >= ZONES_MIN and bool(self._critical_zones(each))
             else:
                 spanned = {zone_of[number] for number in each.target() if number in zone_of}
                 is_crowded = len(spanned) < min(zones, len(each.target()))
@@ -340,9 +342,9 @@ class Topology:
                 crowded.append(partition)
         return crowded
 
-    def _critical_zone(self, placement: PartitionPlacement) -> str:
+    def _critical_zones(self, placement: PartitionPlacement) -> list[str]:
         voters = [number for number in placement.target() if number in self.members]
-        return critical_zone(self._ring_nodes(voters))
+        return critical_zones(self._ring_nodes(voters))
 
     def _ring_nodes(self, numbers: list[int]) -> list[RingNode]:
         members = [self.members[number] for number in numbers]
@@ -722,7 +724,9 @@ def _metadata_voters(nodes: list[RingNode], number_of: dict[str, int]) -> list[i
     nodes. One leader decides and logs the result, so releases need not agree on this function.
     """
     five, three = spread(nodes, METADATA_VOTERS_MAX), spread(nodes, ZONES_MIN)
-    is_three = len(five) < METADATA_VOTERS_MAX or (critical_zone(five) and not critical_zone(three))
+    is_three = len(five) < METADATA_VOTERS_MAX or (
+        critical_zones(five) and not critical_zones(three)
+    )
     return [number_of[node.node_id] for node in (three if is_three else five)]
 
 

@@ -34,7 +34,7 @@ automatically. While one is down or restarts, or the link between them is cut, c
 If a host is lost, run `respkv cluster takeover` on the other. A third host avoids all this."""
 _TWO_ZONES: Final = """
 With two zones, the loss of one can stop the service. `respkv cluster check` says for each zone what
-its loss would mean."""
+its loss would mean; see docs/sites.md."""
 _FOUR_REPLICAS: Final = """\
 Either zone can take over only if it has half of each partition's replicas. For that, put
 `cluster-replication-factor 4` into settings.conf before the first start."""

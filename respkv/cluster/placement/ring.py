@@ -88,10 +88,10 @@ def spread(nodes: Sequence[RingNode], count: int) -> list[RingNode]:
     return [node for node in clockwise if node in chosen]
 
 
-def critical_zone(voters: Sequence[RingNode]) -> str:
-    """Return a named zone without which the voters have no quorum; empty if there is none."""
+def critical_zones(voters: Sequence[RingNode]) -> list[str]:
+    """Return the named zones without any one of which the voters have no quorum."""
     counts = Counter([node.zone for node in voters if node.zone])
-    return next((zone for zone, count in counts.items() if 2 * count >= len(voters)), "")
+    return [zone for zone, count in counts.items() if 2 * count >= len(voters)]
 
 
 def balance_leaders(voters: list[list[int]], leaders: list[int], slack: int = 0) -> list[int]:
