@@ -189,6 +189,14 @@ def lookup(name: bytes) -> Command | None:
     return TABLE.get(name) or TABLE.get(name.upper())
 
 
+def command_of(argv: Argv) -> Command | None:
+    """Return the command or subcommand of a call, or None if it is unknown."""
+    command = lookup(argv[0])
+    if command is not None and command.subcommands and len(argv) > 1:
+        return command.subcommands.get(argv[1].upper())
+    return command
+
+
 def names_by_handler() -> dict[Handler, str]:
     """Map each handler to its command's name in INFO; shared handlers are omitted."""
     names: dict[Handler, str] = {}

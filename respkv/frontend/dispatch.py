@@ -29,6 +29,7 @@ from respkv.commands.table import (
     WRITE,
     Command,
     Handler,
+    command_of,
     lookup,
     resolve,
 )
@@ -38,7 +39,7 @@ from respkv.frontend.checks import needs_acl, passes_checks, principal_suits
 from respkv.frontend.client_session import ClientSession
 from respkv.frontend.loading import run_without_data
 from respkv.frontend.oversized import CHECKED_BYTES_MIN, size_refusal
-from respkv.frontend.segment import MAY_DIVIDE, Segment, command_of, written_slots
+from respkv.frontend.segment import MAY_DIVIDE, Segment, written_slots
 from respkv.frontend.subscription_order import CHANGES_SUBSCRIPTIONS, awaits_messages
 from respkv.keyspace.positions.requests import unwrapped
 from respkv.node.clients.login import UNKNOWN

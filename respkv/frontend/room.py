@@ -5,11 +5,11 @@ from collections.abc import Iterator
 from respkv.commands.generic.sort_store import is_logged
 from respkv.commands.long_reads import FEW
 from respkv.commands.routing import slot_of_command
-from respkv.commands.table import CONNECTION, EXPANDS, SPECULATIVE, WRITE
+from respkv.commands.table import CONNECTION, EXPANDS, SPECULATIVE, WRITE, command_of
 from respkv.errors import CommandError
 from respkv.frontend import once
 from respkv.frontend.client_session import ClientSession
-from respkv.frontend.segment import Request, Segment, command_of
+from respkv.frontend.segment import Request, Segment
 from respkv.node.routing.router import UNROUTED, ClusterRouter
 from respkv.node.waiting import reasons
 from respkv.node.waiting.inbox import Wait

@@ -26,6 +26,7 @@ from respkv.commands.table import (
     TABLE,
     WRITE,
     Command,
+    command_of,
     lookup,
     resolve,
 )
@@ -239,14 +240,6 @@ def _note_scripts(pipeline: Pipeline, command: Command, argvs: list[Argv]) -> in
         pipeline.has_scripts |= not command.accepts(len(argvs[0])) or command.is_speculative(argvs)
         pipeline.scripts_may_publish |= command.flags & (SCRIPT | READONLY) == SCRIPT
     return wrapped
-
-
-def command_of(argv: Argv) -> Command | None:
-    """Return the command or subcommand of a call, or None if it is unknown."""
-    command = lookup(argv[0])
-    if command is not None and command.subcommands and len(argv) > 1:
-        return command.subcommands.get(argv[1].upper())
-    return command
 
 
 def _writes(command: Command, argvs: list[Argv]) -> bool:

@@ -18,6 +18,7 @@ from respkv.commands.table import (
     READONLY,
     SCRIPT,
     WRITE,
+    command_of,
     keys_of,
     lookup,
 )
@@ -160,12 +161,10 @@ class Pacer:
         self, router: Replica | ClusterRouter, db: int, argv: Argv, stride: int
     ) -> int:
         """`stride` is the number of calls for which this one stands."""
-        command = lookup(argv[0])
+        command = command_of(argv)
         if command is not None and command.flags & INTERNAL:
             argv = unwrapped(argv)
-            command = lookup(argv[0])
-        if command is not None and command.subcommands and len(argv) > 1:
-            command = command.subcommands.get(argv[1].upper())
+            command = command_of(argv)
         if command is None or not command.accepts(len(argv)):
             return 0
         rule = command.size.of(argv)
