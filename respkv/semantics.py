@@ -91,6 +91,8 @@ HEALTH_SEMANTICS: Final = 8  # nodes report their conditions and applied indexes
 # The numbers that a script passes to a command have the digits of Valkey 9.1, not 17 digits.
 SCRIPT_NUMBER_SEMANTICS: Final = 9
 BLOOM_SEMANTICS: Final = 9  # the Bloom filter type and its commands
+HYBRID_SEMANTICS: Final = 9  # FT.HYBRID exists
+SVS_SEMANTICS: Final = 9  # the definition of an index may name SVS-VAMANA
 LAG_SEMANTICS: Final = 9  # the lag of a group omits trimmed entries; RESPKV.ONCE may store it
 # Nodes copy each other's cached scripts. Nothing is stored, so support on both nodes is enough.
 SCRIPT_EXCHANGE_SEMANTICS: Final = 9

@@ -139,6 +139,7 @@ MODULE_CALLS: Final = """
     FT.INFO i
     FT.AGGREGATE i * GROUPBY 1 @s REDUCE SUM 1 @n AS sum
     FT.CURSOR READ i 1
+    FT.HYBRID i SEARCH run VSIM @v vector
     FT.ALTER i SCHEMA ADD $.t AS t TAG
     FT._LIST
     RESPKV.INDEXES

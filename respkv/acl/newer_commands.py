@@ -26,6 +26,7 @@ _NEWER_CATEGORIES: Final = {
 _EXTENDED: Final = {
     b"FT.AGGREGATE": b"FT.SEARCH",
     b"FT.CURSOR": b"FT.SEARCH",
+    b"FT.HYBRID": b"FT.SEARCH",
     b"FT.ALTER": b"FT.CREATE",
 }
 _HOTKEYS: Final = re.compile(rb"(?<= )([+-]hotkeys)(?:\|(\w+))?")

@@ -14,10 +14,11 @@ from respkv.remote.indexes import (
 )
 from respkv.remote.router import Router
 from respkv.search.schema import parse_schema
+from respkv.semantics import SEARCH_SEMANTICS
 
 
 def plan_indexes(
-    keyspace: Keyspace, matches: Matcher | None, router: Router, is_old_target: bool
+    keyspace: Keyspace, matches: Matcher | None, router: Router, semantics_max: int
 ) -> tuple[Definitions, list[str]]:
     """Return the indexes to restore, and warnings about the others.
 
@@ -35,7 +36,7 @@ def plan_indexes(
                 continue
         if router.is_cluster_mode:
             problem = NO_SEARCH_IN_CLUSTER
-        elif is_old_target:
+        elif semantics_max < max(SEARCH_SEMANTICS, parse_schema(arguments).needed_semantics()):
             problem = UPGRADE
         elif own is None:
             problem = "the user needs the permission +@search"

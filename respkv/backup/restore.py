@@ -32,7 +32,6 @@ from respkv.keyspace.positions.forgotten import Forgotten
 from respkv.keyspace.type_table.table import TYPES
 from respkv.keyspace.types.hash import has_only_expired_fields
 from respkv.keyspace.types.values import Container, type_name
-from respkv.modules.json.value import Document
 from respkv.remote.capacity import (
     EVICTED,
     PROBED_KEY,
@@ -48,7 +47,7 @@ from respkv.remote.indexes import Definitions, put_index
 from respkv.remote.layout import layout_of, read_status, routing_keys
 from respkv.remote.refusals import code_of, is_missing_feature
 from respkv.remote.router import Router
-from respkv.semantics import AGGREGATE_SEMANTICS
+from respkv.semantics import AGGREGATE_SEMANTICS, SEMANTICS
 
 UNFENCED: Final = (
     "The target could not protect this run from other restores and imports, or count existing keys "
@@ -222,8 +221,9 @@ class Restore:
         """Only a single partition can have indexes, so this fails before anything is written."""
         options = self._options
         if options.restores_indexes and options.db in (None, 0) and not options.prefix:
-            is_old = Document.type_name in self._missing_types  # search came with the JSON type
-            planned, warnings = plan_indexes(keyspace, options.matches, self._router, is_old)
+            planned, warnings = plan_indexes(
+                keyspace, options.matches, self._router, self._semantics_max
+            )
             self._indexes |= planned
             self.outcome.warnings += warnings
 
@@ -450,11 +450,16 @@ class Restore:
 
     def _set_user(self, name: bytes, stored: bytes) -> list[bytes]:
         rules = literal_rules(stored)
-        for missing in self._missing_types:  # the target refuses rules about commands as new as it
-            rules = without_newer_commands(rules, TYPES[missing].since - 1)
+        if self._missing_types:  # such a target refuses rules about newer commands
+            rules = without_newer_commands(rules, self._semantics_max)
         if self._lacks_aggregation:
             rules = without_newer_commands(rules, AGGREGATE_SEMANTICS - 1)
         return [b"ACL", b"SETUSER", name, *_RESET_RULES, *joined_selectors(rules.split())]
+
+    @property
+    def _semantics_max(self) -> int:
+        """The newest semantics that the target may have, judging by the types that it lacks."""
+        return min([TYPES[name].since - 1 for name in self._missing_types], default=SEMANTICS)
 
     @cached_property
     def _lacks_aggregation(self) -> bool:

@@ -79,6 +79,7 @@ _MANY_KEYS: Final = tuple(
 KEYLESS_READS: Final = (
     "DBSIZE",
     "FT.AGGREGATE",
+    "FT.HYBRID",
     "FT.INFO",
     "FT.SEARCH",
     "FT._LIST",

@@ -14,7 +14,6 @@ _COMMANDS: Final = {
     b"slot migration: it rebalances when a node joins or leaves": b"""TRIMSLOTS CLUSTER|FLUSHSLOT
         CLUSTER|CANCELSLOTMIGRATIONS CLUSTER|GETSLOTMIGRATIONS CLUSTER|MIGRATESLOTS
         CLUSTER|MIGRATION CLUSTER|SYNCSLOTS""",
-    b"hybrid queries: combine the scores with FT.AGGREGATE": b"FT.HYBRID",
     b"synonyms: list them in the query, as in `car|auto`": b"FT.SYNDUMP FT.SYNUPDATE",
     b"suggestions: use FT.SEARCH with a prefix": b"FT.SUGADD FT.SUGDEL FT.SUGGET FT.SUGLEN",
     b"Valkey's import mode": b"CLIENT|IMPORT-SOURCE",

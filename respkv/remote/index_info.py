@@ -14,6 +14,7 @@ _NAMES: Final = {
     b"INDEXES_ALL": b"INDEXALL",
     b"DATA_TYPE": b"TYPE",
     b"DIMENSIONS": b"DIM",
+    b"REDUCED_DIM": b"REDUCE",
     b"NAME": b"ALGORITHM",
     b"NO_STEM": b"NOSTEM",
     b"WITH_SUFFIX_TRIE": b"WITHSUFFIXTRIE",

@@ -1,5 +1,6 @@
 """The commands that read an index. They are never logged, because indexes are not replicated state."""
 
+from functools import partial
 from typing import Final
 
 from respkv.acl.selector import READ
@@ -10,13 +11,13 @@ from respkv.errors import BadSyntax, CommandError, StillIndexing
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.unsaved import lost_values
 from respkv.scripts.preemption import checkpoint
-from respkv.search.aggregation.replies import aggregated, next_part
+from respkv.search.aggregation.replies import aggregated, hybrid_reply, next_part
 from respkv.search.arguments import Arguments, parse_count, quoted, unsupported
 from respkv.search.definitions import checked_schema, index_name
 from respkv.search.documents import Sources
 from respkv.search.indexer import NO_MEMORY, Indexer, LocalIndex
 from respkv.search.room import Room
-from respkv.semantics import AGGREGATE_SEMANTICS, SEARCH_SEMANTICS
+from respkv.semantics import AGGREGATE_SEMANTICS, HYBRID_SEMANTICS, SEARCH_SEMANTICS
 from respkv.storage.damage import RecordLost
 from respkv.wire.reply import OK, Reply, SteppedReply
 
@@ -35,6 +36,16 @@ def aggregate(keyspace: Keyspace, argv: Argv) -> Reply:
     local = _complete(keyspace, argv)
     request, rows = local.index.aggregate(argv[2:], Sources(keyspace))
     return _paced(keyspace, aggregated(request, rows, local.cursors, Room(keyspace)))
+
+
+@command(name="FT.HYBRID", arity=-7, flags=_FLAGS, group="search", since=HYBRID_SEMANTICS,
+         size=UNPREDICTABLE)  # fmt: skip
+def hybrid(keyspace: Keyspace, argv: Argv) -> Reply:
+    clock = keyspace.node.command_stats.clock
+    local, began = _complete(keyspace, argv), clock()
+    request, rows = local.index.hybrid(argv[2:], Sources(keyspace))
+    shape = partial(hybrid_reply, lambda: 1000 * (clock() - began))
+    return _paced(keyspace, aggregated(request, rows, local.cursors, Room(keyspace), shape))
 
 
 @command(name="FT.CURSOR", arity=-4, flags=_FLAGS, group="search", tips=VARIES,

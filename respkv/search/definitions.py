@@ -7,6 +7,7 @@ from respkv.acl import selector
 from respkv.acl.denial import KEY, Denial
 from respkv.acl.user import User
 from respkv.commands.common.effects import run_logged
+from respkv.commands.common.semantics import semantics_in_use
 from respkv.commands.generic.once import remember, revived
 from respkv.commands.sizes.rules import LITTLE, UNPREDICTABLE
 from respkv.commands.table import (
@@ -21,7 +22,7 @@ from respkv.commands.table import (
     command,
     resolve,
 )
-from respkv.errors import BadSyntax, CommandError, quoted
+from respkv.errors import BadSyntax, CommandError, NeedsUpgrade, quoted
 from respkv.keyspace.cluster_wide.versioned import DROP, PUT
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.strings.packed import pack_counted
@@ -58,7 +59,7 @@ def create(keyspace: Keyspace, argv: Argv) -> Reply:
         raise CommandError(b"ERR there can be at most %d indexes; drop one first" % INDEXES_MAX)
     if len(argv[1]) > NAME_BYTES_MAX:
         raise CommandError(b"ERR the name of an index may have at most %d bytes" % NAME_BYTES_MAX)
-    _check_access(keyspace, argv, parse_schema(argv[2:]), selector.READ)
+    _check_access(keyspace, argv, _new_schema(keyspace, argv[2:]), selector.READ)
     return _change(keyspace, PUT, pack_counted(argv[1:]))
 
 
@@ -72,7 +73,7 @@ def alter(keyspace: Keyspace, argv: Argv) -> Reply:
     if [word.upper() for word in argv[2:4]] != [b"SCHEMA", b"ADD"]:
         raise invalid("FT.ALTER needs SCHEMA ADD and at least one field")
     arguments = [*keyspace.indexes.by_name[argv[1]], *argv[4:]]
-    if not parse_schema(arguments).extends(before):
+    if not _new_schema(keyspace, arguments).extends(before):
         raise invalid("the first added field may not have the name of a field's option")
     return _change(keyspace, PUT, pack_counted([argv[1], *arguments]))
 
@@ -173,6 +174,13 @@ def index_denial(keyspace: Keyspace, user: User, argv: Argv) -> Denial | None:
 @lru_cache(maxsize=INDEXES_MAX)
 def _schema_of(*arguments: bytes) -> Schema:
     return parse_schema(list(arguments))
+
+
+def _new_schema(keyspace: Keyspace, arguments: list[bytes]) -> Schema:
+    schema = parse_schema(arguments)
+    if schema.needed_semantics() > semantics_in_use(keyspace):
+        raise NeedsUpgrade
+    return schema
 
 
 def _check_database(keyspace: Keyspace) -> None:

@@ -349,7 +349,11 @@ class Indexer:
 
     def previous_for(self, argv: list[bytes]) -> LocalIndex | None:
         """Return the index from before FT.ALTER, if that is to answer a call."""
-        if not self.previous or argv[0].upper() not in (b"FT.SEARCH", b"FT.AGGREGATE"):
+        if not self.previous or argv[0].upper() not in (
+            b"FT.SEARCH",
+            b"FT.AGGREGATE",
+            b"FT.HYBRID",
+        ):
             return None
         previous = self.previous.get(argv[1])
         return previous if previous and previous.index.can_answer(argv) else None

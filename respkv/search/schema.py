@@ -15,6 +15,7 @@ from respkv.search.arguments import (
     quoted,
     unsupported,
 )
+from respkv.semantics import SVS_SEMANTICS
 
 DEFINITION_BYTES_MAX: Final = 1 << 18
 FIELDS_MAX: Final = 256
@@ -34,6 +35,19 @@ _VECTOR_CHOICES: Final = {
 }
 # They trade accuracy or memory for speed, and mean nothing to an exact search.
 _VECTOR_TUNING: Final = ("M", "EF_CONSTRUCTION", "EF_RUNTIME", "INITIAL_CAP", "BLOCK_SIZE")
+SVS: Final = "SVS-VAMANA"
+_SVS_TUNING: Final = (
+    "GRAPH_MAX_DEGREE",
+    "CONSTRUCTION_WINDOW_SIZE",
+    "SEARCH_WINDOW_SIZE",
+    "TRAINING_THRESHOLD",
+    "REDUCE",
+)
+# By their upper case. Redis reports the last two in FT.INFO, from which an import takes them.
+_COMPRESSIONS: Final = {
+    name.upper(): name
+    for name in "LVQ8 LVQ4 LVQ4x4 LVQ4x8 LeanVec4x8 LeanVec8x8 GlobalSQ8 NO_COMPRESSION".split()
+}
 _COMMON_FLAGS: Final = ("SORTABLE", "UNF", "NOINDEX", "INDEXMISSING")
 _FLAGS: Final = {
     "TEXT": (*_COMMON_FLAGS, "NOSTEM", "WITHSUFFIXTRIE", "INDEXEMPTY"),
@@ -62,7 +76,7 @@ class Field:
     data_type: str = ""
     dimensions: int = 0
     metric: str = ""
-    tuning: dict[str, int] = field(default_factory=dict)
+    tuning: dict[str, int | str] = field(default_factory=dict)
 
 
 @dataclass
@@ -75,6 +89,11 @@ class Schema:
     flags: list[str] = field(default_factory=list)
     fields: dict[bytes, Field] = field(default_factory=dict)  # by name
     hash_fields: tuple[bytes, ...] = ()  # all that indexing reads of a hash
+
+    def needed_semantics(self) -> int:
+        """Return the semantics from which every node can parse this definition."""
+        has_svs = any([each.algorithm == SVS for each in self.fields.values()])
+        return SVS_SEMANTICS if has_svs else 0
 
     def extends(self, other: "Schema") -> bool:
         """Return whether this is the other schema with more fields, as after FT.ALTER."""
@@ -171,7 +190,7 @@ def _parse_field(arguments: Arguments, is_json: bool) -> Field:
 
 
 def _parse_vector(arguments: Arguments, parsed: Field) -> None:
-    parsed.algorithm = _choice(arguments, "VECTOR", ("FLAT", "HNSW"))
+    parsed.algorithm = _choice(arguments, "VECTOR", ("FLAT", "HNSW", SVS))
     attributes = Arguments(arguments.counted(parsed.algorithm, 64))
     while attributes.remaining:
         name = attributes.keyword("VECTOR")
@@ -181,7 +200,9 @@ def _parse_vector(arguments: Arguments, parsed: Field) -> None:
             parsed.metric = _choice(attributes, name, _VECTOR_CHOICES[name])
         elif name == "DIM":
             parsed.dimensions = parse_count(attributes.take(name), name, 1, DIMENSIONS_MAX)
-        elif name in _VECTOR_TUNING:
+        elif name == "COMPRESSION" and parsed.algorithm == SVS:
+            parsed.tuning[name] = _COMPRESSIONS[_choice(attributes, name, tuple(_COMPRESSIONS))]
+        elif name in _VECTOR_TUNING or (name in _SVS_TUNING and parsed.algorithm == SVS):
             parsed.tuning[name] = parse_count(attributes.take(name), name, 0, 2**32)
         elif name == "EPSILON":
             parse_amount(attributes.take(name), name)

@@ -1,4 +1,4 @@
-"""Fuzzes FT.SEARCH, the stages and expressions of FT.AGGREGATE, and the definitions of FT.CREATE.
+"""Fuzzes FT.SEARCH, FT.HYBRID, the stages of FT.AGGREGATE, and the definitions of FT.CREATE.
 
 Each input must get a reply or a CommandError. Two indexes hold the same documents after different
 histories, and must reply alike.
@@ -11,6 +11,7 @@ import json
 import struct
 import time
 import warnings
+from collections.abc import Callable
 from random import Random
 
 from respkv.errors import CommandError
@@ -126,11 +127,20 @@ def random_aggregation(rng: Random) -> list[bytes]:
     return mutate(rng, [word.encode() for word in [*words, *"PARAMS 4 n 3 w red".split()]])
 
 
-def aggregate(index: Index, arguments: list[bytes], documents: dict[bytes, bytes]) -> bytes:
+def random_hybrid(rng: Random) -> list[bytes]:
+    words = ["SEARCH", random_query(rng, 2), "YIELD_SCORE_AS", "x", "VSIM", "@v", "$v"]
+    words += rng.choice(["", "KNN 2 K 30", "RANGE 2 RADIUS 1"]).split()
+    words += rng.choice([[], ["FILTER", random_query(rng, 1)]])
+    words += rng.choice(["", "COMBINE RRF 2 WINDOW 3", "COMBINE LINEAR 2 ALPHA -1"]).split()
+    words += rng.choice(["", "LOAD 2 @n @__score", "LOAD *", "SORTBY 1 @x LIMIT 2 50"]).split()
+    vector = struct.pack("<3f", *rng.choices([0, 0.1, 0.7, -1], k=3))
+    return mutate(rng, [*map(str.encode, [*words, *"PARAMS 6 n 3 w red v".split()]), vector])
+
+
+def aggregate(begin: Callable, arguments: list[bytes], documents: dict[bytes, bytes]) -> bytes:
+    """`begin` is a method of an index, which returns the request and its rows."""
     try:
-        reply = aggregated(
-            *index.aggregate(arguments, documents.__getitem__), Cursors(None, None), Room()
-        )
+        reply = aggregated(*begin(arguments, documents.__getitem__), Cursors(None, None), Room())
     except CommandError as error:
         return encode(error, 2)
     reply = finish(reply.steps) if isinstance(reply, SteppedReply) else reply
@@ -170,7 +180,11 @@ def run(seed: int, searches: int = 400) -> int:
             found += not reply.startswith((b"-", b"*1\r"))
             check_definition(mutate(rng, definition), definition, arguments, documents)
             arguments = random_aggregation(rng)
-            assert aggregate(fresh, arguments, documents) == aggregate(used, arguments, documents)
+            reply = aggregate(fresh.aggregate, arguments, documents)
+            assert reply == aggregate(used.aggregate, arguments, documents)
+            arguments = random_hybrid(rng)
+            reply = aggregate(fresh.hybrid, arguments, documents)
+            assert reply == aggregate(used.hybrid, arguments, documents)
         except Exception as error:
             error.add_note(f"python -m tests fuzz-search --seed {seed}: {arguments}")
             raise

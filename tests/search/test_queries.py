@@ -110,7 +110,7 @@ ismissing(@price) ## INDEXMISSING
 red=>{$phonetic: true} ## phonetic
 * # HIGHLIGHT # HIGHLIGHT
 * # SCORER DISMAX # DISMAX
-* # DIALECT 4 # DIALECT
+* # DIALECT 5 # DIALECT
 * # LIMIT -1 1 # LIMIT
 * # SORTBY size # 'size'
 """

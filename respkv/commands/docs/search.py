@@ -36,6 +36,12 @@ TEXTS: Final = {
         complexity="O(1); with DD, O(N) for N keys in the database",
         syntax="index [DD]",
     ),
+    "FT.HYBRID": Text(
+        "Rank documents by a text query and a vector query together",
+        since="8.4.0",
+        complexity="O(N) for N documents that match a part of the query, or have a vector",
+        syntax="index SEARCH query [text_option...] VSIM field vector [option...]",
+    ),
     "FT.INFO": Text(
         "Describe an index: its fields, size, progress and the documents that it could not index",
         since="8.0.0",

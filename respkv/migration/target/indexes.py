@@ -36,7 +36,8 @@ def can_run(argv: Argv, deployment: Deployment, unsupported: Unsupported) -> boo
         problem = UPGRADE
     elif argv[0] == CREATE:
         try:
-            parse_schema(argv[2:])
+            if parse_schema(argv[2:]).needed_semantics() > deployment.semantics:
+                problem = UPGRADE
         except CommandError as error:
             problem = error.text.decode(errors="replace").removeprefix("ERR ")
     if problem:

@@ -1,5 +1,6 @@
-"""Runs a pipeline, and shapes the replies of FT.AGGREGATE and FT.CURSOR READ."""
+"""Runs a pipeline, and shapes the replies of FT.AGGREGATE, FT.HYBRID and FT.CURSOR READ."""
 
+from collections.abc import Callable
 from functools import partial
 from typing import Final
 
@@ -19,9 +20,24 @@ AHEAD_BYTES_MAX: Final = 4 << 20  # of the rows that a cursor computes before th
 _INLINE_STEPS: Final = 16
 
 
-def aggregated(request: Aggregation, rows: Rows, cursors: Cursors, room: Room) -> Reply:
+Shape = Callable[[int, list[Reply]], Reply]  # takes the total and the rows
+
+
+def aggregate_reply(total: int, rows: list[Reply]) -> Reply:
+    """Return the reply of FT.AGGREGATE without a cursor."""
+    return PerProtocol(partial(_shape, total, rows))
+
+
+def hybrid_reply(elapsed_ms: Callable[[], float], total: int, rows: list[Reply]) -> Reply:
+    """Return the reply of FT.HYBRID. A result is never partial, so there are no warnings."""
+    return {"total_results": total, "results": rows, "warnings": [], "execution_time": elapsed_ms()}
+
+
+def aggregated(
+    request: Aggregation, rows: Rows, cursors: Cursors, room: Room, shape: Shape = aggregate_reply
+) -> Reply:
     """Return the reply; it is computed in steps unless a few of them suffice."""
-    steps = _or_error(_run(request, rows, cursors, room))
+    steps = _or_error(_run(request, rows, cursors, room, shape))
     try:
         for _ in range(0 if rows.is_long else _INLINE_STEPS):
             next(steps)
@@ -37,7 +53,9 @@ def _or_error(steps: Steps[Reply]) -> Steps[Reply]:
         return copy_of(error)
 
 
-def _run(request: Aggregation, rows: Rows, cursors: Cursors, room: Room) -> Steps[Reply]:
+def _run(
+    request: Aggregation, rows: Rows, cursors: Cursors, room: Room, shape: Shape
+) -> Steps[Reply]:
     count: int | None = rows.count
     for stage in request.stages:
         count = None if count is None else stage.expect(count)
@@ -57,7 +75,7 @@ def _run(request: Aggregation, rows: Rows, cursors: Cursors, room: Room) -> Step
     cursor.total = _total(request, len(output.rows) if count is None else count)
     if not request.cursor_rows:
         room.check(output.held.size, output.held.size)
-        return PerProtocol(partial(_shape, cursor.total, list(output.rows)))
+        return shape(cursor.total, list(output.rows))
     return (yield from _reading(cursors, cursor, cursor.count, room))
 
 

@@ -7,12 +7,14 @@ from pyroaring import BitMap
 
 from respkv.errors import CommandError
 from respkv.scripts.preemption import checkpoint
+from respkv.search.aggregation.hybrid import Hybrid
 from respkv.search.aggregation.request import Aggregation
 from respkv.search.aggregation.rows import Rows
 from respkv.search.documents import Load, Source
 from respkv.search.index.aggregate import Aggregate
 from respkv.search.index.documents import Documents
 from respkv.search.index.fields.text import TextIndex
+from respkv.search.index.fusion import Fusion
 from respkv.search.index.info import describe
 from respkv.search.index.search import Search
 from respkv.search.index.structures.columns import Memory
@@ -22,6 +24,7 @@ from respkv.search.schema import Schema
 from respkv.wire.reply import Reply
 
 _EMPTY_FIELD_BYTES: Final = 12_000
+_PARSERS: Final = {b"FT.SEARCH": Request, b"FT.AGGREGATE": Aggregation, b"FT.HYBRID": Hybrid}
 
 
 class Index:
@@ -56,8 +59,8 @@ class Index:
         self._documents.remove(key)
 
     def can_answer(self, argv: list[bytes]) -> bool:
-        """Return whether it has all fields that a call of FT.SEARCH or FT.AGGREGATE needs."""
-        parse = Request if argv[0].upper() == b"FT.SEARCH" else Aggregation
+        """Return whether it has all fields that a call of FT.SEARCH, FT.AGGREGATE or FT.HYBRID needs."""
+        parse = _PARSERS[argv[0].upper()]
         try:
             needed = parse(argv[2:], self.schema, self._stopwords).needed_fields()
         except CommandError:  # which is the answer
@@ -73,6 +76,11 @@ class Index:
         """Parse FT.AGGREGATE, and return the rows that enter its pipeline."""
         request = Aggregation(arguments, self.schema, self._stopwords)
         return request, Aggregate(self._documents, request, load).rows()
+
+    def hybrid(self, arguments: list[bytes], load: Load) -> tuple[Aggregation, Rows]:
+        """Likewise for FT.HYBRID."""
+        request = Hybrid(arguments, self.schema, self._stopwords)
+        return request, Fusion(self._documents, request, load).rows()
 
     def begin_build(self, scratch_bytes: int = sys.maxsize) -> None:
         """Index in batches. Until `end_build`, each key is put at most once, and none is searched.

@@ -7,7 +7,7 @@ from typing import Final
 from respkv.search.aggregation.cursors import CURSORS_MAX
 from respkv.search.index.documents import Documents
 from respkv.search.index.results import format_number
-from respkv.search.schema import Field, Schema
+from respkv.search.schema import SVS, Field, Schema
 from respkv.wire.reply import DoubleText, PerProtocol, Reply
 
 # Statistics of Redis' own data structures. They only keep the later parts in their places.
@@ -92,6 +92,10 @@ def _attribute(field: Field, protocol: int) -> Reply:
         if field.algorithm == "HNSW":
             parts["M"] = field.tuning.get("M", 16)
             parts["ef_construction"] = field.tuning.get("EF_CONSTRUCTION", 200)
+        elif field.algorithm == SVS:
+            tuning = {"GRAPH_MAX_DEGREE": 32, "CONSTRUCTION_WINDOW_SIZE": 200} | field.tuning
+            for option, value in tuning.items():
+                parts["reduced_dim" if option == "REDUCE" else option.lower()] = value
     if protocol == 2:
         return [*chain.from_iterable(parts.items()), *field.flags]
     return {**parts, "flags": field.flags}

@@ -26,9 +26,12 @@ _PAGE_ADVICE: Final = "ask for a smaller page with LIMIT"
 class Matches:
     """The documents that a query selects, with their scores and distances."""
 
-    def __init__(self, documents: Documents, query: Query, load: Load) -> None:
+    def __init__(
+        self, documents: Documents, query: Query, load: Load, context: Context | None = None
+    ) -> None:
+        """`context` is that of another query of the same command, whose limit this one shares."""
         self._documents, self._query, self._load = documents, query, load
-        self._context = Context(documents.ids, documents.marks.values, query.scorer)
+        self._context = context or Context(documents.ids, documents.marks.values, query.scorer)
         self._plan = Plan(self._context, documents, query)
         self._matches = self._plan.root.matches()
         self._by_distance: Criterion | None = None
@@ -39,6 +42,19 @@ class Matches:
             self._matches = np.array(nearest, np.uint32)
         if self._plan.root.is_scored:
             self._matches = np.sort(self._matches)
+
+    def best(self, count: int) -> dict[int, float]:
+        """Return the first matches in order, each with its KNN distance or else its score."""
+        if self._by_distance:
+            criteria, values_of = [self._by_distance], self._by_distance
+        else:
+            is_ranked = self._is_ranked() and len(self._matches)
+            criteria, values_of = (
+                [descending(self._by_score)] if is_ranked else [],
+                self._final_scores,
+            )
+        ids = self._select(self._matches, criteria, 0, count)
+        return dict(zip(ids, values_of(np.array(ids, np.uint32)).tolist(), strict=True))
 
     def _select(self, ids: Array, criteria: list[Criterion], start: int, stop: int) -> list[int]:
         return select_page(self._context, self._documents.keys, ids, criteria, start, stop)

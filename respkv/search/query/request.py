@@ -67,7 +67,7 @@ class Query:
     def _parse_option(self, option: str, arguments: Arguments, schema: Schema) -> None:
         match option:
             case "DIALECT":
-                self.dialect = parse_count(arguments.take(option), option, 1, 3)
+                self.dialect = parse_count(arguments.take(option), option, 1, 4)
             case "PARAMS":
                 items = arguments.counted(option, ARGUMENTS_MAX)
                 before = len(self.parameters)

@@ -90,7 +90,7 @@ def test_random_polygons(valkey: Reference, handlers: Ours) -> None:
         ("VCARD v", b"vector sets"),
         ("CF.ADD k a", b"cuckoo filters"),
         ("TS.GET k", b"time series"),
-        ("FT.HYBRID i *", b"hybrid queries"),
+        ("FT.SYNDUMP i", b"synonyms"),
         ("ft.sugget k a", b"suggestions"),
         ("CLUSTER migrateslots", b"slot migration"),
     ],
