@@ -14,6 +14,7 @@ import rq
 from redis.sentinel import Sentinel
 
 from tests.applications.programs import celery_jobs, dramatiq_jobs, huey_jobs, kombu_jobs
+from tests.applications.search.packages import run_program
 from tests.harness.local_cluster import LocalNode
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.ports import listening_port
@@ -252,3 +253,13 @@ def test_kombu_follows_sentinel(server: LocalReplicated) -> None:
             producer.publish(number, routing_key="jobs", declare=[kombu.Queue("jobs")], retry=True)
         queue = connection.SimpleQueue("jobs")
         assert {queue.get().payload for _ in range(queue.qsize())} == set(range(COUNT))
+
+
+@pytest.mark.parametrize("program", ["use_crawlee", "use_hybrid_query"])
+def test_bloom_filters_and_hybrid_queries_miss_no_write(
+    server: LocalReplicated, program: str
+) -> None:
+    leader = server.leader()
+    url = f"redis://127.0.0.1:{server.followers()[0].port}"
+    assert run_program(program, url, str(leader.process.pid)).returncode == 0
+    assert not leader.is_running
