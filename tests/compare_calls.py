@@ -134,6 +134,7 @@ MODULE_CALLS: Final = """
     BF.MEXISTS f b z
     BF.CARD f
     BF.INFO f
+    BF.DEBUG f
     BF.LOADCHUNK f 2 x
     BF.SCANDUMP f 1
     FT.INFO i

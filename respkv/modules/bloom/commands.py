@@ -170,6 +170,16 @@ def info(keyspace: Keyspace, argv: Argv) -> Reply:
     return PerProtocol(lambda protocol: [fields[name]] if protocol == 2 else {name: fields[name]})
 
 
+@_reads("DEBUG", 2)
+def debug(keyspace: Keyspace, argv: Argv) -> Reply:
+    header = _existing(keyspace, argv[1]).header()
+    line = b"bytes:%d bits:%d hashes:%d hashwidth:64 capacity:%d size:%d ratio:%g"
+    return [b"size:%d" % sum(header.counts)] + [
+        line % (at.size, 8 * at.size, at.hashes, at.capacity, count, at.error)
+        for at, count in zip(header.shapes, header.counts, strict=True)
+    ]
+
+
 def _located(bloom: Bloom, offset: int) -> tuple[Bitmap | None, int]:
     """Return the bitmap that has a byte of the joined bitmaps, and the offset in it."""
     for layer in bloom.layers:

@@ -17,6 +17,7 @@ def _text(summary: str, syntax: str, complexity: str) -> Text:
 TEXTS: Final = {
     "BF.ADD": _text("Add an item, and return whether it was new", "key item", _ONE),
     "BF.CARD": _text("Count the items that were added as new", "key", _LAYERS),
+    "BF.DEBUG": _text("Describe each layer of a filter", "key", _LAYERS),
     "BF.EXISTS": _text("Return whether an item may have been added", "key item", _ONE),
     "BF.INFO": _text(
         "Describe how large and how full a filter is",

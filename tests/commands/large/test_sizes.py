@@ -35,7 +35,8 @@ OTHER_CASES = [
         Case(f"BF.{line}", ("BF.INSERT filter CAPACITY 1 EXPANSION 90000 ITEMS a",))
         for line in (
             "RESERVE new 0.01 90000|ADD filter b|MADD filter b c|INSERT new CAPACITY 90000 ITEMS a|"
-            "EXISTS filter a|MEXISTS filter a b|CARD filter|INFO filter|LOADCHUNK filter 2 x"
+            "EXISTS filter a|MEXISTS filter a b|CARD filter|INFO filter|DEBUG filter|"
+            "LOADCHUNK filter 2 x"
         ).split("|")
     ],
     Case("BF.SCANDUMP filter 1", ("BF.RESERVE filter 0.01 90000",)),

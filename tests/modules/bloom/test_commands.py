@@ -50,6 +50,8 @@ def test_replies_are_those_of_redisbloom(protocol):
 def test_a_filter_grows_and_keeps_its_error_rate(client):
     added = sum(client.call("BF.MADD", "f", *ITEMS))
     assert client.pipeline("BF.CARD f", "BF.INFO f FILTERS") == [added, [5]]
+    first = b"bytes:144 bits:1152 hashes:8 hashwidth:64 capacity:100 size:100 ratio:0.005"
+    assert client("BF.DEBUG f")[:2] == [b"size:%d" % added, first]
     assert all(client.call("BF.MEXISTS", "f", *ITEMS))
     assert sum(client.call("BF.MEXISTS", "f", *map(bytes.upper, ITEMS))) < 0.02 * len(ITEMS)
 
