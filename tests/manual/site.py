@@ -1,7 +1,8 @@
 """Prepares a folder from which Zensical builds the manual's site; .ci/site runs both steps.
 
-Only pages and images become part of the site. On GitHub Actions, a link to any other file leads to
-the commit that is built. Elsewhere the repository's address is unknown, so it leads to a copy.
+Only the manual's pages and images, and the changelog, become part of the site. On GitHub Actions, a
+link to any other file leads to the commit that is built. Elsewhere the repository's address is
+unknown, so it leads to a copy.
 """
 
 import os
@@ -18,6 +19,12 @@ from tests.manual.pages import DOCS
 
 CONFIGURATION: Final = ROOT / ".ci" / "zensical.toml"
 SUFFIXES: Final = (".md", ".png", ".svg")
+CHANGELOG: Final = ROOT / "CHANGELOG.md"
+
+
+def place_of(path: Path) -> Path:
+    """Return where a file of the site would be in `docs/`, which is the site's root."""
+    return DOCS / "changelog.md" if path == CHANGELOG else path
 
 
 def _repository_url() -> str:
@@ -35,16 +42,17 @@ def _site_link(page: Path, staged: Path, match: re.Match[str]) -> str:
     if not match["link"]:
         return match[0]
     target = target_of(page, match["link"])
-    if target.is_relative_to(DOCS) and target.suffix in SUFFIXES:
-        return match[0]
+    folder = place_of(page).parent
+    _, mark, anchor = match["link"].partition("#")
+    if place_of(target).is_relative_to(DOCS) and target.suffix in SUFFIXES:
+        return f"]({os.path.relpath(place_of(target), folder)}{mark}{anchor})"
     path = target.relative_to(ROOT).as_posix()
     if repository := _repository_url():
-        _, mark, anchor = match["link"].partition("#")
         kind = "tree" if target.is_dir() else "blob"
         return f"]({repository}/{kind}/{os.environ['GITHUB_SHA']}/{path}{mark}{anchor})"
     copy = f"repository/{path.lstrip('.')}.txt"  # Zensical skips hidden folders
     _copy_as_text(target, staged / copy)
-    return f"]({os.path.relpath(DOCS / copy, page.parent)})"
+    return f"]({os.path.relpath(DOCS / copy, folder)})"
 
 
 def site_text(page: Path, staged: Path) -> str:
@@ -54,14 +62,14 @@ def site_text(page: Path, staged: Path) -> str:
 
 def main(folder: Path) -> None:
     """Check the links, and write the pages and the configuration into a folder."""
-    pages = sorted(DOCS.rglob("*.md"))
+    pages = [*sorted(DOCS.rglob("*.md")), CHANGELOG]
     broken = [f"{page.relative_to(ROOT)}: {link}" for page in pages for link in broken_links(page)]
     if broken:
         sys.exit("\n  ".join(["broken links:", *broken]))
     staged = folder / "docs"
-    for path in DOCS.rglob("*"):
+    for path in [*DOCS.rglob("*"), CHANGELOG]:
         if path.suffix in SUFFIXES:
-            copy = staged / path.relative_to(DOCS)
+            copy = staged / place_of(path).relative_to(DOCS)
             copy.parent.mkdir(parents=True, exist_ok=True)
             content = site_text(path, staged).encode() if path in pages else path.read_bytes()
             copy.write_bytes(content)

@@ -62,7 +62,7 @@ def test_the_index_links_to_every_page() -> None:
 
 def test_the_navigation_of_the_site_has_every_page() -> None:
     names = re.findall(r'"(\S+\.md)"', site.CONFIGURATION.read_text())
-    assert {DOCS / name for name in names} == MANUAL
+    assert {DOCS / name for name in names} == {*MANUAL, site.place_of(site.CHANGELOG)}
 
 
 def test_links_that_leave_the_site_lead_to_the_commit_or_to_a_copy(tmp_path, monkeypatch) -> None:

@@ -32,8 +32,9 @@ def terminal(tmp_path: Path) -> Iterator[Terminal]:
 
 
 @pytest.mark.system
-def test_the_demo_prints_what_the_readme_shows(terminal: Terminal) -> None:
-    steps = steps_in(README)
+@pytest.mark.parametrize("page", ["README.md", "docs/README.md"])
+def test_the_demo_prints_what_the_page_shows(terminal: Terminal, page: str) -> None:
+    steps = steps_in((ROOT / page).read_text())
     assert any(shown == '"100"\n' for _, shown in steps)
     for command, shown in steps:
         if command.endswith("&"):
