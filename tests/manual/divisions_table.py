@@ -28,7 +28,9 @@ def table() -> str:
         commands -= declared
         names = sorted(each.name.decode().replace("|", " ") for each in declared)
         lines.append(f"| {cause} | at {', '.join(names)} |")
-    lines += [f"| the wait `{each.name}` | {each.divides} |" for each in REASONS if each.divides]
+    for reason in REASONS:
+        places = reason.divides.split("; ")
+        lines += [f"| the wait `{reason.name}` | {place} |" for place in places if place]
     return "\n".join(lines)
 
 

@@ -85,9 +85,10 @@ LONG_WRITE: Final = Reason("long-write", writes=True)  # likewise, and it takes 
 TRANSACTION: Final = Reason(
     "transaction",
     is_cause=False,
-    divides="at an EXEC with one of the commands above, CLIENT REPLY or SCRIPT FLUSH; after one that "
-    "caches a new script after WATCH or beside SCRIPT EXISTS; and after one with SELECT or CLIENT "
-    "TRACKING that follows WATCH, is wrapped in RESPKV.ONCE or runs in cluster mode",
+    divides="at a transaction with one of the commands above, CLIENT REPLY or SCRIPT FLUSH; "
+    "after a transaction that caches a new script, if it follows WATCH or has SCRIPT EXISTS; "
+    "after a transaction with SELECT or CLIENT TRACKING, if it follows WATCH, is wrapped in "
+    "RESPKV.ONCE or runs in cluster mode",
 )
 LEADER: Final = Reason(
     "leader",
