@@ -31,7 +31,7 @@ from bench.applications.scenarios import APPLICATIONS, WORKLOAD_NAMES
 from bench.cliffs.cost_table import cost_table
 from bench.cliffs.scenario import cliffs
 from bench.cluster import cluster
-from bench.cpu.scenarios import CONTROL, unit_cpu
+from bench.cpu.scenarios import CONTROL, script_cpu, unit_cpu
 from bench.elements import elements
 from bench.faults.lost_writes import lost_writes
 from bench.fixtures import fixtures
@@ -67,6 +67,7 @@ LATENCY = "latency"
 SCENARIOS = {
     **APPLICATIONS,
     "cpu": unit_cpu,
+    "script-cpu": script_cpu,
     "throughput": throughput,
     "elements": elements,
     "json": json_documents,

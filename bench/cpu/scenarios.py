@@ -8,6 +8,7 @@ from collections.abc import Iterable
 
 from bench.applications.scenarios import STANDALONE, WORKLOAD_NAMES
 from bench.cpu.deployment import Cost, Deployment, deployed
+from bench.cpu.script_workloads import SCRIPT_WORKLOADS
 from bench.cpu.traffic import Traffic, traffic_of
 from bench.harness.bench import Bench
 from bench.harness.processes import Build
@@ -121,3 +122,8 @@ def unit_cpu(bench: Bench) -> list[Figure]:
                             "fixed CPU of a turn that writes", STANDALONE.name, "µs", build, cost
                         )
     return figures.as_list()
+
+
+def script_cpu(bench: Bench) -> list[Figure]:
+    """Measure the CPU time per unit of the workloads that use Lua's libraries."""
+    return unit_cpu(dataclasses.replace(bench, workloads=[each.name for each in SCRIPT_WORKLOADS]))

@@ -9,6 +9,7 @@ from bench.applications.recording.cycle import PREFIX, Recording
 from bench.applications.recording.recorder import PROGRAMS, recording_of
 from bench.applications.units import client_tag
 from bench.applications.workloads import WORKLOADS, Unit, Workload
+from bench.cpu.script_workloads import SCRIPT_WORKLOADS
 from respkv.wire.run import encode_command
 
 WARM_UP_CLIENTS = 20
@@ -67,6 +68,15 @@ class Synthetic(Traffic):
         return encoded(client, unit)
 
 
+class Scripted(Synthetic):
+    """A workload whose units are slow or large, and whose data does not grow."""
+
+    burst_units = 40
+
+    def warm_up(self, bursts: int) -> list[Step]:
+        return self.steps(WARM_UP_CLIENTS, 5 * self.burst_units)
+
+
 class Recorded(Traffic):
     """Each client repeats a recording with keys of its own."""
 
@@ -98,5 +108,5 @@ def traffic_of(name: str, clients: int) -> Traffic:
     """Return an application workload for at most `clients` clients."""
     if name in PROGRAMS:
         return Recorded(recording_of(name), clients)
-    [workload] = [each for each in WORKLOADS if each.name == name]
-    return Synthetic(workload)
+    [workload] = [each for each in (*WORKLOADS, *SCRIPT_WORKLOADS) if each.name == name]
+    return Synthetic(workload) if workload in WORKLOADS else Scripted(workload)
