@@ -41,6 +41,7 @@ CHECKED_BYTES: Final = 32 << 10  # the machine's memory is checked after so many
 CHECKPOINTS_PER_CHECK: Final = 16  # and regularly, for what the script allocates
 SPARE_BYTES: Final = 4 << 20  # which such a check leaves
 IDLE_MAX: Final = 64 << 20  # memory that an idle state may retain
+MERGING_BYTES: Final = 4096
 SOURCE_BYTES_MAX: Final = 4 << 20  # size limit of a source: compiling it takes half a second
 COMPILED_MAX: Final = 1_000  # compiled scripts cached per state
 COMPILED_BYTES_MAX: Final = 8 << 20  # total size of their sources
@@ -317,7 +318,11 @@ class LuaState:
 
     def collect(self) -> bool:
         """Run a bounded amount of garbage collection; return whether it is complete."""
-        return bool(self._collect())
+        is_complete = bool(self._collect())
+        # glibc merges small freed blocks only when a large one is next requested, all at once:
+        # 150 ms for a million. So one is requested after each step.
+        bytearray(MERGING_BYTES)
+        return is_complete
 
     def memory_bytes(self) -> int:
         """Return the memory that this state uses."""

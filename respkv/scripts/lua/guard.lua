@@ -6,7 +6,7 @@
 
 local host, items = ...
 
-local clock, floor, newproxy = os.clock, math.floor, newproxy
+local clock, collectgarbage, floor, min, newproxy = os.clock, collectgarbage, math.floor, math.min, newproxy
 local error, getinfo, gcinfo, getmetatable, rawget, select, setmetatable, sethook, type
   = error, debug.getinfo, gcinfo, getmetatable, rawget, select, setmetatable, debug.sethook, type
 
@@ -16,6 +16,7 @@ local guard = {}
 
 local STEPS = 5000 -- instructions between two checkpoints, about 50 us
 local CAREFUL_STEPS = 8 -- with large values, a single copying instruction can be slow
+local DEFERRING_STEPS = 100 -- while the collector is stopped, memory must be watched closely
 local LARGE_KIB = 32 * 1024 -- memory in use above which instructions may be slow
 local LONG_S, SHORT_S = 0.004, 0.0005 -- target range for the time between two checkpoints
 
@@ -23,6 +24,7 @@ local stopped = false -- the script is being aborted: none of its code may run a
 local due = 0 -- instructions charged for C functions since the last checkpoint
 local steps, began = STEPS, nil -- checkpoint interval; its start time, if much memory is in use
 local is_hurried = false -- the next instruction runs a checkpoint
+local deferred_kib -- the collector is stopped until more memory than this is in use
 local STOP = {}
 local NO_MEMORY = items.NO_MEMORY
 
@@ -48,6 +50,12 @@ local function pace()
     else
       wanted = taken < SHORT_S and steps < STEPS and steps * 2 or steps
     end
+  end
+  if deferred_kib and gcinfo() > deferred_kib then
+    deferred_kib = nil
+    collectgarbage("restart")
+  elseif deferred_kib and wanted > DEFERRING_STEPS then
+    wanted = DEFERRING_STEPS
   end
   if wanted ~= steps or is_hurried then
     steps, is_hurried = wanted, false
@@ -89,6 +97,20 @@ end
 newproxy(cycle)
 
 guard.look = look
+
+-- Leaves a long cycle to `collect` of the sandbox, unless scripts allocate as much again meanwhile. Lua
+-- would do a millisecond of it for each KiB that they allocate, so a few short scripts would do all of it.
+function guard.defer_collection()
+  collectgarbage("stop")
+  deferred_kib = deferred_kib or min(2 * gcinfo(), gcinfo() + LARGE_KIB)
+  pace()
+end
+
+-- Called once a cycle has ended, which restarts the collector.
+function guard.end_deferral()
+  deferred_kib, is_hurried = nil, true
+  pace()
+end
 
 -- Charges native work as `amount` instructions.
 function guard.charge(amount)

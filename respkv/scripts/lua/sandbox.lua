@@ -36,6 +36,8 @@ local redis, failure = chunks.redis(host, guard, replies)
 local binary, buffers = chunks.binary(), chunks.buffers(guard)
 
 local IDLE_KIB, STEP_BYTES = host.idle_max / 1024, host.step_bytes
+local GROWTH_KIB = 2048 -- less garbage takes only a few milliseconds to collect
+local SHORT_CYCLE_STEPS = 8 -- as do so many steps of the collector
 
 -- --- the environment of scripts -----------------------------------------------------------------------
 
@@ -175,11 +177,28 @@ local function end_finish(ok, ...)
   return "words", true, "err", "ERR " .. tostring((...))
 end
 
+local steps_of_cycle = 0
+
+-- Frees some 10,000 objects; returns whether the collector's cycle has ended.
+local function step_collector()
+  if collectgarbage("step", 0) then
+    steps_of_cycle = 0
+    guard.end_deferral()
+    return true
+  end
+  steps_of_cycle = steps_of_cycle + 1
+  if steps_of_cycle >= SHORT_CYCLE_STEPS then
+    guard.defer_collection()
+  end
+  return false
+end
+
 local function run(number, keys, arguments)
   if many then
     keys, arguments = split_many()
   end
   globals.KEYS, globals.ARGV = keys, arguments
+  local first_kib = gcinfo()
   local ok, result = xpcall(programs[number], explain)
   if guard.is_function then
     guard.is_function = false
@@ -188,8 +207,12 @@ local function run(number, keys, arguments)
   if guard.is_tuned then
     tidy()
   end
-  if gcinfo() > IDLE_KIB then
+  local used_kib = gcinfo()
+  if used_kib > IDLE_KIB then
     host.grown()
+  elseif used_kib > first_kib + GROWTH_KIB then
+    steps_of_cycle = 0
+    repeat until step_collector() or steps_of_cycle == SHORT_CYCLE_STEPS
   end
   if ok then
     local kind = type(result)
@@ -219,17 +242,12 @@ local function run_with_values(number, count, ...)
   return run(number, {}, {...})
 end
 
--- Runs a bounded amount of garbage collection; returns whether it is complete.
+-- Runs one step of garbage collection between scripts; returns whether the cycle has ended.
 local function collect()
   replies.forget()
   searching.forget()
   globals.KEYS, globals.ARGV = nil, nil
-  for _ = 1, 20 do
-    if collectgarbage("step", 0) then
-      return true
-    end
-  end
-  return false
+  return step_collector()
 end
 
 collectgarbage("setstepmul", 10000) -- collect a few large strings as promptly as many small ones
