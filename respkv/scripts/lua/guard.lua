@@ -23,7 +23,7 @@ local LONG_S, SHORT_S = 0.004, 0.0005 -- target range for the time between two c
 local stopped = false -- the script is being aborted: none of its code may run any more
 local due = 0 -- instructions charged for C functions since the last checkpoint
 local steps, began = STEPS, nil -- checkpoint interval; its start time, if much memory is in use
-local is_hurried = false -- the next instruction runs a checkpoint
+local is_hurried = false -- the hook must be set again, as when the next instruction runs a checkpoint
 local deferred_kib -- the collector is stopped until more memory than this is in use
 local STOP = {}
 local NO_MEMORY = items.NO_MEMORY
@@ -37,6 +37,22 @@ local function stop()
 end
 
 local count
+
+-- The count hook while the collector is stopped. Most of its calls are no checkpoints.
+local function watch_memory()
+  due = due + DEFERRING_STEPS
+  if due >= steps or deferred_kib and gcinfo() > deferred_kib then
+    count()
+  end
+end
+
+-- Returns the arguments of `sethook`.
+local function hook()
+  if deferred_kib and steps > DEFERRING_STEPS then
+    return watch_memory, "", DEFERRING_STEPS
+  end
+  return count, "", steps
+end
 
 local function pace()
   local wanted = STEPS
@@ -52,14 +68,12 @@ local function pace()
     end
   end
   if deferred_kib and gcinfo() > deferred_kib then
-    deferred_kib = nil
+    deferred_kib, is_hurried = nil, true
     collectgarbage("restart")
-  elseif deferred_kib and wanted > DEFERRING_STEPS then
-    wanted = DEFERRING_STEPS
   end
   if wanted ~= steps or is_hurried then
     steps, is_hurried = wanted, false
-    sethook(count, "", steps)
+    sethook(hook())
   end
 end
 
@@ -102,7 +116,7 @@ guard.look = look
 -- would do a millisecond of it for each KiB that they allocate, so a few short scripts would do all of it.
 function guard.defer_collection()
   collectgarbage("stop")
-  deferred_kib = deferred_kib or min(2 * gcinfo(), gcinfo() + LARGE_KIB)
+  deferred_kib, is_hurried = deferred_kib or min(2 * gcinfo(), gcinfo() + LARGE_KIB), true
   pace()
 end
 
@@ -143,9 +157,9 @@ end
 -- Installs the count hook on a coroutine, or on the calling thread if none is given.
 function guard.watch(thread)
   if thread then
-    sethook(thread, count, "", steps)
+    sethook(thread, hook())
   else
-    sethook(count, "", steps)
+    sethook(hook())
   end
 end
 

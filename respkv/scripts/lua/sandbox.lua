@@ -177,19 +177,15 @@ local function end_finish(ok, ...)
   return "words", true, "err", "ERR " .. tostring((...))
 end
 
-local steps_of_cycle = 0
-
--- Frees some 10,000 objects; returns whether the collector's cycle has ended.
-local function step_collector()
-  if collectgarbage("step", 0) then
-    steps_of_cycle = 0
-    guard.end_deferral()
-    return true
+-- Returns whether the collector's cycle has ended, and otherwise defers the rest. A step frees some 10,000 objects.
+local function step_collector(steps_max)
+  for _ = 1, steps_max do
+    if collectgarbage("step", 0) then
+      guard.end_deferral()
+      return true
+    end
   end
-  steps_of_cycle = steps_of_cycle + 1
-  if steps_of_cycle >= SHORT_CYCLE_STEPS then
-    guard.defer_collection()
-  end
+  guard.defer_collection()
   return false
 end
 
@@ -211,8 +207,7 @@ local function run(number, keys, arguments)
   if used_kib > IDLE_KIB then
     host.grown()
   elseif used_kib > first_kib + GROWTH_KIB then
-    steps_of_cycle = 0
-    repeat until step_collector() or steps_of_cycle == SHORT_CYCLE_STEPS
+    step_collector(SHORT_CYCLE_STEPS)
   end
   if ok then
     local kind = type(result)
@@ -247,7 +242,7 @@ local function collect()
   replies.forget()
   searching.forget()
   globals.KEYS, globals.ARGV = nil, nil
-  return step_collector()
+  return step_collector(1)
 end
 
 collectgarbage("setstepmul", 10000) -- collect a few large strings as promptly as many small ones

@@ -1,5 +1,7 @@
 """The memory of Lua follows the running scripts and the loaded libraries."""
 
+from itertools import pairwise
+
 import pytest
 
 from respkv.scripts import engine
@@ -37,9 +39,35 @@ def test_a_restarted_read_finds_no_half_built_variable(handlers: Ours) -> None:
 
 
 def test_an_idle_state_shrinks(handlers: Ours) -> None:
-    handlers.call([b"EVAL", b"return #(('x'):rep(2^23) .. ARGV[1])", b"0", bytes(4 * MIB)])
+    handlers.call([b"EVAL", b"ARGV[2] = ('x'):rep(2^23) .. ARGV[1]", b"0", bytes(4 * MIB)])
     assert engine.memory_bytes() > 12 * MIB
     assert idle_bytes(handlers) < 2 * MIB
+
+
+MANY_STRINGS = b"local t = {} for i = 1, 2e5 do t[i] = 'element:' .. i end"
+
+
+def test_many_strings_are_collected_in_small_steps_and_not_by_later_scripts(handlers: Ours) -> None:
+    handlers.call([b"EVAL", MANY_STRINGS, b"0"])
+    sizes = [engine.memory_bytes()]
+    for _ in engine.engine().shrinking([]):
+        sizes.append(engine.memory_bytes())
+        handlers.call([b"EVAL", b"local t = {} for i = 1, 50 do t[i] = {i} end", b"0"])
+        assert engine.memory_bytes() >= sizes[-1] or sizes[-1] < 2 * MIB
+    assert sizes[0] > 10 * MIB
+    assert sizes[-1] < 2 * MIB
+    drops = sorted(before - after for before, after in pairwise(sizes))
+    assert drops[-3] < MIB // 2  # the two largest are the table, and Lua's table of strings
+
+
+@pytest.mark.parametrize("wrap", [b"%b", b"coroutine.wrap(function() %b end)()"])
+def test_a_script_may_allocate_much_while_a_collection_is_deferred(
+    wrap: bytes, handlers: Ours
+) -> None:
+    handlers.call([b"EVAL", MANY_STRINGS, b"0"])
+    source = wrap % b"for i = 1, 300 do local copy = i .. ARGV[1] end"
+    assert handlers.call([b"EVAL", source, b"0", bytes(MIB // 2)]) == b"$-1\r\n"
+    assert engine.memory_bytes() < 64 * MIB
 
 
 def test_variables_live_as_long_as_their_library(handlers: Ours) -> None:
