@@ -19,21 +19,29 @@ local SPECIALS = "[%^%$%*%+%?%.%(%[%%%-]"
 local SHORT_MAX = 512 -- bytes of such a text or pattern
 local NOTED_MAX = 1000 -- costs in all tables
 local UNCHARGED = 100 -- a cost that is about that of the call itself
-local find_costs, plain_costs, match_costs, gmatch_costs, gsub_costs, noted = {}, {}, {}, {}, {}, 0
+local find_costs, match_costs, gmatch_costs, gsub_costs, noted = {}, {}, {}, {}, 0
+-- A plain search needs no cost. `needles[pattern]` is whether a short pattern that has been one is always one.
+local needles = {}
+local PLAIN_MAX = 65536 -- bytes of a text in which any short needle is found within milliseconds
 
 local STARTS = {} -- the positions in a short text
 for start = 1, SHORT_MAX do
   STARTS[start] = true
 end
 
+local function count_note()
+  noted = noted + 1
+  if noted > NOTED_MAX then
+    find_costs, match_costs, gmatch_costs, gsub_costs, needles, noted = {}, {}, {}, {}, {}, 0
+  end
+end
+
 local function note(costs, pattern, text, cost)
   if cost and #text <= SHORT_MAX and #pattern <= SHORT_MAX then
     costs[pattern] = costs[pattern] or {}
     if not costs[pattern][#text] then
-      costs[pattern][#text], noted = cost, noted + 1
-    end
-    if noted > NOTED_MAX then
-      find_costs, plain_costs, match_costs, gmatch_costs, gsub_costs, noted = {}, {}, {}, {}, {}, 0
+      costs[pattern][#text] = cost
+      count_note()
     end
   end
 end
@@ -90,7 +98,20 @@ local library = {}
 
 function library.find(...)
   local text, pattern, init, plain = ...
-  local costs = (plain and plain_costs or find_costs)[pattern]
+  local is_needle = needles[pattern]
+  if (is_needle or plain and is_needle == false) and type(text) == "string" and #text <= PLAIN_MAX
+    and (init == nil or STARTS[init]) then
+    local first, last = find(text, pattern, init, true)
+    local work = (last or #text) / 4
+    if work > UNCHARGED then
+      charge(work)
+    end
+    if first then
+      return first, last
+    end
+    return nil
+  end
+  local costs = not plain and find_costs[pattern]
   if costs and type(text) == "string" then
     local cost = costs[#text]
     if cost and (init == nil or init == 1 or STARTS[init]) then
@@ -116,7 +137,10 @@ function library.find(...)
   end
   local is_literal = #pattern <= SHORT_MAX and not find(pattern, SPECIALS)
   if is_literal or plain then
-    note(plain and plain_costs or find_costs, pattern, text, #text * #pattern / 16)
+    if #pattern <= SHORT_MAX and needles[pattern] == nil then
+      needles[pattern] = is_literal
+      count_note()
+    end
     if init and #text > SHORT_MAX then
       find_entries[pattern] = {is_literal = is_literal}
     end
