@@ -4,6 +4,7 @@ local guard, binary = ...
 
 local concat, find, floor, format, match, rep, reverse, sub
   = table.concat, string.find, math.floor, string.format, string.match, string.rep, string.reverse, string.sub
+local byte, char, pcall = string.byte, string.char, pcall
 local select, tonumber, tostring, type, unpack = select, tonumber, tostring, type, unpack
 local complain, wrong, wrong_type = guard.complain, guard.wrong, guard.wrong_type
 
@@ -73,6 +74,97 @@ local function form_of(name, given, form)
   return match(form, "^%Z*") -- a C string ends at the first NUL
 end
 
+-- --- short formats of integers ------------------------------------------------------------------------
+
+-- These are parsed once. Any other format, and any unusual argument, takes the general path.
+
+local FORM_BYTES_MAX, LAYOUTS_MAX = 32, 100
+
+-- By the size, which is negative for little-endian items. They read and write unsigned integers.
+local READERS = {
+  [1] = byte,
+  [2] = function(data, at)
+    local a, b = byte(data, at, at + 1)
+    return a * 256 + b
+  end,
+  [4] = function(data, at)
+    local a, b, c, d = byte(data, at, at + 3)
+    return ((a * 256 + b) * 256 + c) * 256 + d
+  end,
+  [-1] = byte,
+  [-2] = function(data, at)
+    local a, b = byte(data, at, at + 1)
+    return b * 256 + a
+  end,
+  [-4] = function(data, at)
+    local a, b, c, d = byte(data, at, at + 3)
+    return ((d * 256 + c) * 256 + b) * 256 + a
+  end,
+}
+
+local function parse_layout(form)
+  local layout = {bytes = 0}
+  for code, size, is_little, alignment in items_of(form) do
+    local read = find("bBhHiI", code, 1, true) and alignment == 1 and READERS[is_little and -size or size]
+    if not read then
+      return false
+    end
+    local modulus = 256 ^ size
+    layout[#layout + 1] = {
+      read = read, size = size, is_little = is_little, modulus = modulus,
+      ending = find(code, "%l") and modulus / 2 or modulus, -- greater values are negative
+    }
+    layout.bytes = layout.bytes + size
+  end
+  return layout
+end
+
+local layouts, layouts_count = {}, 0
+
+-- Returns a format's items, or false if it needs the general path.
+local function layout_of(form)
+  if layouts[form] ~= nil or type(form) ~= "string" or #form > FORM_BYTES_MAX then
+    return layouts[form]
+  elseif layouts_count == LAYOUTS_MAX then
+    layouts, layouts_count = {}, 0
+  end
+  local ok, layout = pcall(parse_layout, form)
+  if not ok then
+    guard.check(layout)
+  end
+  layouts[form], layouts_count = ok and layout, layouts_count + 1
+  return ok and layout
+end
+
+local function pack_integers(layout, values)
+  local packed = ""
+  for position = 1, #layout do
+    local item, value = layout[position], values[position + 1]
+    if type(value) ~= "number" or value % 1 ~= 0 or value > 2 ^ 53 or value < -2 ^ 53 then
+      return nil
+    elseif item.size == 1 then
+      packed = packed .. char(value % 256)
+    elseif item.size == 2 then
+      local low, high = value % 256, (value % 65536 - value % 256) / 256
+      packed = packed .. (item.is_little and char(low, high) or char(high, low))
+    else
+      local piece = binary.integer(value, 4)
+      packed = packed .. (item.is_little and reverse(piece) or piece)
+    end
+  end
+  return packed
+end
+
+-- Returns the values from the item at `position` on, and the offset after them.
+local function unpack_integers(layout, position, data, at)
+  local item = layout[position]
+  if not item then
+    return at
+  end
+  local value = item.read(data, at)
+  return value < item.ending and value or value - item.modulus, unpack_integers(layout, position + 1, data, at + item.size)
+end
+
 -- --- packing ------------------------------------------------------------------------------------------
 
 local function packed_text(code, size, value, place)
@@ -106,6 +198,11 @@ local function packed_number(code, size, number)
 end
 
 local function pack(...)
+  local layout = layouts[...] or layout_of((...))
+  local packed = layout and pack_integers(layout, {...})
+  if packed then
+    return packed
+  end
   local given, form = select("#", ...), form_of("pack", select("#", ...), (...))
   local out, length, place = {}, 0, 2
   for code, size, is_little, alignment in items_of(form) do
@@ -146,8 +243,13 @@ local function value_of(code, piece, is_little)
 end
 
 local function read(...)
-  local given = select("#", ...)
   local form, data, start = ...
+  local layout, first = layouts[form] or layout_of(form), start == nil and 1 or start
+  if layout and type(data) == "string" and type(first) == "number"
+    and first >= 1 and first % 1 == 0 and first + layout.bytes - 1 <= #data then
+    return unpack_integers(layout, 1, data, first)
+  end
+  local given = select("#", ...)
   form = form_of("unpack", given, form)
   if type(data) == "number" then
     data = tostring(data)

@@ -66,3 +66,27 @@ def test_every_prefix_of_a_packed_value_is_refused(handlers: Ours) -> None:
     return 'refused'
     """
     assert evaluated(handlers, source, json.dumps(VALUES)) == b"refused"
+
+
+@pytest.mark.parametrize("form", ["<bBhHi4I4", ">bBhHi4I4", "<i1I2 >i2I1 =iI", ">H", ""])
+def test_a_short_format_of_integers_equals_the_general_path(form: str, handlers: Ours) -> None:
+    source = """
+    local short, general = ARGV[1], ARGV[1] .. (' '):rep(40)
+    local function shown(...)
+      local values = {...}
+      values[1] = tostring(values[1])
+      return table.concat(values, ',')
+    end
+    for _, n in ipairs({0, 1, -1, 127, 128, -129, 32768, 2^31, -2^31, 2^32 + 258, -2^53, 2^63, 1.5, '7', 'x'}) do
+      local ok, packed = pcall(struct.pack, short, n, n, n, n, n, n)
+      if shown(ok, packed) ~= shown(pcall(struct.pack, general, n, n, n, n, n, n)) then return n end
+      for _, start in ipairs({0, 1, 2, 2.5, 3, '2', 1/0}) do
+        local data = '-' .. packed
+        if shown(pcall(struct.unpack, short, data, start)) ~= shown(pcall(struct.unpack, general, data, start)) then
+          return n .. ' at ' .. start
+        end
+      end
+    end
+    return 'equal'
+    """
+    assert evaluated(handlers, source, form) == b"equal"
