@@ -65,6 +65,8 @@ enum {
     LARGE_KIB = 32 << 10,       /* with more memory in use, even one table can be too slow */
     RESULT_BYTES_MAX = 32 << 10,
     ITEM_BYTES = 32,            /* that an item of a result counts beside its text */
+    WORDS = 1024,
+    WORD_BYTES_MAX = 63,
     JSON_BYTES_MAX = 256 << 10,
     TOKEN_BYTES_MAX = 32,       /* of a number or an escape, with the punctuation around it */
 };
@@ -92,6 +94,17 @@ static int is_exact(double number) {
 
 static int is_integer_at(Lua *L, int at) {
     return lua_type(L, at) == NUMBER && is_exact(lua_tonumber(L, at));
+}
+
+/* Returns the end of the digits, which snprintf would take longer to write. */
+static char *put_integer(char *out, int64_t number) {
+    if (number < 0)
+        *out++ = '-';
+    uint64_t magnitude = llabs(number);
+    if (magnitude >= 10)
+        out = put_integer(out, magnitude / 10);
+    *out++ = '0' + magnitude % 10;
+    return out;
 }
 
 /* Returns a new reference, which is None for a table or a function. Lua allocates nothing. */
@@ -166,13 +179,31 @@ static void keep_failure(Bridge *bridge) {
     Py_XDECREF(traceback);
 }
 
+/* Scripts repeat their command names, keys and fields. An object that is used again need not be
+ * allocated, and has its hash already. Lua has one copy of each string, so its address finds it. */
+static PyObject *word_at(Lua *L, int at) {
+    static PyObject *words[WORDS];
+    if (is_integer_at(L, at)) {
+        char digits[TOKEN_BYTES_MAX];
+        return PyBytes_FromStringAndSize(digits, put_integer(digits, lua_tonumber(L, at)) - digits);
+    }
+    size_t size;
+    const char *text = lua_type(L, at) == STRING ? lua_tolstring(L, at, &size) : NULL;
+    if (!text || size > WORD_BYTES_MAX)
+        return scalar_at(L, at);
+    PyObject **word = &words[(uintptr_t)text / 16 % WORDS];
+    if (!*word || (size_t)Py_SIZE(*word) != size || memcmp(PyBytes_AS_STRING(*word), text, size))
+        Py_XSETREF(*word, PyBytes_FromStringAndSize(text, size));
+    return Py_XNewRef(*word);
+}
+
 /* Passes the first `count` arguments as a list. Returns `held`, or NULL if the script must end. */
 static PyObject *call_python(Bridge *bridge, Lua *L, PyObject *function, int count) {
     if (!bridge->argv || bridge->failure)
         return NULL;
     PyObject *arguments = PyList_New(count);
     for (int at = 0; arguments && at < count; at++) {
-        PyObject *argument = scalar_at(L, at + 1);
+        PyObject *argument = function == bridge->call ? word_at(L, at + 1) : scalar_at(L, at + 1);
         PyList_SET_ITEM(arguments, at, argument);
         if (!argument)
             Py_CLEAR(arguments);
@@ -407,7 +438,7 @@ static char *put_value(Lua *L, char *out, Budget *budget, int depth) {
     if (type == NUMBER) {
         double number = lua_tonumber(L, -1);
         if (number > 0 && number < 1e14 && is_exact(number)) /* the same digits, but faster */
-            return out + snprintf(out, TOKEN_BYTES_MAX, "%lld", (long long)number);
+            return put_integer(out, number);
         return isfinite(number) ? out + snprintf(out, TOKEN_BYTES_MAX, "%.14g", number) : NULL;
     }
     if (lua_rawequal(L, -1, ENCODE_NULL))
