@@ -13,6 +13,7 @@ MODULES: Final = (
     "decimal",
     "difflib",
     "msgspec.json",
+    "msgspec.msgpack",
     "platform",
     "respkv.commands.docs.help",
     "respkv.modules.json.queries",
