@@ -34,6 +34,7 @@ from bench.cluster import cluster
 from bench.cpu.scenarios import CONTROL, script_cpu, unit_cpu
 from bench.elements import elements
 from bench.faults.lost_writes import lost_writes
+from bench.faults.site_loss import site_loss
 from bench.fixtures import fixtures
 from bench.harness import delays
 from bench.harness.bench import Bench
@@ -48,7 +49,7 @@ from bench.overload.rows import ROWS
 from bench.overload.scenario import MODES, SIZES, overload
 from bench.report import BASELINE, BUILDS, CACHE_SIZES, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
 from bench.search import search, search_restart, search_vectors
-from bench.storage.backlog import backlog
+from bench.storage.backlog import backlog, zadd
 from bench.storage.many_keys import many_keys
 from bench.storage.misses import MISSES_SECONDS, misses
 from bench.throughput import throughput
@@ -81,6 +82,7 @@ SCENARIOS = {
     "cliffs": lambda bench: cliffs(bench) + cost_table(bench),
     "many-keys": many_keys,
     "backlog": backlog,
+    "zadd": zadd,
     "misses": misses,
     "huge-commands": huge_commands,
     "tls": tls,
@@ -90,6 +92,7 @@ SCENARIOS = {
     "backup": backup,
     "migration": migration,
     "lost-writes": lost_writes,
+    "site-loss": site_loss,
     "overload": overload,
     LATENCY: latency,
 }
@@ -278,7 +281,7 @@ def main() -> int:
         type=int,
         nargs="+",
         default=[],
-        help="numbers of keys for many-keys, backlog, misses and the search scenarios",
+        help="numbers of keys for many-keys, backlog, zadd, misses and the search scenarios",
     )
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument(

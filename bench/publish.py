@@ -28,8 +28,10 @@ _APPLICATIONS = f"{_PEERS} {_WORKLOADS} --log-share 0.25 --minutes 3"
 RUNS = {
     # Election timeouts are random, so the pause needs more rounds.
     "lost-writes": "lost-writes --builds 'valkey-server,respkv compiled' --rounds 9",
+    "site-loss": f"site-loss {_ALONE}",
     "zones": f"latency --rtt-ms 1 --sync-ms 1.5 {_PEERS}",
     "backlog": f"backlog {_PEERS} --keys {BACKLOG_JOBS}",
+    "zadd": f"zadd {_PEERS} --keys {BACKLOG_JOBS}",
     "applications": f"applications {_APPLICATIONS}",
     "applications-replicated": f"applications-replicated {_APPLICATIONS}",
     PLAIN_BUILD: f"cpu {_ALONE} {_WORKLOADS} --clients 20",
@@ -45,7 +47,7 @@ RUNS = {
     "large": f"huge-commands {_PEERS}",
     "search": f"json,search,search-vectors,search-restart {_ALONE} --keys 100000",
     "features": f"retries,feed,http,fixtures {_ALONE}",
-    "production": f"tls {_ALONE} --seconds 2.5",
+    "production": f"tls {_VALKEY} --seconds 2.5",
     "tools": f"backup,migration {_ALONE} --seconds 3",
 }
 

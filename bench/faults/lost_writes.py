@@ -48,6 +48,11 @@ class Writers:
                         self.first_success.setdefault(port, time.monotonic())
             time.sleep(POLL_SECONDS)
 
+    def lost_at(self, port: int) -> int:
+        """Return how many acknowledged writes a node lacks."""
+        with Client(port) as client:
+            return len(set(self.acknowledged) - set(client.call(b"SMEMBERS", b"numbers").split()))
+
     def _reply(self, client: Client, port: int) -> int:
         while self.port == port:
             with contextlib.suppress(TimeoutError):
@@ -105,11 +110,8 @@ def _one_fault(bench: Bench, build: Build, fault: str, waits: bool) -> tuple[int
                 writers.port = 0
         for run in runs:
             run.result()
-        with Client(port) as client:
-            lost = set(writers.acknowledged).difference(
-                client.call(b"SMEMBERS", b"numbers").split()
-            )
-        return len(lost), (writers.first_success[port] - injected) * 1e3, nodes.command_line()
+        pause_ms = (writers.first_success[port] - injected) * 1e3
+        return writers.lost_at(port), pause_ms, nodes.command_line()
 
 
 def _successor(candidates: list[Node]) -> int:

@@ -246,13 +246,13 @@ def _leaders(text: str) -> list[int]:
 
 
 class ReplicatedNodes(RespkvNodes):
-    """Three nodes of one build in replicated mode."""
+    """Nodes of one build in replicated mode."""
 
     is_sharded = False
     forwards_writes = True
 
-    def __init__(self, build: Build, home: Path, *more: str) -> None:
-        super().__init__(build, home, "--cluster-enabled", "no", *more)
+    def __init__(self, build: Build, home: Path, *more: str, count: int = NODES) -> None:
+        super().__init__(build, home, "--cluster-enabled", "no", *more, count=count)
 
     def leader(self) -> Node | None:
         """Return the leader; None if there is none, the nodes disagree, or one is loading."""

@@ -20,6 +20,7 @@ PIPELINE = 100
 TIMED_MAX = 50_000
 STRAY_BYTES = 4  # per job: any server reads a few pages, such as file system metadata
 KEY = b"backlog"
+SORTED_SET = "delayed jobs"
 
 Argv = list[bytes]
 
@@ -75,7 +76,7 @@ class Work:
 WORKS = {
     "list of 1 KB jobs": Work(partial(_variadic, _push), _push, b"LLEN", [b"RPOP", KEY]),
     "stream, half pending": Work(_stream_batch, _add_entry, b"XLEN"),
-    "delayed jobs": Work(partial(_variadic, _schedule), _schedule, b"ZCARD"),
+    SORTED_SET: Work(partial(_variadic, _schedule), _schedule, b"ZCARD"),
     "hash": Work(partial(_variadic, _set_field), _set_field, b"HLEN"),
 }
 
@@ -94,21 +95,49 @@ def backlog(bench: Bench) -> list[Figure]:
     return found
 
 
+def zadd(bench: Bench) -> list[Figure]:
+    """Measure only the ZADD of `backlog`, with respkv's default cache."""
+    found, work = [], WORKS[SORTED_SET]
+    for size in bench.keys or SIZES:
+        figures = Figures(f"{SORTED_SET}, {size:,}, default cache")
+        for build in bench.builds_of_all_rounds():
+            bench.say(f"{SORTED_SET}, {size:,}: {build.name}")
+            with running(build, bench.scratch, POLICY) as server:
+                _fill(server, work, size)
+                figure = _measure_writes(server, work, size, figures)
+                figure.commands[build.name] = build.command_line(POLICY)
+        found += figures.all()
+    return found
+
+
+def _timed_count(size: int) -> int:
+    return min(size // 8, TIMED_MAX)
+
+
+def _fill(server: Server, work: Work, size: int) -> None:
+    starts = range(0, size, PER_BATCH)
+    _send(server, (work.batch(range(at, min(at + PER_BATCH, size)), size) for at in starts))
+    server.snapshot()
+
+
+def _measure_writes(server: Server, work: Work, size: int, figures: Figures) -> Figure:
+    writes = [work.write(size + at, size) for at in range(_timed_count(size))]
+    before = server.cpu_seconds()
+    _send(server, _pipelines(writes))
+    cpu_us = (server.cpu_seconds() - before) * 1e6 / len(writes)
+    return figures.add(server.build, f"CPU of {writes[0][0].decode()}", cpu_us, "µs")
+
+
 def _measure(server: Server, work: Work, size: int, figures: Figures) -> None:
-    build, count = server.build, min(size // 8, TIMED_MAX)
+    build, count = server.build, _timed_count(size)
     add = partial(figures.add, build)
     memory = partial(server.resident_bytes, ["Anon"], build.is_redis)
     with peak_of(memory) as peak:
-        starts = range(0, size, PER_BATCH)
-        _send(server, (work.batch(range(at, min(at + PER_BATCH, size)), size) for at in starts))
-        server.snapshot()
+        _fill(server, work, size)
     add("running", peak.value / MB, "MB").commands[build.name] = build.command_line(
         POLICY, *build.small_cache()
     )
-    writes = [work.write(size + at, size) for at in range(count)]
-    before = server.cpu_seconds()
-    _send(server, _pipelines(writes))
-    add(f"CPU of {writes[0][0].decode()}", (server.cpu_seconds() - before) * 1e6 / count, "µs")
+    _measure_writes(server, work, size, figures)
     server.snapshot()
     load_records(server.directory)
     server.kill()

@@ -19,6 +19,7 @@ from typing import Any, Final, NamedTuple
 from bench.applications.scenarios import REPLICATED, STANDALONE
 from bench.cpu.scenarios import CONTROL
 from bench.faults.lost_writes import CUT_OFF, KILLED, WITH_WAIT
+from bench.faults.site_loss import TAKEOVER
 from bench.harness.bench import Bench
 from bench.json_documents import TEXT
 from bench.overload.rows import ROWS
@@ -140,6 +141,14 @@ def _single(run: str, figures: dict[str, str]) -> dict[str, Sequence[Cell | Rati
     return {label: [Cell(run, figure)] for label, figure in figures.items()}
 
 
+def _once_published(
+    run: str, rows: dict[str, Sequence[Cell | Ratio]], build: str = COMPILED
+) -> dict[str, Sequence[Cell | Ratio]]:
+    """Return the rows of a new measurement, or none until a stored run includes the build."""
+    is_stored = (RESULTS / run / "results.json").exists() and build in _results(run)["about"]
+    return rows if is_stored else {}
+
+
 def _cpu(workload: str) -> Ratio:
     return Ratio("applications", f"CPU per unit: {STANDALONE.label(workload)}", min)
 
@@ -216,6 +225,7 @@ _MISSES: Final = Table(
         },
     ),
 )
+_TLS: Final = "rate of SET at -P 1 by TLS"
 TABLES: Final = {
     "lost-writes": _FAILOVER._replace(page=README),
     "failover": _FAILOVER,
@@ -258,7 +268,15 @@ TABLES: Final = {
                     f"CPU of {write}, µs": f"CPU of {write}",
                 },
             ).items()
-        },
+        }
+        | _once_published(
+            "zadd",
+            {
+                "sorted set, with respkv's default cache: CPU of ZADD, µs": _compared(
+                    "zadd", f"delayed jobs, {BACKLOG_JOBS:,}, default cache: CPU of ZADD"
+                )
+            },
+        ),
     ),
     "misses": _MISSES,
     "device": Table(
@@ -433,10 +451,21 @@ TABLES: Final = {
             },
         )
         | _single(
+            "production", {"SETs/s with TLS ÷ SETs/s without TLS, no pipeline (`everysec`)": _TLS}
+        )
+        | _once_published(
             "production",
-            {
-                "SETs/s with TLS ÷ SETs/s without TLS, no pipeline (`everysec`)": "rate of SET at -P 1 by TLS"
-            },
+            {f"for comparison, the same ratio of {VALKEY}": [Cell("production", _TLS, VALKEY)]},
+            VALKEY,
+        )
+        | _once_published(
+            "site-loss",
+            _single(
+                "site-loss",
+                {
+                    "[loss of a site](sites.md#take-over) with 1+1 nodes: from the start of `cluster takeover --yes` to the first acknowledged write, s": TAKEOVER
+                },
+            ),
         )
         | _single(
             "tools",
