@@ -19,7 +19,7 @@ from respkv.commands.sizes.rules import (
 )
 from respkv.commands.sizes.values import UNEVEN_BYTES, Size, Sizes
 from respkv.commands.table import INTERNAL, WRITE, Argv, Command, keys_of
-from respkv.errors import CommandError, DoesNotFit
+from respkv.errors import CommandError, DoesNotFit, Refused
 from respkv.keyspace.keyspace import Keyspace
 from respkv.semantics import PARTS_SEMANTICS
 from respkv.storage.damage import RecordDamaged
@@ -57,7 +57,7 @@ class Need:
         self.advice = b""
         self.cost_bytes = 0  # see `Work`
         self.disk_bytes = 0
-        self._reserved_bytes = 0  # the most of one call
+        self._reserved: dict[bytes, int] = {}  # the most bytes for each key
         self._reply_copies = reply_copies
         self._results: dict[bytes, Work] = {}  # the largest for each key
         self._has_exempt_call = False  # see `COUNTED`
@@ -81,12 +81,20 @@ class Need:
         advice = b"Send fewer commands in one transaction"
         return DoesNotFit(b"EXEC", self.total_bytes(), room_bytes, advice)
 
-    def maxmemory_refusal(self) -> bytes:
-        """Return the error for a call that reserves more than evicting all keys would free."""
-        if not 0 < self.sizes.keyspace.node.maxmemory_bytes < self._reserved_bytes:
-            return b""
-        error = b"OOM %b needs about %d MiB, which exceeds maxmemory. %b, or raise maxmemory."
-        return error % (self.name, (self._reserved_bytes >> 20) + 1, self.advice)
+    def reserve_refusal(self) -> Refused | None:
+        """Return the error for calls that reserve more memory than later calls could use.
+
+        Reserved memory is not resident yet, so the measured room does not include earlier reserves.
+        """
+        if not self._reserved:
+            return None
+        node, size = self.sizes.keyspace.node, sum(self._reserved.values())
+        if node.pinned_room is not None and size > (room := node.pinned_room(size)):
+            return DoesNotFit(self.name, size, room, self.advice)
+        if 0 < node.maxmemory_bytes < size:  # more than evicting all keys would free
+            error = b"OOM %b needs about %d MiB, which exceeds maxmemory. %b, or raise maxmemory."
+            return Refused(error % (self.name, (size >> 20) + 1, self.advice))
+        return None
 
     def add(self, command: Command, argv: Argv, is_one_of_many: bool = False) -> None:
         """Add the next call."""
@@ -145,10 +153,11 @@ class Need:
         self._count(name, work.kept_bytes, work.working_bytes, work.advice or rule.advice)
         self.cost_bytes += work.cost_bytes
         self.disk_bytes += work.disk_bytes
-        self._reserved_bytes = max(self._reserved_bytes, work.reserved_bytes)
         key = work.key
         if key is None:
             return
+        if work.reserved_bytes > self._reserved.get(key, 0):
+            self._reserved[key] = work.reserved_bytes
         self.sizes.expect(key, work.result)
         if not work.replaces:
             self._results.clear()  # one of them may have got another name
@@ -187,6 +196,8 @@ def check_fits(keyspace: Keyspace, command: Command, argv: Argv) -> int:
         room_bytes = room_for(need_bytes)
         if need_bytes > room_bytes:
             raise DoesNotFit(need.name, need_bytes, room_bytes, need.advice)
+        if refusal := need.reserve_refusal():
+            raise refusal
     return 0
 
 

@@ -100,6 +100,8 @@ class NodeEnvironment:
         self.refuses_huge: bool = False  # see `respkv.commands.estimates`
         # Takes the bytes that a command needs, and returns the free ones. None: no memory limit.
         self.memory_room: Callable[[int], int] | None = None
+        # See `MemoryLimit.pinned_room_bytes`.
+        self.pinned_room: Callable[[int], int] | None = None
         # See `MemoryLimit.check_result`.
         self.check_result: Callable[[int, int, bytes], None] | None = None
         self.process_memory: ProcessMemory | None = None  # None: no memory limit

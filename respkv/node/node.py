@@ -558,6 +558,8 @@ class Node:
         """Follow `maxmemory-clients`, and the limits that it may be a share of."""
         limit = self.memory_limit
         self.environment.memory_room = limit.command_room_bytes if limit.limit_bytes else None
+        pinned_room = partial(limit.pinned_room_bytes, self.replicas)
+        self.environment.pinned_room = pinned_room if limit.limit_bytes else None
         self.environment.check_result = limit.check_result if limit.limit_bytes else None
         self.environment.process_memory = limit if limit.limit_bytes else None
         config, name, memory = self.config, "maxmemory-clients", self.client_memory

@@ -45,7 +45,7 @@ class Work:
         self.replaces = True  # the result of an earlier call for that key is then free
         self.cost_bytes = 0  # that it processes, for backpressure
         self.disk_bytes = 0
-        self.reserved_bytes = 0  # that it allocates for later calls, which maxmemory must allow
+        self.reserved_bytes = 0  # of `kept_bytes`, which only later calls make resident
 
     def storing(self, key: bytes, result: Size) -> "Work":
         """Add that the call creates this value."""

@@ -15,6 +15,11 @@ _MASK: Final = Struct("<Q")  # in a dump: which blocks of a group are not all ze
 _ZEROS: Final = bytearray(BLOCK_BYTES)  # always shared, so never changed
 
 
+def memory_for(size: int) -> int:
+    """Return the memory of a bitmap of so many bytes, once every block has been written."""
+    return size + BLOCK_OVERHEAD_BYTES * -(-size // BLOCK_BYTES)
+
+
 class Bitmap:
     """Bit 0 is the least significant one of the first byte. Only the last block may be short."""
 
@@ -54,10 +59,6 @@ class Bitmap:
             if not self.blocks[number].startswith(part, offset):  # zeros stay shared
                 self._writable(number)[offset : offset + len(part)] = part
             at += len(part)
-
-    def memory_bytes(self) -> int:
-        """Return the memory once every block has been written."""
-        return self.size + BLOCK_OVERHEAD_BYTES * len(self.blocks)
 
     def copy(self) -> "Bitmap":
         """Return an independent copy, without copying any block."""

@@ -8,6 +8,7 @@ from respkv.commands.sizes.rules import CREATES, MULTIPLIES, Keys, SizeRule, Wor
 from respkv.commands.sizes.values import Size, Sizes
 from respkv.commands.table import Argv
 from respkv.modules.bloom.arguments import DEFAULTS, Options, insert_options, reserve_options
+from respkv.modules.bloom.bitmap import memory_for
 from respkv.modules.bloom.header import SCALING, fits, next_shape, unpack_header
 from respkv.modules.bloom.value import Bloom
 
@@ -42,8 +43,9 @@ def _loaded(sizes: Sizes, keys: Keys, argv: Argv) -> Work:
 
 
 def _reserving(key: bytes, layer_bytes: list[int], earlier_layers: int) -> Work:
-    work = Work(0, sum(layer_bytes[earlier_layers:]))
-    work.key, work.result, work.replaces = key, Size(1, sum(layer_bytes)), False
+    """The calls of a transaction all see the same filter, so only the largest for a key counts."""
+    work = Work(0, sum(map(memory_for, layer_bytes[earlier_layers:])))
+    work.key, work.result = key, Size(1, sum(layer_bytes))
     work.reserved_bytes = work.kept_bytes
     return work
 

@@ -8,7 +8,7 @@ from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.values import Container
-from respkv.modules.bloom.bitmap import Bitmap
+from respkv.modules.bloom.bitmap import Bitmap, memory_for
 from respkv.modules.bloom.header import HEAD, LAYER, Header, Shape, unpack_header
 from respkv.steps import Steps
 
@@ -96,7 +96,7 @@ class Bloom(Container):
         return b"raw"
 
     def memory_bytes(self) -> int:
-        return FILTER_BYTES + sum([LAYER_BYTES + at.bitmap.memory_bytes() for at in self.layers])
+        return FILTER_BYTES + sum([LAYER_BYTES + memory_for(at.bitmap.size) for at in self.layers])
 
     def copy(self) -> "Bloom":
         return Bloom(self.header(), [layer.bitmap.copy() for layer in self.layers])

@@ -124,8 +124,7 @@ class ResidentMemory:
         marks leave room to receive and log another value like that one.
         """
         limit, gap = self._limit_bytes, self._gap_bytes
-        write_bytes = min(WRITE_COPIES * value_bytes, limit // WRITE_SHARE_MAX)
-        self._refuse_above = limit - max(2 * gap, write_bytes)
+        self._refuse_above = self.refusal_mark_bytes(value_bytes)
         first_write_bytes = min(FIRST_WRITE_BYTES, limit // FIRST_WRITE_SHARE_MAX)
         shrink_above = min(self._refuse_above, limit - first_write_bytes) - 2 * gap
         grow_below = shrink_above - gap
@@ -192,6 +191,11 @@ class ResidentMemory:
         self._host.release()
         # Without this margin, every step near the mark would pay for a release.
         return self._host.resident_bytes() > mark_bytes - self._gap_bytes // 2
+
+    def refusal_mark_bytes(self, value_bytes: int) -> int:
+        """Return the size above which writes are refused, if the largest value has this size."""
+        write_bytes = min(WRITE_COPIES * value_bytes, self._limit_bytes // WRITE_SHARE_MAX)
+        return self._limit_bytes - max(2 * self._gap_bytes, write_bytes)
 
     def build_mark_bytes(self) -> int:
         """Return the size up to which work that can be abandoned may grow the process."""
@@ -357,6 +361,14 @@ class MemoryLimit:
             free = (self._usable_bytes - self._unevictable_bytes - used) * self._host.scale
         return max(free - unused, self.small_bytes())
 
+    def pinned_room_bytes(self, replicas: Callable[[], list[Replica]], value_bytes: int) -> int:
+        """Return the room for a pinned value of this size, before writes are refused."""
+        mark, scale = self._index_mark_bytes(), self._host.scale
+        if self._resident.is_measured():
+            largest = max(value_bytes, _largest_value_bytes(replicas()))
+            mark = min(mark, self._resident.refusal_mark_bytes(largest) - SERVER_BYTES)
+        return max(mark - unevictable_bytes(replicas(), scale), 0) * scale
+
     def check_result(self, held_bytes: int, more_bytes: int, advice: bytes) -> None:
         """Raise `Refused` if the measured process has no room for a read to go on, and take more.
 
@@ -412,6 +424,10 @@ class MemoryLimit:
         """Return whether the process is measured to have room to grow by so much."""
         free = self._resident.free_bytes(wanted_bytes, self._runtime.monotonic_ms())
         return free is not None and free > wanted_bytes
+
+    def _index_mark_bytes(self) -> int:
+        """Return the size of the unevictable data above which new keys are refused."""
+        return self.index_bytes_max - self.index_bytes_max // UPDATES_SHARE
 
     def _least_cache_bytes(self) -> int:
         cache: int = self._config["cache-memory"]
@@ -494,7 +510,7 @@ class MemoryLimit:
         spare = min(room, resident.cache_bytes_max + trees) - budget.used_bytes
         TREES.fit(min(self._tree_bytes_max, spare // 2))
         has_shrunk = budget.used_bytes < cache or TREES.memory_bytes() < trees
-        threshold = self.index_bytes_max - self.index_bytes_max // UPDATES_SHARE
+        threshold = self._index_mark_bytes()
         # A checkpoint frees the index's journal, which must not end the refusal for a moment.
         margin = self._is_index_full * (threshold // (2 * UPDATES_SHARE))
         self._is_index_full = used - self._building_bytes > threshold - margin

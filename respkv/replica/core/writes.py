@@ -261,7 +261,8 @@ class WritePath(ReadPath):
         if need is None or need.total_bytes() <= ALWAYS_FITS_BYTES:
             return b""
         room = memory_room(self.keyspace, need.total_bytes())
-        return need.refusal(room).text if need.total_bytes() > room else need.maxmemory_refusal()
+        refusal = need.refusal(room) if need.total_bytes() > room else need.reserve_refusal()
+        return b"" if refusal is None else refusal.text
 
     def _writes_in_flight(self, client: Client) -> list[Call]:
         calls: list[Call] = []

@@ -7,7 +7,8 @@ import pytest
 from respkv.semantics import BLOOM_SEMANTICS
 from tests.commands.newer.test_before_upgrade import UPGRADE, replies_to
 from tests.commands.reference import Ours
-from tests.harness.client import InlineClient
+from tests.harness.client import Client, InlineClient
+from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster, SimulatedServer
 
 
@@ -92,3 +93,40 @@ def test_neither_an_add_nor_a_copy_allocates_much_of_a_large_filter():
         assert tracemalloc.get_traced_memory()[1] < 1 << 20
     finally:
         tracemalloc.stop()
+
+
+@pytest.mark.system
+def test_filters_count_in_full_before_their_bits_are_written(tmp_path):
+    with (
+        ServerProcess(tmp_path, "--memory-limit", "300mb") as server,
+        Client(server.port) as client,
+    ):
+        reserve = "BF.RESERVE second 0.01 60000000"  # 81 MiB
+        assert client.pipeline("BF.RESERVE first 0.01 60000000") == [b"OK"]
+        script = ["EVAL", "return redis.call(unpack(ARGV))", "1", "second", *reserve.split()]
+        for calls in [reserve], [script], ["MULTI", reserve, "EXEC"]:
+            assert "lower capacity" in str(client.pipeline(*calls)[-1])
+        assert client.pipeline("BF.ADD first a", "DEL first") == [1, 1]
+        assert client.pipeline(reserve) == [b"OK"]
+
+
+def test_a_transaction_counts_a_new_layer_once():
+    with SimulatedServer() as server:
+        client = InlineClient(server.nodes[0])
+        client("CONFIG SET memory-limit 200mb")
+        client("BF.INSERT full CAPACITY 1 EXPANSION 9000000 ITEMS a")
+        for line in "BF.ADD full", "BF.INSERT new CAPACITY 9000000 ITEMS":
+            calls = [f"{line} {item}" for item in range(50)]
+            assert client.pipeline("MULTI", *calls, "EXEC")[-1] in ([1] * 50, [[1]] * 50)
+
+
+def test_an_undone_script_leaves_no_bits_and_no_events(monkeypatch):
+    monkeypatch.setattr("tests.simulation.model.limits.SCRIPT_CALLS", 20)
+    script = "for item = 1, 30 do redis.call('BF.ADD', KEYS[1], item) end"
+    with SimulatedReplicatedCluster() as group:
+        node = group.followers()[0]
+        node.pipeline("RESPKV.FEED ON __feed__ 100", "BF.INSERT f CAPACITY 2 ITEMS a")
+        before = node.pipeline("DUMP f", "XRANGE __feed__ - +")
+        assert b"bf.add" in before[1][0][1]
+        assert "The script was undone" in str(node.call("EVAL", script, "1", "f"))
+        assert node.pipeline("DUMP f", "XRANGE __feed__ - +") == before
