@@ -109,7 +109,7 @@ ismissing(@price) ## INDEXMISSING
 *=>[KNN 1 @v $v AS price] ## already exists
 red=>{$phonetic: true} ## phonetic
 * # HIGHLIGHT # HIGHLIGHT
-* # SCORER DISMAX # DISMAX
+* # SCORER HAMMING # HAMMING
 * # DIALECT 5 # DIALECT
 * # LIMIT -1 1 # LIMIT
 * # SORTBY size # 'size'
@@ -262,3 +262,10 @@ def test_the_example_of_the_manual_runs(server: ServerProcess) -> None:
     exec(examples("search.md").replace("Redis(", f"Redis(port={server.port}, "), names)
     with names["r"] as client:
         client.flushall()
+
+
+def test_dismax_sums_frequencies_and_takes_the_best_alternative(shop: Client) -> None:
+    shop.call("HSET", "e", "title", "cap cap sock", "body", "cap belt")
+    for query, score in {"cap sock": 7, "cap|sock": 5, "(cap|sock) belt": 6, "belt|x": 1}.items():
+        reply = shop.call("FT.SEARCH", "shop", query, "SCORER", "DISMAX", "WITHSCORES")
+        assert float(reply[2]) == score, query

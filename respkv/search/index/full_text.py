@@ -33,6 +33,8 @@ class HasWord(Union):
         frequencies, lengths = np.zeros(len(ids)), np.zeros(len(ids))
         for index, terms in self.terms.items():
             frequencies += index.field.weight * self._frequencies(index, terms, ids)
+        if self.context.scorer == "DISMAX":
+            return self._weight * frequencies
         for index in self._all_fields:
             self.context.charge(4 * len(ids))
             lengths += index.lengths.values.take(ids)

@@ -175,7 +175,11 @@ class Union(Condition):
     def scores(self, ids: Array) -> Array:
         totals = np.zeros(len(ids))
         for child in self.children:
-            if child.is_scored:
+            if child.is_scored and self.context.scorer == "DISMAX":  # the best one counts
+                self.context.charge(3 * len(ids))
+                child.add_scores(ids, own := np.zeros(len(ids)))
+                totals = np.maximum(totals, own)
+            elif child.is_scored:
                 child.add_scores(ids, totals)
         return totals
 

@@ -67,7 +67,8 @@ class Matches:
 
     @cached_property
     def _by_score(self) -> Criterion:
-        scores = self._plan.root.scores(self._matches) * self._documents.schema.score
+        factor = 1 if self._query.scorer == "DISMAX" else self._documents.schema.score
+        scores = self._plan.root.scores(self._matches) * factor
         return by_values(self._context, self._matches, scores)
 
     def _is_ranked(self) -> bool:

@@ -19,6 +19,7 @@ _SCORERS: Final = (
     "BM25",
     "TFIDF",
     "TFIDF.DOCNORM",
+    "DISMAX",
     "DOCSCORE",
 )
 _UNSUPPORTED: Final = frozenset(
