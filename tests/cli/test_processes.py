@@ -6,6 +6,7 @@ import signal
 import socket
 import subprocess
 import sys
+import zlib
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -214,6 +215,19 @@ def test_the_nodes_run_as_one_service_and_keep_their_data(service: Service) -> N
     assert (added.stderr, added.stdout.count("committed: add")) == ("", 2)
     service.process.kill()
     wait_until(lambda: not any(map(is_alive, pids)))
+
+
+@pytest.mark.system
+def test_a_service_that_was_taken_over_exits_with_0_at_each_start(service: Service) -> None:
+    fields = json.dumps({"removed": True, "successor": "other"}).encode()
+    for number in (1, 2):
+        directory = service.data / f"process-{number}"
+        directory.mkdir(parents=True)
+        Membership(RealFileSystem(), str(directory))
+        (directory / "rollback-guard").write_bytes(b"%08x %b\n" % (zlib.crc32(fields), fields))
+    service.launch(2)
+    assert service.exit_status() == 0
+    service.wait_for_line("another site has taken over")
 
 
 @pytest.mark.system

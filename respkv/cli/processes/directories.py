@@ -8,10 +8,10 @@ import os
 
 from respkv import file_names
 from respkv.cluster.topology import Topology
-from respkv.log.damage import ForeignDirectory
+from respkv.log.damage import ForeignDirectory, TakenOver
 from respkv.log.directory import holds_data
 from respkv.log.filesystem import RealFileSystem
-from respkv.member.membership.rollback_guard import is_marked_removed
+from respkv.member.membership.rollback_guard import is_marked_removed, is_marked_taken_over
 from respkv.member.multiraft.cluster_file import FILE as MEMBERSHIP_FILE
 from respkv.member.multiraft.cluster_file import stored_membership
 from respkv.node.host.foreign_files import is_foreign, refuse_foreign_file
@@ -71,6 +71,7 @@ class NodeDirectories:
         Raises:
             ForeignDirectory: it holds a single node's data, or that of more than `count` members, or
                 a file of the user has a name that the supervisor needs.
+            TakenOver: no node is left to start, because another site has taken over.
         """
         if _has_data(self._top):
             raise ForeignDirectory(
@@ -97,6 +98,14 @@ class NodeDirectories:
                 f"respkv cluster remove {node_ids or 'NODE'}"
             )
         if self.removed.issuperset(range(1, count + 1)):
+            paths = [directory_of(self._top, number) for number in self.removed]
+            if any([is_marked_taken_over(RealFileSystem(), path) for path in paths]):
+                raise TakenOver(
+                    f"another site has taken over, so the nodes in {self._top} serve nothing and "
+                    "stop. Keep their files until the takeover has been checked. To join again, "
+                    "move that directory away and start with an empty one; see "
+                    "docs/sites.md#failback"
+                )
             raise ForeignDirectory(
                 f"all nodes in {self._top} were removed from their cluster: start with an empty "
                 "directory to join again"
