@@ -10,7 +10,7 @@ from typing import Any, Final
 from respkv.admin.formatting import plural
 from respkv.admin.health import Problem, member_condition
 from respkv.cluster.health import DOWN
-from respkv.errors import LOST_QUORUM_ADVICE
+from respkv.errors import LOST_QUORUM_ADVICE, RESTORE_ADVICE
 from respkv.remote.client import Refused
 from respkv.remote.target import Target
 
@@ -37,8 +37,9 @@ def quorum_problems(membership: dict[str, Any]) -> list[Problem]:
     )
     if not membership.get("quorum_lost"):  # releases before 0.3.0 do not report it
         do = (
-            f"start the nodes that are down on their data directories; see {QUORUM_PAGE}. Only if "
-            f"their data is permanently lost, {LOST_QUORUM_ADVICE}"
+            f"start the nodes that are down on their data directories; see {QUORUM_PAGE}. If one "
+            "of two equal sites is lost, run 'respkv cluster takeover' (docs/sites.md). Otherwise, "
+            f"and only if their data is permanently lost, {RESTORE_ADVICE}"
         )
         for each in membership["members"]:
             if each["up"] and (condition := member_condition(each)).rank == DOWN:

@@ -434,5 +434,6 @@ def _leaderless(partitions: list[int], poll: Poll) -> str:
     causes = f" ({'; '.join(poll.problems)})" if poll.problems else ""
     return (
         f"no leader is reachable for partition {shown}{causes}. Start the nodes that are "
-        "down. If their data is lost, stop the others and use respkv restore --from-dir"
+        "down. If one of two sites is lost, run respkv cluster takeover. If most of the data "
+        "directories are lost, stop the other nodes and use respkv restore --from-dir"
     )
