@@ -80,7 +80,7 @@ class CommittedEntryConflict(InvariantViolation):
 
 
 class LogFailed(Exception):
-    """A WAL write or sync failed: the node stops, as it can no longer guarantee durability."""
+    """A write or sync failed: the node stops, as it can no longer guarantee durability."""
 
 
 class FrameError(Exception):

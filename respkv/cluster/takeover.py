@@ -33,7 +33,7 @@ class ReplicaSurvey(NamedTuple):
     is_configuration_committed: bool
     split_partitions: int
     is_intact: bool
-    is_at_rest: bool  # it does not lead, has stored its log, and is not being rebuilt
+    is_at_rest: bool  # it neither leads nor backs a lease, has stored its log, and is not rebuilt
     has_caught_up: bool  # with a leader, since its process started
 
 
@@ -79,11 +79,14 @@ def plan_takeover(topology: Topology, surveys: dict[int, Survey]) -> Plan:
         replicas = {at: it.replicas[group] for at, it in surveys.items() if group in it.replicas}
         best = _best_replica(group, replicas)
         surplus = _surplus(best.electorates, replicas)
+        is_at_rest = all([each.is_at_rest for each in replicas.values()])
         if surplus > 0:
+            if is_at_rest and group != METADATA:
+                _complete_replicas(group, replicas)  # or else this majority never elects a leader
             continue
         if surplus < 0 and group != METADATA:
             raise _impossible(f"they hold fewer than half of the votes of {group_name(group)}")
-        if not all([each.is_at_rest for each in replicas.values()]):
+        if not is_at_rest:
             raise try_again(f"a replica of {group_name(group)} is still busy")
         _check_splits(topology, group, replicas)
         found = [] if group == METADATA else _doubts(topology, group, surveys, best)
@@ -118,12 +121,18 @@ def _check_splits(topology: Topology, group: int, replicas: dict[int, ReplicaSur
         raise _impossible("a split of partitions is unfinished")
 
 
+def _complete_replicas(group: int, replicas: dict[int, ReplicaSurvey]) -> list[int]:
+    """Return the undamaged replicas that have every entry known to a survivor; refuse if none."""
+    end = max([max(each.end, each.promised_end) for each in replicas.values()])
+    complete = [at for at, each in replicas.items() if each.end == end and each.is_intact]
+    if not complete:
+        raise _impossible(f"none of them has {group_name(group)} both complete and undamaged")
+    return complete
+
+
 def _successors(group: int, replicas: dict[int, ReplicaSurvey], is_lossy: bool) -> Successors:
     """Let only the replicas with the best log vote: any majority of them has all its entries."""
-    end = max([max(each.end, each.promised_end) for each in replicas.values()])
-    voters = [at for at, each in replicas.items() if each.end == end and each.is_intact]
-    if not voters:
-        raise _impossible(f"none of them has {group_name(group)} both complete and undamaged")
+    voters = _complete_replicas(group, replicas)
     term = (max([each.term for each in replicas.values()]) // TAKEOVER_TERMS + 1) * TAKEOVER_TERMS
     return Successors(term, voters, [at for at in replicas if at not in voters], is_lossy)
 

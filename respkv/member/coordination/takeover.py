@@ -27,7 +27,7 @@ from respkv.cluster.takeover import (
 )
 from respkv.cluster.topology import Topology, refusal
 from respkv.consensus.raft import LEADER
-from respkv.errors import CommandError
+from respkv.errors import CommandError, LogFailed
 from respkv.member.membership.member import ClusterMember
 from respkv.member.multiraft.node_rpc import Answered
 from respkv.node.clients.internal_client import InternalClient
@@ -49,6 +49,10 @@ ASKING_TICKS: Final = 25
 UNDECIDED: Final = (
     "a takeover is undecided. It takes effect if all the surviving nodes have stored it, and is "
     "dropped as soon as one says that it has not. Start or reconnect {addresses}"
+)
+MAY_BE_STORED: Final = (
+    "cannot tell whether the takeover is stored ({error}), so this node stops. Check its disk, and "
+    "start it again: the takeover is then finished or dropped"
 )
 
 
@@ -189,6 +193,7 @@ class Takeover:
     def _surveyed(self, replica: Replica) -> ReplicaSurvey:
         raft, state = replica.raft, replica.state
         is_rebuilt = state.is_lost and not state.needs_snapshot
+        is_busy = raft.role == LEADER or raft.backs_lease or raft.persisted_index < raft.last_index
         return ReplicaSurvey(
             raft.term,
             [raft.log.last_term, raft.last_index],
@@ -198,7 +203,7 @@ class Takeover:
             raft.configuration_is_committed,
             replica.keyspace.split.partitions,
             not state.needs_snapshot,
-            not (raft.role == LEADER or raft.persisted_index < raft.last_index or is_rebuilt),
+            not (is_busy or is_rebuilt),
             self._has_caught_up(replica.partition),
         )
 
@@ -209,7 +214,10 @@ class Takeover:
         try:
             self._membership.persist_pending_takeover([argv[1].decode(), argv[2].decode()])
         except OSError as error:
-            answered(self._refuse(f"cannot store the takeover: {error.strerror}"))
+            if self._membership.may_have_stored_takeover():
+                self._node.runtime.fail(LogFailed(MAY_BE_STORED.format(error=error)))
+            else:
+                answered(self._refuse(f"cannot store the takeover: {error.strerror}"))
             return
         self._follow_pending()
         answered(OK)

@@ -281,8 +281,9 @@ class Gossip:
         if any([has_quorum_without(electorates, survivors) for electorates in groups]):
             self._node.alarms.set(
                 TAKEN_OVER_ALARM,
-                f"node {witness_id} has taken over with outdated data, although this side can have "
-                "a quorum. Both sides may take writes: stop one of them, and see "
+                f"node {witness_id} has taken over, but the voters that this node knows can have a "
+                "quorum without it. If this side has no leader, stop this node, and see "
+                "docs/sites.md#failback. Otherwise both sides take writes: see "
                 "docs/sites.md#if-both-sites-serve",
             )
         elif not self._is_removed:

@@ -167,6 +167,13 @@ class Membership:
         """Persist this node's agreement to a takeover or, with an empty list, that it has ended."""
         self._persist("pending_takeover", takeover)
 
+    def may_have_stored_takeover(self) -> bool:
+        """Return whether the next start may find a takeover, although writing it has failed."""
+        try:
+            return bool(json.loads(self._file.read()).get("takeover"))
+        except (OSError, ValueError):
+            return True
+
     def persist_deleted_replica(self, partition: int, state: DeletedReplicaState) -> None:
         """Persist the Raft state of a replica that is about to be deleted."""
         self._persist("deleted_replicas", {**self.deleted_replicas, partition: state})

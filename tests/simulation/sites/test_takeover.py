@@ -2,6 +2,7 @@
 
 import pytest
 
+from respkv.errors import LogFailed
 from respkv.replica.snapshots.damage_recovery import INSTALLED_PER_BYTE
 from tests.simulation.runs import run_seed
 from tests.simulation.sites.seeds import Drill
@@ -201,6 +202,24 @@ def test_a_full_disk_refuses_and_defers_nothing(monkeypatch):
         assert not sites.has_taken_over()
 
 
+def test_a_failed_write_that_has_stored_the_takeover_is_no_refusal(monkeypatch):
+    def fail(_):
+        raise OSError(5, "Input/output error")
+
+    with TwoSites("ab") as sites:
+        (b,) = sites.b
+        sites.cut()
+        plan = sites.plan()
+        monkeypatch.setattr(b.machine.disk, "sync_directory", fail)
+        with pytest.raises(LogFailed, match="this node stops"):
+            sites.confirm(plan)
+        monkeypatch.undo()
+        sites.cluster._network.failure = None
+        b.kill()
+        b.launch()
+        sites.until("it completes", lambda: is_complete(b, plan))
+
+
 def test_an_outdated_node_does_not_stop_a_quorum():
     with TwoSites("ab") as sites:
         (a,), (b,) = sites.a, sites.b
@@ -219,6 +238,24 @@ def test_an_outdated_node_does_not_stop_a_quorum():
         assert sites.ask(a, "SET", "key", "1") == b"OK"
 
 
+def test_an_old_node_that_missed_a_change_of_the_voters_serves_nothing():
+    with TwoSites("aab") as sites:
+        a1, a2 = sites.a
+        joining = sites.cluster.start_joining_node()
+        a2.kill()
+        sites.ask(a1, "RESPKV.MEMBERS", "ADD", joining)
+        sites.until("it votes", lambda: a1.info("respkv")["voter_sets"].count("/") == 3)
+        sites.wait(2)
+        lose([a1])
+        sites.wait(2)
+        assert sites.take_over()["doubts"] == []
+        a1.launch_until_exit()
+        a2.launch()
+        alarm = sites.until("the alarm", lambda: a2.info("respkv").get("alarm_taken_over"))
+        assert "stop this node" in alarm
+        assert isinstance(a2.call("GET", "key"), Exception)
+
+
 def test_a_witness_cannot_take_over():
     with TwoSites("ab") as sites:
         sites.cut()
@@ -226,6 +263,19 @@ def test_a_witness_cannot_take_over():
         replica = member.partitions.groups[0]
         member.witnesses._become_witness(replica, replica.raft.last_index + 1)
         assert "complete and undamaged" in sites.plan()
+
+
+def test_a_surviving_majority_must_have_what_it_has_witnessed():
+    """Only the metadata group has lost its quorum."""
+    with TwoSites("aaabb", "--cluster-partitions", "1", factor=3) as sites:
+        nodes = sites.cluster.nodes
+        survivors = [at for at in nodes if 0 in at.machine.partitions and not at.machine.led]
+        lose([node for node in nodes if node not in survivors])
+        member = survivors[0].machine.member
+        replica = member.partitions.groups[0]
+        member.witnesses._become_witness(replica, replica.raft.last_index + 1)
+        sites.wait(3)
+        assert "complete and undamaged" in sites.plan(survivors[0])
 
 
 def test_a_survivor_that_has_discarded_its_data_cannot_take_over():
@@ -307,6 +357,25 @@ def test_the_lease_of_the_old_leader_ends_before_the_first_write():
         b.kill()
         b.launch()
         sites.until("b leads", lambda: b.machine.led)
+        assert a.call("GET", "key") != b"old"
+
+
+def test_a_lease_that_a_lagging_survivor_backs_ends_before_the_first_write(monkeypatch):
+    with TwoSites("aabb", "--read-consistency", "lease") as sites:
+        sites.lead_at("a")
+        (a,) = [node for node in sites.a if node.machine.led]
+        b1, b2 = sites.b
+        lagging = b2.machine.member.partitions
+        monkeypatch.setattr(lagging.groups[0].raft, "_handle_append", lambda _: None)
+        assert a.call("SET", "key", "old") == b"OK"
+        sites.cut(sites.a, [b1])
+        sites.wait(2)
+        assert a.call("GET", "key") == b"old"
+        sites.cut()
+        for node in sites.a:  # as if a proxy refused the connections
+            lagging.peer_state(node.machine.number, False)
+        assert parsed(sites.ask(b1, *consent_to(sites.plan())))["doubts"] == []
+        assert sites.ask(b1, "SET", "key", "new") == b"OK"
         assert a.call("GET", "key") != b"old"
 
 
