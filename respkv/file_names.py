@@ -37,7 +37,7 @@ SHARED_USER: Final = re.compile(f"user-{_HEX_16}")  # in that directory
 DURABLE: Final = re.compile(
     f"{_STATE}|(?:records|value|(?:mirror-)?index)-{_NUMBER}-{_HEX_16}|{KEPT_LOG.pattern}"
     rf"|diverged-{_NUMBER}(?:\.respkv)?|identity|log-end|users|backup-state|redis-import\.json"
-    r"|cluster(?:\.respkv-journal)?|settings|rollback-guard"
+    rf"|cluster(?:\.respkv-journal)?|settings|rollback-guard|{SPARE.pattern}"
 )
 
 # A state that is being written, received or deleted. Each drop of its partition adds a suffix.

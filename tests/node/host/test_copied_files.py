@@ -7,6 +7,7 @@ import sys
 import pytest
 
 from respkv.backup.store.interface import LOCK
+from respkv.file_names import SPARE
 from respkv.simulation.machine import DIRECTORY
 from tests.harness.client import Client
 from tests.harness.dev_cluster import environment, free_ports
@@ -46,6 +47,23 @@ def test_a_moved_directory_survives_a_power_loss_after_its_start(mode):
         wait_until(
             lambda: cluster.leader().pipeline("MGET moved acknowledged", "STRLEN long") == replies
         )
+
+
+def test_a_copied_spare_is_whole_before_it_can_become_a_segment():
+    """A start refuses a short segment, and a spare is renamed before its header is synced."""
+    with SimulatedServer() as server:
+        node = server.leader()
+
+        def spares():
+            names = node.machine.disk.names(DIRECTORY)
+            return [f"{DIRECTORY}/{name}" for name in filter(SPARE.fullmatch, names)]
+
+        wait_until(spares)
+        node.kill()
+        replace_by_unsynced_copy(node.machine.disk)
+        sizes = {path: node.machine.disk.open(path).size() for path in spares()}
+        server.start(node)
+        assert {path: node.machine.disk.durable_size(path) for path in sizes} == sizes
 
 
 @pytest.fixture
