@@ -186,6 +186,13 @@ def test_emptied_settings_are_restored_from_their_copies(tmp_path, name):
     assert init(tmp_path) == files
 
 
+def test_emptied_files_of_a_host_are_written_again(tmp_path):
+    files = init(tmp_path, *HOSTS)
+    for path in (tmp_path / HOSTS[0]).iterdir():
+        path.write_text("")
+    assert init(tmp_path) == files
+
+
 def test_of_two_different_edits_that_of_the_backup_host_wins_and_the_other_is_kept(tmp_path):
     init(tmp_path, *HOSTS, "--backup-host", HOSTS[1])
     edit(tmp_path / HOSTS[0] / "backup.env", "=7d", "=1d")
@@ -223,6 +230,20 @@ def test_the_edits_in_a_folder_of_0_7_0_carry_over(tmp_path):
     assert "# for the workers" in files["settings.conf"]
     assert "job_name: respkv\n" in files["applications/prometheus.yml"]
     assert [name for name in files if name.endswith(".new")] == []
+
+
+def test_an_emptied_file_of_0_7_0_does_not_empty_the_settings(tmp_path):
+    source, folder = unpack("0.7.0", tmp_path / "release"), tmp_path / "deploy"
+    command = [sys.executable, "-m", "respkv", "init", "--dir", folder, *HOSTS]
+    subprocess.run(command, cwd=source, check=True, capture_output=True)
+    for host in HOSTS:
+        edit(folder / host / "respkv.conf", "maxmemory 1gb", "maxmemory 5gb")
+    (folder / HOSTS[0] / "respkv.conf").write_text("")
+
+    init(folder, *HOSTS, "fourth")
+    for host in (*HOSTS, "fourth"):
+        found = options_of(folder / host, "maxmemory tls-cluster cluster-announce-ip")
+        assert found == [5 << 30, True, host]
 
 
 def test_certificates_name_their_curve_also_with_the_default_of_libressl(tmp_path, monkeypatch):

@@ -105,8 +105,8 @@ def generate(private: Path, state: State) -> dict[str, bytes]:
 def convert_old_layout(folder: Folder, state: State, hosts: list[str], default: bytes) -> None:
     """Move the settings in the `hosts`' files of 0.7.0 into settings.conf, which has a `default`."""
     names = {host: f"{host}/respkv.conf" for host in hosts}
-    old = {host: folder.read(name) for host, name in names.items() if (folder.path / name).exists()}
-    if old and not (folder.path / "settings.conf").exists():
+    old = {host: folder.read(name) for host, name in names.items() if folder.has(name)}
+    if old and not folder.has("settings.conf"):
         for host in old:
             if folder.is_edited(names[host]):
                 folder.replace(f"{names[host]}.old", old[host])

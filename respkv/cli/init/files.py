@@ -19,10 +19,19 @@ class Folder:
         self._digests = digests
         self._folders = {path}
 
-    def is_edited(self, name: str) -> bool:
-        """Return whether a file exists, and is not as it was last generated."""
+    def has(self, name: str) -> bool:
+        """Return whether a file exists, and is not empty.
+
+        A power loss or a failed copy leaves empty files. As a node's configuration, one would start
+        the node without its password and its directory. So it is no edit, and is written again.
+        """
         path = self.path / name
-        return path.exists() and _digest(path.read_bytes()) != self._digests.get(name)
+        return path.exists() and bool(path.read_bytes().removeprefix(codecs.BOM_UTF8).strip())
+
+    def is_edited(self, name: str) -> bool:
+        """Return whether a file has content, and is not as it was last generated."""
+        path = self.path / name
+        return self.has(name) and _digest(path.read_bytes()) != self._digests.get(name)
 
     def read(self, name: str) -> bytes:
         """Return a text file as UTF-8 with line feeds, or raise a ConfigError."""
@@ -47,6 +56,8 @@ class Folder:
     def replace(self, name: str, content: bytes) -> None:
         """Replace a file atomically. Its new name is durable only after `sync`."""
         path = self.path / name
+        if path.exists() and not self.has(name):
+            print(f"{path} was empty, and is written again")
         path.parent.mkdir(parents=True, exist_ok=True)
         temporary = path.with_name(f".{path.name}.tmp")
         temporary.write_bytes(content)
@@ -59,16 +70,11 @@ class Folder:
         """Return the content of a file that exists once, and of which each host has a copy.
 
         An edit of a copy counts as an edit of the file. Of several different edits the first wins,
-        and the others are set aside, so that no two hosts differ. An empty file is no edit: as
-        settings.conf, it would start the nodes without their password and their directory.
+        and the others are set aside, so that no two hosts differ.
         """
         names = [name, *[f"{host}/{name}" for host in hosts]]
-        for each in names:
-            if (self.path / each).exists() and not self.read(each).strip():
-                (self.path / each).unlink()
-                print(f"{self.path / each} was empty, and is written again")
         edited = list(filter(self.is_edited, names))
-        sources = edited or [each for each in names if (self.path / each).exists()]
+        sources = edited or list(filter(self.has, names))
         content = self.read(sources[0]) if sources else default
         if edited and name not in edited:
             print(f"moved your edit of {self.path / edited[0]} into {self.path / name}")
