@@ -99,8 +99,12 @@ async def _watch(options: argparse.Namespace, tls: ssl.SSLContext | None) -> Rep
             await _show_live(view)
         deadline, rounds_left = time.monotonic() + options.scan_seconds, 2  # for rates and trends
         while rounds_left:
-            await asyncio.gather(view.report(), asyncio.sleep(PERIOD_SECONDS))
-            rounds_left -= view.has_scanned or time.monotonic() >= deadline
+            report, _ = await asyncio.gather(view.report(), asyncio.sleep(PERIOD_SECONDS))
+            # A busy node takes longer to name its largest keys. An outage must not delay the report.
+            is_searching = not (
+                view.has_searched or report["missing_nodes"] or report["state"] == "down"
+            )
+            rounds_left -= view.has_scanned or (time.monotonic() >= deadline and not is_searching)
         return await view.report()
     finally:
         view.close()

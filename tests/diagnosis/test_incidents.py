@@ -173,6 +173,16 @@ def test_old_backlogs_are_found_before_the_scan_reaches_them(service):
     assert [row["key"] for row in tables["largest"][:2]] == ["{old}paged", "{old}cold"]
 
 
+def test_one_report_of_a_busy_server_has_an_old_backlog():
+    with respkv.Server() as server:
+        client = server.client()
+        client.rpush("old", *range(3_000))
+        client.mset(dict.fromkeys(range(5_000), "x"))
+        with repeating(*[lambda: client.eval(SLOW_SCRIPT, 0)] * 2):
+            tables = top(server, "--scan-seconds", "0")
+    assert [row["key"] for row in tables["queues"]] == ["old"]
+
+
 def test_errors_evictions_and_connections():
     with respkv.Server(maxmemory="1mb", maxmemory_policy="allkeys-lru", maxclients=100) as server:
         client, numbers = server.client(), iter(range(10**6))

@@ -54,6 +54,7 @@ class View:
         self._silent: set[str] = set()  # nodes that are not asked until they answer the collector
         self._task: asyncio.Task[None] | None = None
         self._search: asyncio.Task[None] | None = None
+        self._measuring = asyncio.Lock()  # both tasks measure the queues
         self._forget_keys()
 
     def _forget_keys(self) -> None:
@@ -70,6 +71,11 @@ class View:
     def has_scanned(self) -> bool:
         """Whether a pass over all keys has ended."""
         return self._finished is not None
+
+    @property
+    def has_searched(self) -> bool:
+        """Whether the tables have the keys that the leaders name as their largest."""
+        return self._search_at > 0
 
     def client_of(self, db: int) -> Nodes:
         """Return the user's client of a database."""
@@ -216,7 +222,9 @@ class View:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(SEARCH_TIMEOUT_SECONDS):
                 await asyncio.gather(*map(ask, leaders))
-        self._found, self._measure_at, now = found, 0.0, time.monotonic()
+        self._found = found
+        await self._measure_queues()
+        now = time.monotonic()
         self._search_at = now + max(SEARCH_PAUSE_FACTOR * (now - began), RESCAN_SECONDS)
 
     async def _examine_keys(self) -> None:
@@ -249,7 +257,8 @@ class View:
         names -= {name for name in names for scan in scans if name[0] in scan.errors}
         self._measure_at = time.monotonic() + QUEUE_SECONDS
         try:
-            await self._queues.measure(names, self.client_of)
+            async with self._measuring:
+                await self._queues.measure(names, self.client_of)
             self._queue_error = ""
         except (Problem, ResponseError) as error:
             self._queue_error = f"Not up to date: {error}"
