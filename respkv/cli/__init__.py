@@ -76,13 +76,14 @@ _TABLE = {
                                         show the number of partitions, double it, or list them
   respkv cluster rebalance [--dry-run]  move replicas to their positions on the hash ring
   respkv cluster cancel                 cancel pending replica moves
+  respkv cluster takeover [--dry-run]   go on without a site that is lost
   respkv cluster upgrade                enable new features once all nodes run this release
 """),
     },
     "Back up and restore (URL is a directory or s3://BUCKET/PREFIX; all accept --json)": {
         "backup": ("backup.backup:backup", """
   respkv backup create URL              store the current state
-  respkv backup follow URL [--keep DURATION]
+  respkv backup follow URL [--keep DURATION | --min-keep DURATION]
                                         keep storing every committed write
   respkv backup list | verify URL       show the restorable times; check all checksums
   respkv backup copy URL DESTINATION    copy a backup, also while it is being written

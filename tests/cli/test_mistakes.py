@@ -117,6 +117,14 @@ def test_every_command_has_help(command: str) -> None:
     assert f"respkv {command}" in text or "| healthcheck" in text
 
 
+@pytest.mark.parametrize("command", ["cluster", "backup", "wal"])
+def test_the_overview_lists_every_subcommand(command: str) -> None:
+    subcommands = re.findall(r"(?m)^    (\w[\w-]*)", respkv(command, "--help")[1])
+    listed = re.findall(rf"respkv {command} ([\w-]+)(?: \| (\w+))?", respkv("--help")[1])
+    assert subcommands
+    assert set(subcommands) <= {name for names in listed for name in names}
+
+
 @pytest.mark.parametrize(
     ("content", "message"),
     [
