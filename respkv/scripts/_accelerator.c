@@ -65,8 +65,6 @@ enum {
     LARGE_KIB = 32 << 10,       /* with more memory in use, even one table can be too slow */
     RESULT_BYTES_MAX = 32 << 10,
     ITEM_BYTES = 32,            /* that an item of a result counts beside its text */
-    WORDS = 1024,
-    WORD_BYTES_MAX = 63,
     JSON_BYTES_MAX = 256 << 10,
     TOKEN_BYTES_MAX = 32,       /* of a number or an escape, with the punctuation around it */
 };
@@ -179,22 +177,12 @@ static void keep_failure(Bridge *bridge) {
     Py_XDECREF(traceback);
 }
 
-/* Scripts repeat their command names, keys and fields. An object that is used again need not be
- * allocated, and has its hash already. Lua has one copy of each string, so its address finds it. */
+/* A command gets an integer as its digits. Python converts other numbers. */
 static PyObject *word_at(Lua *L, int at) {
-    static PyObject *words[WORDS];
-    if (is_integer_at(L, at)) {
-        char digits[TOKEN_BYTES_MAX];
-        return PyBytes_FromStringAndSize(digits, put_integer(digits, lua_tonumber(L, at)) - digits);
-    }
-    size_t size;
-    const char *text = lua_type(L, at) == STRING ? lua_tolstring(L, at, &size) : NULL;
-    if (!text || size > WORD_BYTES_MAX)
+    char digits[TOKEN_BYTES_MAX];
+    if (!is_integer_at(L, at))
         return scalar_at(L, at);
-    PyObject **word = &words[(uintptr_t)text / 16 % WORDS];
-    if (!*word || (size_t)Py_SIZE(*word) != size || memcmp(PyBytes_AS_STRING(*word), text, size))
-        Py_XSETREF(*word, PyBytes_FromStringAndSize(text, size));
-    return Py_XNewRef(*word);
+    return PyBytes_FromStringAndSize(digits, put_integer(digits, lua_tonumber(L, at)) - digits);
 }
 
 /* Passes the first `count` arguments as a list. Returns `held`, or NULL if the script must end. */
