@@ -121,8 +121,7 @@ MODULES = {
     "replica/protocol/": ("codec", "forward", "forwarded_messages", "script_sources"),
     "scripts/": (
         *("as_user", "cache", "commands", "engine", "invoke"),
-        *("lua_state", "lua_values", "memory", "native_json", "native_message_pack"),
-        *("preemption", "redis_call"),
+        *("lua_state", "lua_values", "memory", "native_json", "preemption", "redis_call"),
     ),
     "storage/": ("prefetch", "progress", "records", "table", "volume", "word_array", "word_heap"),
     "wire/": (

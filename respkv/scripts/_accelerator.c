@@ -73,7 +73,7 @@ typedef struct {
     PyObject_HEAD
     PyObject *runtime;    /* keeps Lua alive */
     PyObject *call;       /* runs a command */
-    PyObject *parse;      /* has msgspec parse a document */
+    PyObject *parse_json;
     PyObject *held;       /* the value that is being copied into Lua */
     PyObject *result;     /* the running script's, if `keep_result` has taken it */
     PyObject *failure;
@@ -226,9 +226,9 @@ static int call(Lua *L) {
     return lua_gettop(L);
 }
 
-enum { DECODE_NULL = 3 }; /* the argument that stands for None */
+enum { DECODE_NULL = 3 }; /* the argument that is cjson.null */
 
-/* Tables grow item by item, as in the Lua decoders. Returns 0 to decline. */
+/* Tables grow item by item, as in the Lua decoder. Returns 0 to decline. */
 static int push_parsed(Lua *L, PyObject *value, int depth) {
     PyObject *key, *item;
     Py_ssize_t at = 0, size;
@@ -267,12 +267,10 @@ static int push_parsed(Lua *L, PyObject *value, int depth) {
     return 1;
 }
 
-/* decode(document, depth limit, null) returns the table that msgspec has parsed. For MessagePack,
- * the last two arguments are nil. */
-static int decode(Lua *L) {
+/* decode_json(document, depth limit, cjson.null) returns the table that msgspec has parsed. */
+static int decode_json(Lua *L) {
     Bridge *bridge = lua_touserdata(L, UPVALUE);
-    lua_settop(L, DECODE_NULL);
-    PyObject *value = call_python(bridge, L, bridge->parse, 2);
+    PyObject *value = call_python(bridge, L, bridge->parse_json, 2);
     if (!value)
         return 0;
     int is_pushed = value != Py_None && lua_checkstack(L, STACK_SLOTS) && push_parsed(L, value, 0);
@@ -517,7 +515,7 @@ static int install(Lua *L) {
         LuaFunction function;
     } functions[] = {
         {"connect", connect_sandbox}, {"call", call}, {"keep_result", keep_result},
-        {"decode", decode}, {"encode_json", encode_json}, {"tobit", tobit},
+        {"decode_json", decode_json}, {"encode_json", encode_json}, {"tobit", tobit},
         {"bnot", bnot}, {"band", band}, {"bor", bor}, {"bxor", bxor}, {"lshift", lshift},
         {"rshift", rshift}, {"arshift", arshift}, {"rol", rol}, {"ror", ror},
     };
@@ -531,18 +529,18 @@ static int install(Lua *L) {
     return 0;
 }
 
-/* Bridge(runtime, address of one of its coroutines, call, parse) must outlive its scripts. */
+/* Bridge(runtime, address of one of its coroutines, call, parse_json) must outlive its scripts. */
 static PyObject *new_bridge(PyTypeObject *type, PyObject *arguments, PyObject *keywords) {
-    PyObject *runtime, *call, *parse;
+    PyObject *runtime, *call, *parse_json;
     unsigned long long thread;
-    if (!PyArg_ParseTuple(arguments, "OKOO", &runtime, &thread, &call, &parse))
+    if (!PyArg_ParseTuple(arguments, "OKOO", &runtime, &thread, &call, &parse_json))
         return NULL;
     Bridge *bridge = (Bridge *)type->tp_alloc(type, 0);
     if (!bridge)
         return NULL;
     bridge->runtime = Py_NewRef(runtime);
     bridge->call = Py_NewRef(call);
-    bridge->parse = Py_NewRef(parse);
+    bridge->parse_json = Py_NewRef(parse_json);
     if (lua_cpcall((Lua *)(uintptr_t)thread, install, bridge) == 0)
         return (PyObject *)bridge;
     Py_DECREF(bridge);
@@ -552,7 +550,7 @@ static PyObject *new_bridge(PyTypeObject *type, PyObject *arguments, PyObject *k
 static int traverse_bridge(PyObject *self, visitproc visit, void *arg) {
     Py_VISIT(((Bridge *)self)->runtime);
     Py_VISIT(((Bridge *)self)->call);
-    Py_VISIT(((Bridge *)self)->parse);
+    Py_VISIT(((Bridge *)self)->parse_json);
     return 0;
 }
 
@@ -560,7 +558,7 @@ static void free_bridge(PyObject *self) {
     PyObject_GC_UnTrack(self);
     Py_DECREF(((Bridge *)self)->runtime);
     Py_DECREF(((Bridge *)self)->call);
-    Py_DECREF(((Bridge *)self)->parse);
+    Py_DECREF(((Bridge *)self)->parse_json);
     PyObject_GC_Del(self);
 }
 

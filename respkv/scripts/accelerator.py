@@ -27,13 +27,13 @@ class Accelerator:
         self._bridge_class = module.bind(str(lua51.__file__).encode(errors="surrogateescape"))
 
     def attach(
-        self, runtime: Any, call: Callable[[list[Any]], Any], parse: Callable[[list[Any]], Any]
+        self, runtime: Any, call: Callable[[list[Any]], Any], parse_json: Callable[[list[Any]], Any]
     ) -> tuple[Any, Any]:
         """Return the function that runs a state's scripts, and the C functions for its sandbox."""
         # lupa does not reveal the address of a state, but Lua prints that of a coroutine.
         holder = runtime.eval(b"{coroutine.create(function() end)}")
         name = runtime.eval(b"function(holder) return tostring(holder[1]) end")(holder)
-        bridge = self._bridge_class(runtime, int(name.split()[1], 16), call, parse)
+        bridge = self._bridge_class(runtime, int(name.split()[1], 16), call, parse_json)
         return bridge.run, runtime.globals()[b"accelerator"]
 
 

@@ -21,12 +21,12 @@ from respkv.commands.common.lost_values import lost_error
 from respkv.errors import CommandError, Refused, ScriptTooSlow, copy_of
 from respkv.keyspace.cluster_wide.functions import Code, Function, Libraries
 from respkv.keyspace.keyspace import Keyspace
-from respkv.scripts import native_json, native_message_pack, preemption, shebang
+from respkv.scripts import preemption, shebang
 from respkv.scripts.accelerator import Accelerator
 from respkv.scripts.lua_values import PORTION, append_plain, argument, is_exact_integer, words_of
 from respkv.scripts.machine_memory import require_memory
 from respkv.scripts.memory import MEMORY_MAX, NO_MEMORY, STEP_BYTES, ScriptMemory
-from respkv.scripts.native_json import NativeDecoder
+from respkv.scripts.native_json import NativeDecoder, parse
 from respkv.scripts.redis_call import Caller, find
 from respkv.scripts.shebang import Program
 from respkv.scripts.tail_calls import without_tail_calls
@@ -114,7 +114,7 @@ class LuaState:
         host = self._host()
         self._run_accelerated: Any = None
         if accelerator is not None:
-            attached = accelerator.attach(self._runtime, self._call_with, _parse)
+            attached = accelerator.attach(self._runtime, self._call_with, _parse_json)
             self._run_accelerated, host[b"accelerator"] = attached
         (
             *(self._compile, self._run, self._add, self._collect, self._take, self.seed),
@@ -570,12 +570,8 @@ def sandbox_chunks() -> tuple[bytes, ...]:
     )
 
 
-def _parse(arguments: list[Any]) -> object:
-    """For the accelerator's `decode`: only JSON has a limit on its depth."""
-    text, depth_max = arguments[0], arguments[1]
-    return (
-        native_message_pack.parse(text) if depth_max is None else native_json.parse(text, depth_max)
-    )
+def _parse_json(arguments: list[Any]) -> object:
+    return parse(arguments[0], arguments[1])
 
 
 def _size_of(values: list[Any]) -> int:

@@ -75,26 +75,6 @@ COMMANDS: Final = (
     "'RPUSH', 'l', unpack(many(49))", "'RPUSH', 'l', unpack(many(600))", "'SCAN', 0", "'GET'", "",
     "'SET', 'n', '9007199254740993'", "'INCR', 'n'", "'SETRANGE', 's', 2^20, 'x'", "'DEL', 's', 'l'",
 )  # fmt: skip
-# The first bytes of a value, and the number of any others
-PACKED_SCALARS: Final = (
-    *[(b"\xc0", 0)] * 4, (b"\xc2", 0), (b"\xc3", 0), (b"\x07", 0), (b"\xff", 0), (b"\xcc", 1),
-    (b"\xcd", 2), (b"\xce", 4), (b"\xd0", 1), (b"\xd2", 4), (b"\xca\x41", 3), (b"\xcb\x80", 7),
-    (b"\xcf\0\0", 6), (b"\xa2\xc3\xa9", 0), (b"\xa4text", 0), (b"\xc4\2", 2), (b"\x80", 0),
-)  # fmt: skip
-ODD_PACKED_SCALARS: Final = (
-    (b"\xca", 4), (b"\xcb", 8), (b"\xcf", 8), (b"\xd3", 8), (b"\xa3", 3), (b"\xc1", 0), (b"\xd4", 2),
-    (b"\xd6\xff", 4), (b"\xdd", 4), (b"\x91" * 40, 1), (b"\x91" * 210, 1),
-)  # fmt: skip
-# No tables: as keys, their addresses decide the order of iteration.
-ODD_PACKED_KEYS: Final = (
-    b"\xc0",
-    b"\xc3",
-    b"\1",
-    b"\xca\x3f\x80\0\0",
-    b"\xc4\1a",
-    b"\xa0",
-    b"\xa1\xff",
-)
 BIT_FUNCTIONS: Final = "tobit bnot bswap tohex band bor bxor lshift rshift arshift rol ror".split()
 JSON_SETTINGS: Final = (
     *("encode_number_precision(3)", "encode_max_depth(2)", "encode_sparse_array(nil, 0)"),
@@ -118,29 +98,8 @@ def _value(rng: Random, depth: int = 0) -> str:
     return "{" + ", ".join(items) + "}"
 
 
-def _packed(rng: Random, depth: int = 0) -> bytes:
-    """Return MessagePack in any of its forms, with repeated keys, and with what Lua refuses."""
-    kind, count = rng.random(), rng.randrange(9)
-    if kind > 1 / (1 + 3 * depth):
-        mark, size = rng.choice(PACKED_SCALARS if kind < 0.99 else ODD_PACKED_SCALARS)
-        return mark + rng.choice([rng.randbytes(size), bytes(size), b"\xff" * size])
-    if rng.random() < 0.4:
-        head = rng.choice([bytes([0x90 + count]), b"\xdc\0%c" % count])
-        return head + b"".join(_packed(rng, depth + 1) for _ in range(count))
-    message = rng.choice([bytes([0x80 + count]), b"\xde\0%c" % count])
-    for _ in range(count):
-        key = bytes(rng.choices(b"abcdefgh", k=rng.choice([1, 2, 2, 3, 3])))
-        head = rng.choices([b"%c" % (0xA0 + len(key)), b"\xd9%c" % len(key)], [4, 1])[0]
-        message += rng.choice(ODD_PACKED_KEYS) if rng.random() < 0.02 else head + key
-        message += _packed(rng, depth + 1)
-    return message
-
-
 def _call(rng: Random) -> str:
-    kind = rng.randrange(12)
-    if kind >= 10:
-        message = _packed(rng) + rng.choices([b"", b"\1"], [20, 1])[0]
-        return "cmsgpack.unpack('" + "".join(f"\\{byte}" for byte in message) + "')"
+    kind = rng.randrange(10)
     if kind < 4:
         command = rng.choice(COMMANDS)
         words = [_scalar(rng) for _ in range(command.count("%s"))]

@@ -49,7 +49,6 @@ SCRIPTS: Final = (
     "return coroutine.wrap(function() return redis.call('STRLEN', KEYS[1]) + 1000 end)()",
     "local ok, text = pcall(cjson.encode, cjson.decode(ARGV[1]).list) return {ok and text}",
     "return {#cjson.encode({1, x = {}}), cjson.decode('[' .. ARGV[1] .. ',1' .. ('0'):rep(30) .. ']')[2] > 0}",
-    "return cmsgpack.unpack(cmsgpack.pack({{name = 'one', count = 1000}, 'two'}))[1].count",
     "return bit.bxor(bit.lshift(1, 20), 5)",
     "return redis.call('GET')",
 )

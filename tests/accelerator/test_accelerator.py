@@ -58,16 +58,6 @@ def test_a_script_sees_the_same_functions_and_stack(accelerator: Accelerator) ->
         assert accelerated.call(argv) == plain.call(argv), source
 
 
-def test_a_repeated_key_hides_nothing_from_cmsgpack(accelerator: Accelerator) -> None:
-    source = b"local keys = '' for key in pairs(cmsgpack.unpack(ARGV[1])) do keys = keys .. key end return keys"
-    plain, accelerated = Side(None), Side(accelerator)
-    others = b"".join(b"\xa1%c\1" % letter for letter in b"bcdefg")
-    for key in (b"\xa1a", b"\xd9\1a", b"\xc4\1a"):
-        for hidden in (b"\xc0", b"\xd4\1\1", b"\x81\xc0\1", b"\x91" * 300 + b"\1"):
-            argv = [b"EVAL", source, b"0", b"\x88" + key + hidden + others + b"\xa1a\1"]
-            assert accelerated.call(argv) == plain.call(argv), argv
-
-
 def test_an_error_may_hold_any_source_and_line(accelerator: Accelerator) -> None:
     for side in (Side(None), Side(accelerator)):
         reply = side.call([b"EVAL", b"error({err = 'MINE', source = {}, line = type})", b"0"])

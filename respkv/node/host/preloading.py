@@ -13,7 +13,6 @@ MODULES: Final = (
     "decimal",
     "difflib",
     "msgspec.json",
-    "msgspec.msgpack",
     "platform",
     "respkv.commands.docs.help",
     "respkv.modules.json.queries",

@@ -302,7 +302,7 @@ end
 
 -- --- the library --------------------------------------------------------------------------------------
 
-local decode_natively = accelerator and accelerator.decode or new_native_decoder(null)
+local decode_natively = accelerator and accelerator.decode_json or new_native_decoder(null)
 local encode_natively = accelerator and accelerator.encode_json
 
 local function new()

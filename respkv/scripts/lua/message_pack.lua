@@ -1,6 +1,6 @@
 -- The `cmsgpack` library: MessagePack encoding and decoding as in Redis.
 
-local guard, binary, buffers, accelerator = ...
+local guard, binary, buffers = ...
 
 local byte, char, floor, format, sub = string.byte, string.char, math.floor, string.format, string.sub
 local error, next, pcall, select, tonumber, tostring, type, unpack
@@ -15,10 +15,6 @@ local DEPTH_READ_MAX = 200
 local RESULTS_MAX = 5000 -- per call; Lua's stack is limited to 8,000
 local CACHED_BELOW = 10000 -- smaller unsigned integers are kept in packed form once they are used
 local KEYS_MAX = 500 -- as are this many short keys
--- Bytes of a message for native_message_pack.py. Python's call would cost more than a shorter one, and the search for
--- repeated keys takes quadratic time.
-local NATIVE_MIN, NATIVE_MAX = 16, 2048
-local decode_natively = accelerator and accelerator.decode
 
 -- --- encoding -----------------------------------------------------------------------------------------
 
@@ -459,13 +455,6 @@ local function unpack_all(...)
   local text = ...
   if type(text) ~= "string" or text == "" then
     return unpack_some("unpack", select("#", ...), text, 0, 0, false)
-  end
-  if decode_natively and #text >= NATIVE_MIN and #text <= NATIVE_MAX then
-    guard.charge(100 + #text)
-    local decoded = decode_natively(text)
-    if decoded then
-      return decoded
-    end
   end
   data, ending = text, #text + 1
   local ok, first, at = pcall(read, 1, 0)

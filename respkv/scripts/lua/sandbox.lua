@@ -45,7 +45,7 @@ local globals = base
 for name, library in next, {
   string = strings, table = tables, math = numbers, coroutine = coroutines, redis = redis,
   cjson = chunks.json(guard, chunks.json_decode, buffers, host.json_decoder, accelerator),
-  cmsgpack = chunks.message_pack(guard, binary, buffers, accelerator),
+  cmsgpack = chunks.message_pack(guard, binary, buffers),
   struct = chunks.struct(guard, binary), bit = chunks.bit(guard, accelerator),
 } do
   globals[name] = guard.protect(library)
