@@ -70,6 +70,20 @@ def test_reducers(client):
         assert text_of(reply) == f"[1 [x {value}]]"
 
 
+@pytest.mark.parametrize(
+    ("stages", "rows"),
+    [
+        ("LIMIT 0 2 SORTBY 2 @n ASC", "[[n 2] [n 3]]"),
+        ("LIMIT 1 1 FILTER @n>0 SORTBY 2 @n ASC", "[[n 3]]"),
+        ("GROUPBY 1 @n LIMIT 0 1 SORTBY 2 @n ASC", "[[n 2]]"),
+        ("LIMIT 0 1 GROUPBY 1 @n SORTBY 2 @n ASC", "[[n 10]]"),
+        ("SORTBY 2 @n ASC LIMIT 0 2 SORTBY 2 @n DESC", "[[n 3] [n 2]]"),
+    ],
+)
+def test_a_limit_before_the_first_sort_pages_the_sorted_rows(client, stages, rows):
+    assert text_of(client(f"FT.AGGREGATE idx * {stages}")[1:]) == rows
+
+
 def test_stages(client):
     for call, reply in {
         "* GROUPBY 1 @color REDUCE COUNT 0 AS c": "[3 [color Red c 2] [color blue c 1] [color None c 1]]",

@@ -78,6 +78,7 @@ def keys_of(client, line):
         ("SEARCH shoe VSIM @v $v COMBINE LINEAR 4 ALPHA 0 BETA 1", "cbda"),
         ("SEARCH shoe VSIM @v $v LIMIT 1 2 TIMEOUT 1 NOSORT", "ac"),
         ("SEARCH shoe VSIM @v $v SORTBY 2 @n DESC", "dcba"),
+        ("SEARCH shoe VSIM @v $v LIMIT 1 2 SORTBY 2 @n DESC", "cb"),
     ],
 )
 def test_the_order_of_the_results(client, line, keys):
@@ -137,7 +138,7 @@ def test_the_scores_follow_from_two_searches(server, metric, method):
         ("SEARCH shoe VSIM @n $v", "NUMERIC field"),
         ("SEARCH shoe VSIM @v $other", "No such parameter"),
         ("SEARCH shoe VSIM @v short", "invalid query vector"),
-        ("SEARCH shoe VSIM @v $v KNN 2 EF_RUNTIME 1", "K needs an integer"),
+        ("SEARCH shoe VSIM @v $v KNN 2 EF_RUNTIME 1", "KNN needs K"),
         ("SEARCH shoe VSIM @v $v KNN 4 K 1 K 2", "only one 'K'"),
         ("SEARCH shoe VSIM @v $v KNN 4 K 1 RADIUS 2", "RADIUS"),
         ("SEARCH shoe VSIM @v $v RANGE 2 RADIUS nan", "RADIUS needs a number"),

@@ -132,10 +132,10 @@ class Hybrid(Aggregation):
         tuning: dict[str, bytes] = {}
         if arguments.accept(b"KNN"):
             tuning = self._pairs("KNN", arguments)
-            self._neighbors = parse_count(tuning.pop("K", b""), "K", 1)
+            self._neighbors = parse_count(_required(tuning, "KNN", "K"), "K", 1)
         elif arguments.accept(b"RANGE"):
             tuning = self._pairs("RANGE", arguments)
-            self._radius = parse_amount(tuning.pop("RADIUS", b""), "RADIUS")
+            self._radius = parse_amount(_required(tuning, "RANGE", "RADIUS"), "RADIUS")
         has_alias = arguments.accept(_ALIAS.encode())
         if has_alias:
             self._set_alias(arguments.take(_ALIAS))
@@ -172,6 +172,12 @@ class Hybrid(Aggregation):
                     self.beta = _weight(value, name)
                 case _:
                     raise invalid(f"Unknown argument {quoted(name)} of COMBINE {method}")
+
+
+def _required(pairs: dict[str, bytes], clause: str, name: str) -> bytes:
+    if name not in pairs:
+        raise invalid(f"{clause} needs {name}, as in {clause} 2 {name} 10")
+    return pairs.pop(name)
 
 
 def _weight(raw: bytes, name: str) -> float:

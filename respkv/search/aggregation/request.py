@@ -25,6 +25,8 @@ FIELDS_MAX: Final = 64  # of one GROUPBY or SORTBY
 CURSOR_ROWS: Final = 1_000
 IDLE_MS_MAX: Final = 300_000
 
+Step = tuple[str, list[bytes]]  # the option of a stage, and its arguments
+
 
 class Aggregation(Query):
     """A parsed FT.AGGREGATE. `cursor_rows` is 0 without WITHCURSOR."""
@@ -42,8 +44,9 @@ class Aggregation(Query):
         self._made: set[bytes] = set()  # by the stages so far
         self._is_grouped = False
         # PARAMS may come last, so a first pass only collects the stages' arguments.
-        self._steps: list[tuple[str, list[bytes]]] = []
+        self._steps: list[Step] = []
         super().__init__(items, schema, stopwords)
+        self._steps = _with_limits_after_sorts(self._steps)
         for option, words in self._steps:
             self._add_stage(option, words)
 
@@ -179,6 +182,23 @@ class Aggregation(Query):
                 if is_grouped:
                     raise _unknown(name)
                 self._needed[name] = None
+
+
+def _with_limits_after_sorts(steps: list[Step]) -> list[Step]:
+    """In Redis, a LIMIT before the first SORTBY of the documents or the groups pages sorted rows."""
+    ordered: list[Step] = []
+    limit_at, is_sorted = None, False
+    for step in steps:
+        ordered.append(step)
+        if step[0] == "GROUPBY":
+            limit_at, is_sorted = None, False
+        elif step[0] == "LIMIT" and not is_sorted:
+            limit_at = len(ordered) - 1
+        elif step[0] == "SORTBY":
+            if limit_at is not None:
+                ordered.append(ordered.pop(limit_at))
+            limit_at, is_sorted = None, True
+    return ordered
 
 
 def _parse_order(arguments: Arguments) -> list[tuple[bytes, bool]]:
