@@ -179,7 +179,8 @@ class Need:
 def check_fits(keyspace: Keyspace, command: Command, argv: Argv) -> int:
     """Raise DoesNotFit for a call that a script is about to make, unless the script must finish.
 
-    In that case, return the memory for the call, without Lua's copy of its reply.
+    In that case, return the memory for the call, without Lua's copy of its reply. No measurement
+    shows reserved memory, so too much of that is refused even then, and the script is undone.
     """
     if not may_need_memory(command, argv):
         return 0
@@ -190,15 +191,12 @@ def check_fits(keyspace: Keyspace, command: Command, argv: Argv) -> int:
     need = Need(Sizes(keyspace, keyspace.db_index, {}), copies)
     need.add(command, argv)
     need_bytes, room_for = need.total_bytes(), keyspace.node.memory_room
-    if must_finish:
-        return need_bytes
     if room_for is not None and need_bytes > ALWAYS_FITS_BYTES:
-        room_bytes = room_for(need_bytes)
-        if need_bytes > room_bytes:
+        if not must_finish and need_bytes > (room_bytes := room_for(need_bytes)):
             raise DoesNotFit(need.name, need_bytes, room_bytes, need.advice)
         if refusal := need.reserve_refusal():
             raise refusal
-    return 0
+    return need_bytes if must_finish else 0
 
 
 def estimate_elements(keyspace: Keyspace, db: int, command: Command, argv: Argv) -> int:

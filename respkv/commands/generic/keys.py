@@ -94,6 +94,7 @@ def _copied(sizes: Sizes, keys: Keys, argv: Argv) -> Work:
     if isinstance(value, Container):
         work.cost_bytes = work.disk_bytes = value.unpacked_bytes()
         work.kept_bytes = index_bytes(value) if value.is_paged() else work.kept_bytes
+        work.reserved_bytes = work.kept_bytes if value.reserves_memory else 0
     return work
 
 

@@ -1,6 +1,6 @@
 """The sizes of values, as they may be once some commands that have not run yet are applied."""
 
-from typing import Final
+from typing import Any, Final
 
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.paged.list import PagedList
@@ -121,6 +121,7 @@ class Sizes:
         self.in_flight = in_flight
         self.expected: dict[bytes, Size] = {}
         self.popped: dict[tuple[bytes, bool], int] = {}  # by those calls, from each end of a key
+        self.planned: dict[bytes, Any] = {}  # what a module's rules note of those calls, by key
         self.stride = 1  # each call is a sample that stands for so many
         self.is_assumed = False  # a size came from `in_flight`
         self.has_swap = False  # one of the calls is SWAPDB

@@ -36,6 +36,7 @@ class Container:
 
     type_code: ClassVar[int] = -1
     type_name: ClassVar[str] = ""
+    reserves_memory: ClassVar[bool] = False  # a copy becomes resident only as it is changed
 
     def __init__(self) -> None:
         self.heat: int = 0  # recent uses, which decide the form: see `keyspace/packing.py`

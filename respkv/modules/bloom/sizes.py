@@ -18,13 +18,18 @@ _ADVICE: Final = b"Use filters with a lower capacity or expansion"
 
 def _new_layers(parse: Callable[[Argv], Options], sizes: Sizes, keys: Keys, argv: Argv) -> Work:
     options, value = parse(argv), sizes.keyspace.databases[sizes.db].peek(keys[0])
-    items = len(argv) - options.items_at
+    if value is None and not options.may_create and keys[0] not in sizes.planned:
+        return Work()
+    # Of calls that run back to back, the first creates the filter, and all fill it.
+    first, items = sizes.planned.get(keys[0], (options, 0))
+    items += len(argv) - options.items_at
+    sizes.planned[keys[0]] = first, items
     if isinstance(value, Bloom):
         if value.layers[-1].count + items <= value.layers[-1].capacity:
             return Work()
         header, earlier = value.header(), len(value.layers)
-    elif value is None and options.may_create:
-        header, earlier = options.header(), 0
+    elif value is None:
+        header, earlier = first.header(), 0
     else:
         return Work()
     shapes = header.shapes
@@ -43,7 +48,7 @@ def _loaded(sizes: Sizes, keys: Keys, argv: Argv) -> Work:
 
 
 def _reserving(key: bytes, layer_bytes: list[int], earlier_layers: int) -> Work:
-    """The calls of a transaction all see the same filter, so only the largest for a key counts."""
+    """A call's estimate includes the earlier calls, so only the largest for a key counts."""
     work = Work(0, sum(map(memory_for, layer_bytes[earlier_layers:])))
     work.key, work.result = key, Size(1, sum(layer_bytes))
     work.reserved_bytes = work.kept_bytes

@@ -55,6 +55,7 @@ class Bloom(Container):
 
     type_code: ClassVar[int] = 9
     type_name: ClassVar[str] = "MBbloom--"
+    reserves_memory: ClassVar[bool] = True
 
     def __init__(self, header: Header, bitmaps: list[Bitmap] | None = None) -> None:
         """Without `bitmaps`, no bit is set."""

@@ -83,6 +83,19 @@ def test_a_layer_that_cannot_fit_is_refused_before_any_item_is_added():
         assert client("BF.MADD f a b") == [1, 1]
 
 
+@pytest.mark.parametrize("is_new", [False, True])
+def test_the_adds_of_a_transaction_fill_a_layer_together(is_new):
+    with SimulatedServer() as server:
+        client = InlineClient(server.nodes[0])
+        client("CONFIG SET memory-limit 100mb")
+        reserve, adds = "BF.RESERVE f 0.01 2 EXPANSION 50000000", ["BF.ADD f a", "BF.ADD f b"]
+        if not is_new:
+            client(reserve)
+        calls = [reserve] * is_new + adds
+        assert "lower capacity" in str(client.pipeline("MULTI", *calls, "BF.ADD f c", "EXEC")[-1])
+        assert client.pipeline("MULTI", *calls, "EXEC")[-1][-2:] == [1, 1]
+
+
 def test_neither_an_add_nor_a_copy_allocates_much_of_a_large_filter():
     ours = Ours(proves=False)
     ours.call(b"BF.RESERVE f 0.0000001 12000000".split())
@@ -106,8 +119,14 @@ def test_filters_count_in_full_before_their_bits_are_written(tmp_path):
         script = ["EVAL", "return redis.call(unpack(ARGV))", "1", "second", *reserve.split()]
         for calls in [reserve], [script], ["MULTI", reserve, "EXEC"]:
             assert "lower capacity" in str(client.pipeline(*calls)[-1])
+        assert "OOM COPY needs" in str(client.pipeline("COPY first second")[0])
         assert client.pipeline("BF.ADD first a", "DEL first") == [1, 1]
         assert client.pipeline(reserve) == [b"OK"]
+        renew = ["EVAL", "redis.call('DEL', KEYS[1]) " + script[1], *script[2:]]
+        assert client.pipeline(renew, "DEL second") == [b"OK", 1]
+        several = "for n = 1, %d do redis.call('BF.RESERVE', n, 0.01, 20000000) end"  # 27 MiB each
+        assert "lower capacity" in str(client.pipeline(["EVAL", several % 20, "0"])[0])
+        assert client.pipeline("DBSIZE", ["EVAL", several % 5, "0"], "DBSIZE") == [0, None, 5]
 
 
 def test_a_transaction_counts_a_new_layer_once():
