@@ -334,6 +334,7 @@ def command(
 
     def declare(handler: HandlerT) -> HandlerT:
         full_name = name or handler.__name__.rstrip("_").upper()
+        _check_group(full_name, group, str(getattr(handler, "__module__", "")))
         rule = size or _default_size(full_name, flags)
         declared = Command(
             full_name,
@@ -354,6 +355,13 @@ def command(
         return handler
 
     return declare
+
+
+def _check_group(name: str, group: str, python_module: str) -> None:
+    """In another group, a module's command would not wait for the module's semantics."""
+    package, _, inner = python_module.partition(".modules.")
+    if package == "respkv" and group != (folder := inner.partition(".")[0]):
+        raise TypeError(f"{name} must have the group {folder!r}, which is the name of its folder")
 
 
 def _earliest(group: str, since: int) -> int:

@@ -2,12 +2,18 @@
 
 import pytest
 
-from respkv.commands.table import resolve
+from respkv.commands.sizes.rules import LITTLE
+from respkv.commands.table import READONLY, command, lookup, resolve
 from respkv.errors import BadDataFormat
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.type_table.module import ModuleType
-from respkv.keyspace.type_table.table import declare, payload_of
+from respkv.keyspace.type_table.table import MODULE_TYPES, declare, payload_of
+from respkv.keyspace.types.values import Container
 from respkv.migration.unsupported import unsupported_kind
+from respkv.module_list import load
+from respkv.modules.bloom.commands import reserve
+from respkv.modules.bloom.declaration import BloomType
+from respkv.modules.bloom.value import Bloom
 from respkv.semantics import SEMANTICS
 from tests.keyspace.boxes import Box, BoxType, loading_box
 
@@ -50,9 +56,31 @@ def test_a_module_type_must_be_complete_and_have_a_name_that_rdb_can_hold() -> N
     methods = dict.fromkeys(ModuleType.__abstractmethods__)
     with pytest.raises(TypeError, match="must set value_class, encoding, read_command"):
         type("CrateType", (ModuleType,), methods)(SEMANTICS)
-    complete = dict.fromkeys(ModuleType.REQUIRED, 1) | {"value_class": Box}
+    complete = dict.fromkeys(ModuleType.REQUIRED, 1) | {"value_class": Box, "read_command": ("A",)}
     with pytest.raises(ValueError, match="nine letters"):
         type("CrateType", (ModuleType,), methods | complete)(SEMANTICS)
+
+
+def test_a_module_value_must_have_the_methods_that_the_keyspace_calls() -> None:
+    crate = type("Crate", (Container,), {"dump": Bloom.dump, "memory_bytes": Bloom.memory_bytes})
+    with pytest.raises(TypeError, match="Crate must define __len__, copy, encoding"):
+        type("CrateType", (BloomType,), {"value_class": crate})(SEMANTICS)
+
+
+def test_a_command_of_a_module_must_have_its_group() -> None:
+    declaring = command(name="BF.NEW", arity=2, flags=READONLY, group="string", size=LITTLE)
+    with pytest.raises(TypeError, match="must have the group 'bloom'"):
+        declaring(reserve)
+
+
+def test_rest_reads_each_module_type_with_a_command_of_its_own() -> None:
+    load("commands")
+    for group, declared in MODULE_TYPES.items():
+        found = lookup(str(declared.read_command[0]).encode())
+        assert found is not None, group
+        assert (found.group, found.flags & READONLY) == (group, READONLY)
+    with pytest.raises(TypeError, match="must be a tuple"):
+        type("CrateType", (BloomType,), {"read_command": "BF.INFO"})(SEMANTICS)
 
 
 def test_the_tools_refuse_only_other_module_types() -> None:

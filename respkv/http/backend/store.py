@@ -31,8 +31,7 @@ _CONTAINERS: Final = {name: each for name, each in TYPES.items() if each.read_co
 def _lua_branch(declared: DataType) -> str:
     name, *arguments = map(repr, declared.read_command)
     call = f"redis.call({', '.join([name, 'KEYS[1]', *arguments])})"
-    items = call if declared.replies_array else f"{{{call}}}"
-    return f"if kind == '{declared.name}' then items = {items}"
+    return f"if kind == '{declared.name}' then items = {call}"
 
 
 # The Lua function `tag` must agree with `tag_of` and `values.tag_and_members`.
@@ -55,6 +54,7 @@ local function tag()
   if kind == 'string' then return redis.sha1hex(redis.call('GET', KEYS[1])) end
   local items
   READ_ITEMS end
+  if type(items) ~= 'table' or items.ok then items = {items} end
   return redis.sha1hex(spelled(items))
 end
 """.replace("READ_ITEMS", "\n  else".join(map(_lua_branch, _CONTAINERS.values())))
@@ -131,7 +131,7 @@ async def read(nodes: Nodes, key: bytes) -> Stored | None:
             items, now = await nodes.pipeline([(name, key, *arguments), ("TYPE", key)])
             if isinstance(items, ResponseError) and str(items).startswith(_KEY_HAS_CHANGED):
                 continue
-            if not declared.replies_array and checked(items) is not None:
+            if isinstance(items, (bytes, int)):
                 items = [items]
             # Otherwise the key was deleted or replaced meanwhile: only a stream can be empty.
             if checked(items) or checked(now).decode() == kind == "stream":

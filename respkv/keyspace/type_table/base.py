@@ -38,7 +38,6 @@ class DataType(ABC):
     object_type = 5  # Redis' number for it in DEBUG DIGEST; 5 is any module type
     is_idempotent = False  # whether `adding_command` may run twice
     read_command: tuple[str | int, ...] = ()  # without the key; REST reads a whole container by it
-    replies_array = True  # otherwise that command's reply is a string, which counts as one item
 
     @abstractmethod
     def read_rdb(self, reader: Reader, kind: int, version: int) -> Any:
@@ -92,8 +91,11 @@ class DataType(ABC):
         return content
 
     def as_json(self, items: list[Any], text: Text) -> Any:
-        """Convert the RESP2 reply of `read_command` to JSON types, or to the bytes of JSON text."""
-        return [text(item) for item in items]
+        """Convert the RESP2 reply of `read_command` to JSON types, or to the bytes of JSON text.
+
+        A reply that is no array counts as one item.
+        """
+        return [text(item) if isinstance(item, bytes) else item for item in items]
 
 
 def hashed(data: bytes) -> int:

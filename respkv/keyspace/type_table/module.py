@@ -1,6 +1,7 @@
 """What the type of a folder in `respkv/modules` declares."""
 
 from abc import abstractmethod
+from typing import Final
 
 from respkv.keyspace.rdb.modules import module_id
 from respkv.keyspace.rdb.primitives import Reader, pack_length
@@ -9,6 +10,9 @@ from respkv.keyspace.strings.dump_reader import DumpReader
 from respkv.keyspace.type_table.base import DataType
 from respkv.keyspace.types.values import Container
 from respkv.steps import Steps
+
+# Without one of these, a command or a checkpoint would fail halfway.
+VALUE_METHODS: Final = ("__len__", "copy", "dump", "encoding", "memory_bytes")
 
 
 class ModuleType(DataType):
@@ -25,6 +29,11 @@ class ModuleType(DataType):
     def __init__(self, since: int) -> None:
         if lacking := [name for name in self.REQUIRED if getattr(self, name, ()) == ()]:
             raise TypeError(f"{type(self).__name__} must set {', '.join(lacking)}")
+        if not isinstance(self.read_command, tuple):
+            raise TypeError(f"the read_command of {type(self).__name__} must be a tuple of words")
+        value = self.value_class
+        if lacking := [at for at in VALUE_METHODS if getattr(value, at) is getattr(Container, at)]:
+            raise TypeError(f"{value.__name__} must define {', '.join(lacking)}")
         self.name, self.since = self.value_class.type_name, since
         self.loaders = ((self.value_class.type_code, self.loading),)
         self.rdb_kinds = (module_id(self.name, self.encoding),)

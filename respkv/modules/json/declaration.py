@@ -20,7 +20,6 @@ class DocumentType(ModuleType):
     value_class = Document
     encoding = 3  # the one in which a value is a single string
     read_command = ("JSON.GET",)
-    replies_array = False
     export_warning = "The file has JSON documents, so a server needs its JSON module."
     suits_valkey = True
 
