@@ -167,6 +167,8 @@ def _join_instruction(
     initial_cluster: InitialCluster, topology: Topology, own: Member, empty: list[tuple[str, int]]
 ) -> str:
     prefix = f"this node, {own.node_id}, is not a member of cluster {initial_cluster.cluster_id}"
+    if own.node_id in topology.removed:
+        return f"{prefix}: it was removed before it had joined. Start it with an empty directory"
     members = {number: each.member for number, each in topology.members.items()}
     wiped = {
         number: f"{member.peer_host or member.host}:{member.port}"

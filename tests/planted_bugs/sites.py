@@ -112,7 +112,7 @@ BUGS = [
     _bug(
         "the change feed hides the writes that a takeover has lost",
         "commands/streams/feed.py",
-        "keyspace.feed.mark_gap(keyspace.to_unix_ms(keyspace.now_ms))",
+        "feed.mark_gap(keyspace.to_unix_ms(keyspace.now_ms))",
         "pass",
         "a_loss_is_a_gap_for_the_readers_and_groups_of_the_change_feed",
     ),

@@ -34,7 +34,7 @@ from respkv.keyspace.snapshots.feed_streams import (
     fail_waiting_calls,
     is_former_name,
     own_names,
-    stream_name,
+    stream_names,
 )
 from respkv.semantics import (
     NEWER_COMMANDS_SEMANTICS,
@@ -61,7 +61,7 @@ def _check_name(node: NodeEnvironment, argv: Argv) -> None:
     elif _SPLIT_NAME.fullmatch(name):  # `_check_current` decides, as this node may lag
         is_valid = node.semantics >= SPLIT_SEMANTICS
     else:
-        is_valid = name in _names(Layout(layout.initial))
+        is_valid = name in stream_names(Layout(layout.initial))
     if not is_valid:
         raise CommandError(_NOT_A_NAME)
 
@@ -86,13 +86,7 @@ def _subcommand(name: str, arity: int, flags: int) -> Callable[[HandlerT], Handl
 @command(name="RESPKV.FEED|STREAMS", arity=2, flags=_FLAGS | READONLY, group="server")
 def streams(keyspace: Keyspace, argv: Argv) -> Reply:
     """STREAMS: return the stream's name for each partition, whether the feed is on or not."""
-    return _names(keyspace.node.layout)
-
-
-def _names(layout: Layout | None) -> list[bytes]:
-    if layout is None:
-        return [FEED_NAME]
-    return [stream_name(layout, partition) for partition in range(layout.count)]
+    return stream_names(keyspace.node.layout)
 
 
 @command(name="RESPKV.FEED|HELP", arity=2, flags=_FLAGS | READONLY, group="server")
@@ -179,17 +173,21 @@ def trim_feed(keyspace: Keyspace, argv: Argv) -> Reply:
     return OK
 
 
-@command(name="RESPKV.FEEDGAP", arity=1, flags=WRITE | INTERNAL | FREES, group="internal",
+@command(name="RESPKV.FEEDGAP", arity=2, flags=WRITE | INTERNAL | FREES, group="internal",
          since=TAKEOVER_SEMANTICS)  # fmt: skip
 def mark_gap(keyspace: Keyspace, argv: Argv) -> Reply:
-    """Tell all readers of a gap, because they may have seen writes that a takeover has lost."""
-    if keyspace.has_feed:
-        keyspace.feed.mark_gap(keyspace.to_unix_ms(keyspace.now_ms))
-        fail_waiting_calls(
-            keyspace,
-            b"FEEDGAP a takeover may have lost writes. Read the keys again, and continue from %b "
-            b"or later" % format_id(keyspace.feed.stream.horizon),
-        )
+    """Tell all readers of a gap, because they may have seen writes that a takeover has lost.
+
+    The argument is the stream's name, as one of those writes may have turned the feed on.
+    """
+    feed = keyspace.feed
+    feed.name = feed.name or argv[1]
+    feed.mark_gap(keyspace.to_unix_ms(keyspace.now_ms))
+    error = (
+        b"FEEDGAP a takeover may have lost writes. Read the keys again, and continue from %b or "
+        b"later" % format_id(feed.stream.horizon)
+    )
+    fail_waiting_calls(keyspace, error if keyspace.has_feed else TURNED_OFF)
     return OK
 
 

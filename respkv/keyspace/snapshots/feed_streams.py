@@ -21,6 +21,13 @@ def stream_name(layout: Layout, partition: int) -> bytes:
     return _names(layout, partition)[-1]
 
 
+def stream_names(layout: Layout | None) -> list[bytes]:
+    """Return the stream's name for each partition. Only cluster mode has a layout."""
+    if layout is None:
+        return [FEED_NAME]
+    return [stream_name(layout, partition) for partition in range(layout.count)]
+
+
 def _names(layout: Layout, partition: int) -> list[bytes]:
     """Return the names with the partition's hash tag, from the widest range to its present one."""
     names = [b"%b:{%b}" % (FEED_NAME, tag_of(layout.slots[partition].start))]

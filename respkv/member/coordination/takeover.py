@@ -28,6 +28,7 @@ from respkv.cluster.takeover import (
 from respkv.cluster.topology import Topology, refusal
 from respkv.consensus.raft import LEADER
 from respkv.errors import CommandError, LogFailed
+from respkv.keyspace.snapshots.feed_streams import stream_names
 from respkv.member.membership.member import ClusterMember
 from respkv.member.multiraft.node_rpc import Answered
 from respkv.node.clients.internal_client import InternalClient
@@ -287,8 +288,9 @@ class Takeover:
         if key not in self._gaps:
             self._gaps[key] = False
             command = internal_command(b"RESPKV.FEEDGAP")
+            argv = [command.name, stream_names(replica.keyspace.node.layout)[replica.partition]]
             client = InternalClient(0, answered, partial(answered, None))
-            replica.submit_write(client, command, [[command.name]], encode_command([command.name]))
+            replica.submit_write(client, command, [argv], encode_command(argv))
 
     def report(self) -> dict[str, Any]:
         """Return the part of the replica report that names the groups whose takeover is complete."""

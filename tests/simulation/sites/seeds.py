@@ -282,7 +282,9 @@ class Drill:
                 raise Violation(f"the change feed says {reply}; doubts: {doubts}")
         self.return_old_nodes()
         lost_ids = {each["id"] for each in plan["lost"]}
-        old = [at for at in sites.a if at.machine.discovery.membership.node_id in lost_ids]
+        # A node that has never heard of its admission has no data, and still waits to be added.
+        members = [at for at in sites.a if at.machine.discovery.membership.is_confirmed]
+        old = [at for at in members if at.machine.discovery.membership.node_id in lost_ids]
 
         def have_noticed():
             return all(not at.is_running or "alarm_taken_over" in at.info("respkv") for at in old)

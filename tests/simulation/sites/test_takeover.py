@@ -395,6 +395,42 @@ def test_a_loss_is_a_gap_for_the_readers_and_groups_of_the_change_feed():
         assert str(reply).startswith("FEEDGAP")
 
 
+def test_a_node_that_is_removed_before_it_hears_of_its_admission_says_how_to_join():
+    with TwoSites("ab") as sites:
+        a, b = sites.cluster.nodes
+        new_id = sites.cluster.start_joining_node()
+        new = sites.cluster.nodes[-1]
+        sites.until("the node asks to join", lambda: new.machine.bootstrap_error)
+        new.kill()
+        sites.ask(a, "RESPKV.MEMBERS", "ADD", new_id)
+        sites.until("b knows the node", lambda: b.machine.member.topology.number_of(new_id))
+        sites.cut()
+        sites.take_over(a)
+        new.launch()
+        sites.until("it is told", lambda: "with an empty directory" in new.machine.bootstrap_error)
+
+
+@pytest.mark.parametrize("factor", [0, 2])
+def test_a_reader_gets_a_gap_if_the_lost_writes_had_turned_the_change_feed_on(factor):
+    with TwoSites("ab", factor=factor) as sites:
+        (a,), (b,) = sites.a, sites.b
+        name = a.call("RESPKV.FEED", "STREAMS")[-1]
+        sites.wait(1)
+        image = b.machine.disk.durable_image()
+        assert sites.ask(a, "RESPKV.FEED", "ON", name, "1000") == b"OK"
+        position = sites.ask(a, "RESPKV.FEED", "STATUS", name)[11]
+        lose([a, b])
+        b.machine.disk = image
+        b.launch()
+        sites.take_over()
+        assert str(sites.ask(b, "XREAD", "STREAMS", name, position)).startswith("FEEDGAP")
+        assert b.call("SAVE") == b"OK"
+        b.kill()
+        b.launch()
+        assert str(sites.ask(b, "XREAD", "STREAMS", name, position)).startswith("FEEDGAP")
+        assert sites.ask(b, "RESPKV.FEED", "ON", name, "1000") == b"OK"
+
+
 @pytest.mark.parametrize("has_earlier_change", [False, True])
 def test_users_and_options_still_change_after_partition_0_has_lost_changes(has_earlier_change):
     with TwoSites("aabb", factor=2) as sites:
