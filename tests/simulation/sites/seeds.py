@@ -58,7 +58,7 @@ class Drill:
         self.world, self.cluster = self.sites.world, self.sites.cluster
         self.may_forget = self.forgetting in ("older disk", "fsync off")
         self.acknowledged = []  # tag, position, value, when it was sent, the client's site
-        self.stale_reads = []
+        self.clients, self.stale_reads = [], []
         self.outcomes = []  # of the operators' requests, with their plans
         self.decided_at = None
         self.has_clients, self.is_divided, self.pushes = True, False, 0
@@ -73,7 +73,7 @@ class Drill:
                 sites.ask(sites.a[0], "RESPKV.FEED", "ON", "__feed__", "100000")
                 self.feed_start = sites.ask(sites.a[0], "RESPKV.FEED", "STATUS", "__feed__")[11]
             for site in (sites.a, sites.a, sites.b):
-                self.cluster.spawn(partial(self.client, site))
+                self.clients.append(self.cluster.spawn(partial(self.client, site)))
             self.lose_site()
             self.operate_under_faults()
             self.check()
@@ -85,6 +85,12 @@ class Drill:
             with suppress(OSError):
                 self.rng.choice([self.push, self.push, self.read])(site, self.rng.choice(TAGS))
             self.sites.wait(0.3 if self.is_divided else 0.03)
+
+    def stop_clients(self):
+        """Wait for their last replies, since a write in flight may follow the final read."""
+        self.has_clients = False
+        for task in self.clients:
+            task.result()
 
     def send(self, site, *commands):
         within = site if self.is_divided else None
@@ -262,7 +268,7 @@ class Drill:
         sites.until("the takeover completes", lambda: is_complete(survivors[0], plan))
         completed_at = self.world.now
         sites.wait(0.7)
-        self.has_clients = False
+        self.stop_clients()
         if not self.may_forget:
             for node in survivors:
                 node.machine.crash(power_loss=True)
@@ -302,7 +308,7 @@ class Drill:
         sites = self.sites
         self.return_old_nodes()
         sites.wait(3)
-        self.has_clients = False
+        self.stop_clients()
         lists = self.read_lists(sites.b[0])
         for tag, position, value, *_ in self.acknowledged:
             if lists[tag][position - 1 : position] != [value]:
