@@ -5,10 +5,10 @@ local guard, refuse = ...
 
 local getmetatable, loadstring, load, next, pairs, pcall, rawget, rawset, select, setfenv, setmetatable
   = getmetatable, loadstring, load, next, pairs, pcall, rawget, rawset, select, setfenv, setmetatable
-local sub, type, unpack, xpcall = string.sub, type, unpack, xpcall
+local status, sub, type, unpack, xpcall = coroutine.status, string.sub, type, unpack, xpcall
 local collectgarbage, create, resume, wrap = collectgarbage, coroutine.create, coroutine.resume, coroutine.wrap
-local charge, check, contents_of, is_stopped, watch
-  = guard.charge, guard.check, guard.contents_of, guard.is_stopped, guard.watch
+local charge, check, contents_of, is_stopped, unwatch, watch
+  = guard.charge, guard.check, guard.contents_of, guard.is_stopped, guard.unwatch, guard.watch
 
 local PIECE = 65536 -- bytes of a source that are read at once
 local RESULTS_MAX = 7999 -- the capacity of Lua's stack
@@ -59,7 +59,22 @@ function base.xpcall(...)
   end))
 end
 
-local coroutines = {running = coroutine.running, status = coroutine.status, yield = coroutine.yield}
+local coroutines = {running = coroutine.running, status = status, yield = coroutine.yield}
+
+local function end_watched(thread, ...)
+  unwatch(thread)
+  return ...
+end
+
+-- A coroutine has the count hook only while it runs: Lua would keep the hook's entry after collecting it.
+local function resume_watched(thread, ...)
+  if status(thread) ~= "suspended" then
+    return resume(thread, ...)
+  end
+  charge(50) -- the hook's count begins anew
+  watch(thread)
+  return end_watched(thread, resume(thread, ...))
+end
 
 function coroutines.create(...)
   local body = ...
@@ -67,16 +82,14 @@ function coroutines.create(...)
     refuse(create, ...)
   end
   charge(50)
-  local thread = create(body)
-  watch(thread)
-  return thread
+  return create(body)
 end
 
 function coroutines.resume(...)
   if type((...)) ~= "thread" then
     refuse(resume, ...)
   end
-  return end_checked(resume(...))
+  return end_checked(resume_watched(...))
 end
 
 -- Like Lua's own, it adds the position of the call to an error, unless an allocation has failed.
@@ -95,11 +108,10 @@ function coroutines.wrap(...)
   end
   charge(50)
   local thread = create(function(...)
-    watch()
     return body(...)
   end)
   return function(...)
-    return end_wrapped(resume(thread, ...))
+    return end_wrapped(resume_watched(thread, ...))
   end
 end
 

@@ -163,6 +163,11 @@ function guard.watch(thread)
   end
 end
 
+-- Removes the count hook from a coroutine that is not running.
+function guard.unwatch(thread)
+  sethook(thread)
+end
+
 guard.stop = stop
 
 -- --- memory -----------------------------------------------------------------------------------------

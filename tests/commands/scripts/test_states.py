@@ -44,6 +44,19 @@ def test_an_idle_state_shrinks(handlers: Ours) -> None:
     assert idle_bytes(handlers) < 2 * MIB
 
 
+def test_coroutines_leave_nothing_behind(handlers: Ours) -> None:
+    source = b"""
+    local kept = {}
+    for i = 1, 2e4 do
+      kept[i] = {coroutine.create(function() end), coroutine.wrap(coroutine.yield)}
+      pcall(kept[i][2])
+    end
+    """
+    handlers.call([b"EVAL", source, b"0"])
+    handlers.call([b"EVAL", b"for _ = 1, 10 do collectgarbage() end", b"0"])
+    assert idle_bytes(handlers) < 2 * MIB
+
+
 MANY_STRINGS = b"local t = {} for i = 1, 2e5 do t[i] = 'element:' .. i end"
 
 
