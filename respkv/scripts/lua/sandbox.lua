@@ -38,6 +38,7 @@ local binary, buffers = chunks.binary(), chunks.buffers(guard)
 local IDLE_KIB, STEP_BYTES = host.idle_max / 1024, host.step_bytes
 local GROWTH_KIB = 2048 -- less garbage takes only a few milliseconds to collect
 local SHORT_CYCLE_STEPS = 8 -- as do so many steps of the collector
+local IDLE_STEP_MULTIPLIER = 4000 -- a step between scripts takes about 2 ms, and a client may wait for two
 
 -- --- the environment of scripts -----------------------------------------------------------------------
 
@@ -242,7 +243,10 @@ local function collect()
   replies.forget()
   searching.forget()
   globals.KEYS, globals.ARGV = nil, nil
-  return step_collector(1)
+  local multiplier = collectgarbage("setstepmul", IDLE_STEP_MULTIPLIER)
+  local has_ended = step_collector(1)
+  collectgarbage("setstepmul", multiplier)
+  return has_ended
 end
 
 collectgarbage("setstepmul", 10000) -- collect a few large strings as promptly as many small ones
