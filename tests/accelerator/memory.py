@@ -103,6 +103,7 @@ def _assert_no_growth(work: Callable[[], object], size_bytes: Callable[[], int] 
     for _ in range(2):
         work()
         lua_kib = size_bytes() >> 10
+        sys._clear_type_cache()  # it keeps the names of attributes that were looked up
         gc.collect()
         shared = [sys.getrefcount(each) for each in (None, True, False, 0, 1, b"")]
         counts.append([sys.getallocatedblocks(), lua_kib, *shared])
