@@ -242,7 +242,7 @@ end
 local function collect()
   replies.forget()
   searching.forget()
-  globals.KEYS, globals.ARGV = nil, nil
+  globals.KEYS, globals.ARGV = false, false -- after nil, they would return elsewhere in the order of `pairs`
   local multiplier = collectgarbage("setstepmul", IDLE_STEP_MULTIPLIER)
   local has_ended = step_collector(1)
   collectgarbage("setstepmul", multiplier)

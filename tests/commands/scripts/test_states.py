@@ -44,6 +44,15 @@ def test_an_idle_state_shrinks(handlers: Ours) -> None:
     assert idle_bytes(handlers) < 2 * MIB
 
 
+def test_a_collection_keeps_the_order_of_the_globals(handlers: Ours) -> None:
+    source = b"local names = {} for name in pairs(_G) do names[#names + 1] = name end return names"
+    first = handlers.call([b"EVAL", source, b"0"])
+    for _ in range(3):
+        handlers.call([b"EVAL", b"ARGV[1] = ('x'):rep(2^23)", b"0"])
+        assert idle_bytes(handlers) < 2 * MIB
+        assert handlers.call([b"EVAL", source, b"0"]) == first
+
+
 def test_coroutines_leave_nothing_behind(handlers: Ours) -> None:
     source = b"""
     local kept = {}
