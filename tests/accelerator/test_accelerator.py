@@ -58,6 +58,19 @@ def test_a_script_sees_the_same_functions_and_stack(accelerator: Accelerator) ->
         assert accelerated.call(argv) == plain.call(argv), source
 
 
+def test_only_a_script_s_own_functions_can_be_dumped(accelerator: Accelerator) -> None:
+    for side in (Side(None), Side(accelerator)):
+        for function in (b"bit.band", b"coroutine.wrap(function() end)", b"type"):
+            reply = side.call([b"EVAL", b"return string.dump(%b)" % function, b"0"])
+            assert reply.startswith(b"-ERR user_script:1: unable to dump given function")
+        reply = side.call([b"EVAL", b"return string.dump(1)", b"0"])
+        assert reply.startswith(b"-ERR user_script:1: bad argument #1 to 'dump' (function expected")
+        reply = side.call([b"EVAL", b"return ('x'):dump()", b"0"])
+        assert reply.startswith(b"-ERR user_script:1: calling 'dump' on bad self (function")
+        reply = side.call([b"EVAL", b"return string.dump(function() end):sub(2, 4)", b"0"])
+        assert reply == b"$3\r\nLua\r\n"
+
+
 def test_an_error_may_hold_any_source_and_line(accelerator: Accelerator) -> None:
     for side in (Side(None), Side(accelerator)):
         reply = side.call([b"EVAL", b"error({err = 'MINE', source = {}, line = type})", b"0"])

@@ -6,7 +6,7 @@ local guard, refuse, patterns = ...
 local concat, insert, maxn, remove, sort = table.concat, table.insert, table.maxn, table.remove, table.sort
 local floor, next, pairs, pcall, rawget, rawset, rep, select, sub, tonumber, type
   = math.floor, next, pairs, pcall, rawget, rawset, string.rep, select, string.sub, tonumber, type
-local format, gsub = string.format, string.gsub
+local dump, format, gsub = string.dump, string.format, string.gsub
 local charge, check, complain = guard.charge, guard.check, guard.complain
 
 local PIECE = 65536 -- bytes or elements per call of a native function
@@ -26,6 +26,17 @@ end
 local strings = copy(string)
 for name, member in next, patterns do
   strings[name] = member
+end
+
+-- The sandbox's functions stand for C functions, and their code depends on the accelerator.
+function strings.dump(...)
+  local body = ...
+  if type(body) ~= "function" then
+    refuse(dump, ...)
+  elseif not guard.is_of_script(body) then
+    complain("unable to dump given function")
+  end
+  return dump(body)
 end
 
 -- Wraps `native`, a function that maps each character independently.

@@ -255,6 +255,12 @@ function guard.line_of_script()
   end
 end
 
+-- Returns whether a script has defined a function.
+function guard.is_of_script(body)
+  local info = getinfo(body, "S")
+  return info.what ~= "C" and not items.OWN[info.short_src]
+end
+
 -- Raises an argument error, worded like that of a C function.
 function guard.wrong(number, name, text)
   items.complain("bad argument #" .. number .. " to '" .. name .. "' (" .. text .. ")")

@@ -37,11 +37,14 @@ end
 local function refuse(native, ...)
   local info = getinfo(2, "n")
   local _, problem = pcall(native, ...)
-  complain((gsub(problem, "#(%d+) to '%?'", function(number)
+  complain((gsub(problem, "bad argument #(%d+) to '%?'", function(number)
     if info.namewhat == "method" then
       number = number - 1
     end
-    return "#" .. number .. " to '" .. (info.name or "?") .. "'"
+    if number == 0 then
+      return "calling '" .. info.name .. "' on bad self"
+    end
+    return "bad argument #" .. number .. " to '" .. (info.name or "?") .. "'"
   end)))
 end
 
