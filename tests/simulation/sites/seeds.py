@@ -293,7 +293,8 @@ class Drill:
         old = [at for at in members if at.machine.discovery.membership.node_id in lost_ids]
 
         def have_noticed():
-            return all(not at.is_running or "alarm_taken_over" in at.info("respkv") for at in old)
+            replies = [at.call("INFO", "respkv") for at in old if at.is_running]
+            return all("alarm_taken_over" in str(reply) for reply in replies)
 
         if not doubts:
             sites.until("the old nodes notice", lambda: have_noticed() or self.leaving in old)
