@@ -9,6 +9,7 @@ from collections.abc import Iterator
 import pytest
 from hypothesis import HealthCheck, Phase, settings
 
+from tests.harness.client import Client
 from tests.harness.fork_server import ForkServers
 from tests.harness.process import ServerProcess
 from tests.harness.reference_programs import prefer_unpacked, reference_server
@@ -78,7 +79,14 @@ def shared_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerPr
 
 
 @pytest.fixture
-def server(shared_server: ServerProcess) -> ServerProcess:
-    """A running server without keys, shared with other tests."""
-    assert shared_server.ask(b"FLUSHALL") == b"+OK\r\n"
-    return shared_server
+def server(shared_server: ServerProcess) -> Iterator[ServerProcess]:
+    """A running server without keys, shared with other tests. Its options are restored."""
+    with Client(shared_server.port) as client:
+        flushed, before = client.pipeline("FLUSHALL", "CONFIG GET *")
+    assert flushed == b"OK"
+    yield shared_server
+    with Client(shared_server.port) as client:
+        after = client.call("CONFIG", "GET", "*")
+        for name, old, new in zip(before[::2], before[1::2], after[1::2], strict=True):
+            if old != new:
+                assert client.call("CONFIG", "SET", name, old) == b"OK"
