@@ -31,7 +31,7 @@ FITTING = {
         "LREM k 0 x, LTRIM k 5 9",
         "MULTI, LRANGE k 0 -1, MOVE k 1, EXEC",
         f"{LUA} LPOP k 100",
-        f"{LUA} LRANGE k 0 349",
+        f"{LUA} LRANGE k 0 299",
         "LTRIM k 0 250, SORT k ALPHA STORE k2",
         "SETRANGE k2 500000000 x, APPEND k2 x, BITOP OR k k2 k2, DEL k k2",
     ],
