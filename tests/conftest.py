@@ -7,9 +7,9 @@ import sys
 from collections.abc import Iterator
 
 import pytest
+import redis
 from hypothesis import HealthCheck, Phase, settings
 
-from tests.harness.client import Client
 from tests.harness.fork_server import ForkServers
 from tests.harness.process import ServerProcess
 from tests.harness.reference_programs import prefer_unpacked, reference_server
@@ -81,12 +81,11 @@ def shared_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerPr
 @pytest.fixture
 def server(shared_server: ServerProcess) -> Iterator[ServerProcess]:
     """A running server without keys, shared with other tests. Its options are restored."""
-    with Client(shared_server.port) as client:
-        flushed, before = client.pipeline("FLUSHALL", "CONFIG GET *")
-    assert flushed == b"OK"
+    with redis.Redis(port=shared_server.port) as client:
+        client.flushall()
+        before = client.config_get()
     yield shared_server
-    with Client(shared_server.port) as client:
-        after = client.call("CONFIG", "GET", "*")
-        for name, old, new in zip(before[::2], before[1::2], after[1::2], strict=True):
-            if old != new:
-                assert client.call("CONFIG", "SET", name, old) == b"OK"
+    with redis.Redis(port=shared_server.port) as client:
+        for name, value in client.config_get().items():
+            if value != before[name]:
+                client.config_set(name, before[name])
