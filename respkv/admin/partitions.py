@@ -42,7 +42,9 @@ def list_partitions(target: Target) -> list[dict[str, Any]]:
     """
     before, began = survey_cluster(target).infos, time.monotonic()
     time.sleep(RATE_SECONDS)
-    infos, membership = survey_cluster(target).infos, target.call_json("RESPKV.MEMBERS")
+    survey = survey_cluster(target)
+    infos = survey.infos
+    membership = survey.membership or target.call_json("RESPKV.MEMBERS")  # raises the refusal
     if "replicas" not in membership:
         raise Refused("that node runs an older release: ask one that is upgraded")
     loads = partition_loads(before, infos, time.monotonic() - began)
