@@ -180,9 +180,8 @@ def main() -> int:
         if getattr(sys, name) is None:  # closed, as by <&-
             setattr(sys, name, open(os.devnull, mode, errors="replace"))  # noqa: SIM115
     if isinstance(sys.stdout, io.TextIOWrapper) and sys.stdout.errors == "strict":
-        sys.stdout.reconfigure(
-            errors="backslashreplace"
-        )  # its encoding may lack a key's characters
+        # Its encoding may lack a key's characters.
+        sys.stdout.reconfigure(errors="backslashreplace")
     try:
         try:
             return _dispatch(sys.argv[1:])
