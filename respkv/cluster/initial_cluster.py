@@ -39,6 +39,11 @@ class Member:
         self.zone = zone
         self.peer_host = peer_host
 
+    @property
+    def address(self) -> str:
+        """The host and client port by which messages and operators name the node."""
+        return f"{self.peer_host or self.host}:{self.port}"
+
     def fields(self) -> dict[str, Any]:
         """Return the member as a JSON object."""
         return {

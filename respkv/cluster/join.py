@@ -171,7 +171,7 @@ def _join_instruction(
         return f"{prefix}: it was removed before it had joined. Start it with an empty directory"
     members = {number: each.member for number, each in topology.members.items()}
     wiped = {
-        number: f"{member.peer_host or member.host}:{member.port}"
+        number: member.address
         for number, member in members.items()
         if has_address_of(own, member) or (member.peer_host or member.host, member.port) in empty
     }

@@ -160,8 +160,7 @@ def _doubts(
 
 def address_in(topology: Topology, number: int) -> str:
     """Return the address by which messages name a member."""
-    member = topology.members[number].member
-    return f"{member.peer_host or member.host}:{member.port}"
+    return topology.members[number].member.address
 
 
 def try_again(reason: str) -> CommandError:

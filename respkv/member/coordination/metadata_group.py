@@ -353,11 +353,11 @@ class MetadataGroup:
         waiting = self._waiting(joining_nodes)
         known = [each.member for each in topology.members.values()]
         chosen = [
-            each for each in [*waiting, *known] if id_or_address in (each.node_id, _address(each))
+            each for each in [*waiting, *known] if id_or_address in (each.node_id, each.address)
         ]
         chosen = chosen or [each for each in waiting if id_or_address == f"{each.host}:{each.port}"]
         if not chosen:
-            shown = ", ".join(f"{each.node_id} at {_address(each)}" for each in waiting)
+            shown = ", ".join(f"{each.node_id} at {each.address}" for each in waiting)
             message = f"ERR no node {id_or_address} is waiting to join (waiting: {shown or 'none'})"
             raise _UnknownJoiningNode(to_bytes(message))
         member = chosen[0]
@@ -400,7 +400,7 @@ class MetadataGroup:
 
     def _member(self, topology: Topology, id_or_address: str) -> int:
         for number, each in topology.members.items():
-            if id_or_address in (each.member.node_id, _address(each.member)):
+            if id_or_address in (each.member.node_id, each.member.address):
                 return number
         announcing = [  # `respkv cluster nodes` shows the announced address
             number
@@ -451,7 +451,7 @@ def find_successor(old: Member, new_id: str, waiting: list[Member]) -> Member:
     ]
     if len(chosen) == 1:
         return chosen[0]
-    shown = ", ".join(f"{each.node_id} at {_address(each)}" for each in waiting)
+    shown = ", ".join(f"{each.node_id} at {each.address}" for each in waiting)
     wanted = f"with the id {new_id}" if new_id else "at the old node's address"
     raise refusal(
         f"no node {wanted} is waiting to join (waiting: {shown or 'none'}). "
@@ -495,7 +495,3 @@ def _number(word: str) -> int:
     if not word.isascii() or not word.isdigit():
         raise refusal(f"{word!r} is not a number")
     return int(word[:9])
-
-
-def _address(member: Member) -> str:
-    return f"{member.peer_host or member.host}:{member.port}"

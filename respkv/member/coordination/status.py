@@ -54,10 +54,7 @@ def members_status(cluster: ClusterCoordinator, client_endpoint: ClientEndpoint)
         for member in cluster.member.joining_nodes()
         if not topology.number_of(member.node_id) and member.node_id not in topology.removed
     ]
-    waiting = [
-        {"id": member.node_id, "address": f"{member.peer_host or member.host}:{member.port}"}
-        for member in joining
-    ]
+    waiting = [{"id": member.node_id, "address": member.address} for member in joining]
     wiped = {
         number: each.member.node_id
         for number, each in topology.members.items()
