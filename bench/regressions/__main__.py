@@ -1,8 +1,8 @@
 """Lists what is worse than in the last release: by 2 % in instructions, and otherwise by 20 %.
 
-Runs the cost table, the overload rows, the application workloads, writes at fixed rates, the tools
-and the fixtures on two builds, and needs an idle machine. The exit status is 1 if a row stays
-worse, or could not be measured on both builds.
+Runs the cost table, the overload rows, the application workloads, writes at fixed rates, huge
+commands, the tools and the fixtures on two builds, and needs an idle machine. The exit status is 1
+if a row stays worse, or could not be measured on both builds.
 """
 
 import argparse
@@ -51,7 +51,7 @@ def _arguments() -> argparse.Namespace:
     for option, text in (
         (
             "--only",
-            "cost-table, overload, applications, latency, tools, fixtures, or a pattern: 'cost-table/*/3000'",
+            "cost-table, overload, applications, latency, huge-commands, tools, fixtures, or a pattern: 'cost-table/*/3000'",
         ),
         ("--skip", "groups to leave out"),
     ):

@@ -19,6 +19,7 @@ from bench.cliffs.scenario import CASES, case_name, cliffs
 from bench.cpu.instructions import instructions
 from bench.fixtures import fixtures
 from bench.harness.bench import Bench
+from bench.large import huge_commands
 from bench.latency.scenarios import latency
 from bench.overload.rows import ROWS
 from bench.overload.scenario import MODES, SIZES, overload
@@ -32,6 +33,7 @@ APPLICATION_ROUNDS = 3
 APPLICATION_SECONDS = 0.7
 OVERLOAD_SECONDS = 2
 LATENCY_ROUNDS = 3
+HUGE_COMMAND_ROUNDS = 3
 FIXTURE_ROUNDS = 5
 INSTRUCTIONS_TOLERANCE = 0.02
 LOAD_SECONDS = 3  # long enough for the log to begin a new segment
@@ -98,6 +100,7 @@ GROUPS = [
     ],
     Group(f"{APPLICATIONS}/instructions", _instructions, tolerance=INSTRUCTIONS_TOLERANCE),
     Group("latency", partial(_whole, latency, LATENCY_ROUNDS)),
+    Group("huge-commands", partial(_whole, huge_commands, HUGE_COMMAND_ROUNDS)),
     Group("tools/backup", partial(_whole, backup, 1)),
     Group("tools/migration", partial(_whole, migration, 1)),
     Group("fixtures", partial(_whole, fixtures, FIXTURE_ROUNDS)),
