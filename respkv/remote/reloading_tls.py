@@ -1,11 +1,12 @@
 """TLS contexts that can be reloaded, for tools that outlive a certificate."""
 
-import os
 import ssl
 import threading
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Self
+
+from respkv.network.tls.file_versions import file_versions
 
 
 class ReplaceableContext(ssl.SSLContext):
@@ -47,19 +48,12 @@ class ReloadingContext(ReplaceableContext):
         self._build = build
         self._paths = [path for path in paths if path]
         self._lock = threading.Lock()
-        self._loaded_versions = self._versions()
+        self._loaded_versions = file_versions(self._paths)
         super().__init__(build())
 
     def current(self) -> ssl.SSLContext:
         """Return the context for a new connection."""
         with self._lock, suppress(OSError, ValueError):
-            if (versions := self._versions()) != self._loaded_versions:
+            if (versions := file_versions(self._paths)) != self._loaded_versions:
                 self.context, self._loaded_versions = self._build(), versions
         return self.context
-
-    def _versions(self) -> list[tuple[int, int, int]]:
-        try:
-            files = [os.stat(path) for path in self._paths]
-        except (OSError, ValueError):
-            return []
-        return [(each.st_ino, each.st_size, each.st_ctime_ns) for each in files]

@@ -21,6 +21,7 @@ from respkv.network.tls.contexts import (
     server_context,
     validities_of,
 )
+from respkv.network.tls.file_versions import FileVersions, file_versions
 from respkv.network.tls.server import TlsAcceptor
 
 logger = logging.getLogger("respkv")
@@ -40,7 +41,7 @@ class Certificates:
         self.links = PeerTls()
         self.expiries: dict[str, float] = {}  # expiry by directive, in Unix seconds
         self.on_loaded: Callable[[], None] = lambda: None
-        self._loaded_versions: dict[str, tuple[int, int, int]] = {}
+        self._loaded_versions: FileVersions = {}
         self._logged_failure = ""
 
     def read(self) -> None:
@@ -106,18 +107,12 @@ class Certificates:
                 if time.time() > end:
                     raise OSError(f"{file}: the certificate expired on {_date(end)}; renew it")
 
-    def _file_versions(self) -> dict[str, tuple[int, int, int]]:
-        """Identify the files behind any symbolic links, which Kubernetes replaces in a Secret."""
+    def _file_versions(self) -> FileVersions:
         paths = [self._config.tls_path(option) for option in TLS_PATHS if self._config[option]]
         if directory := self._config.tls_path("tls-ca-cert-dir"):
             with contextlib.suppress(OSError, ValueError):
                 paths += [os.path.join(directory, name) for name in os.listdir(directory)]
-        versions = {}
-        for path in paths:
-            with contextlib.suppress(OSError, ValueError):
-                status = os.stat(path)
-                versions[path] = status.st_ino, status.st_mtime_ns, status.st_ctime_ns
-        return versions
+        return file_versions(paths)
 
     def warn(self) -> None:
         """Log a warning for each certificate that has expired or expires soon."""
