@@ -37,7 +37,7 @@ class ReplicaSurvey(NamedTuple):
     has_caught_up: bool  # with a leader, since its process started
 
 
-class Survey(NamedTuple):
+class NodeSurvey(NamedTuple):
     """What a survivor says of itself. The order is part of the peer protocol."""
 
     state: str  # it agrees to a takeover only while this is unchanged
@@ -51,10 +51,10 @@ class Survey(NamedTuple):
         return json.dumps(self).encode()
 
     @staticmethod
-    def decode(encoded: bytes) -> "Survey":
+    def decode(encoded: bytes) -> "NodeSurvey":
         state, version, reached, last_contact_ms, is_synced, rows = json.loads(encoded)
         replicas = {int(group): ReplicaSurvey(*row) for group, row in rows.items()}
-        return Survey(state, version, reached, last_contact_ms, is_synced, replicas)
+        return NodeSurvey(state, version, reached, last_contact_ms, is_synced, replicas)
 
 
 class Plan(NamedTuple):
@@ -65,7 +65,7 @@ class Plan(NamedTuple):
     last_contact_ms: int
 
 
-def plan_takeover(topology: Topology, surveys: dict[int, Survey]) -> Plan:
+def plan_takeover(topology: Topology, surveys: dict[int, NodeSurvey]) -> Plan:
     """Return the takeover by the nodes that have answered a survey.
 
     Raises:
@@ -138,7 +138,7 @@ def _successors(group: int, replicas: dict[int, ReplicaSurvey], is_lossy: bool) 
 
 
 def _doubts(
-    topology: Topology, group: int, surveys: dict[int, Survey], best: ReplicaSurvey
+    topology: Topology, group: int, surveys: dict[int, NodeSurvey], best: ReplicaSurvey
 ) -> list[str]:
     """Return the reasons why half of the voters may not have every acknowledged write."""
     doubts = []

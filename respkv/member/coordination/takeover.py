@@ -18,9 +18,9 @@ from functools import partial
 from typing import Any, Final
 
 from respkv.cluster.takeover import (
+    NodeSurvey,
     Plan,
     ReplicaSurvey,
-    Survey,
     address_in,
     plan_takeover,
     try_again,
@@ -127,7 +127,7 @@ class Takeover:
         }
 
     def _propose(
-        self, plan: Plan, surveys: dict[int, Survey], summary: bytes, answered: Answered
+        self, plan: Plan, surveys: dict[int, NodeSurvey], summary: bytes, answered: Answered
     ) -> None:
         self._attempts += 1
         takeover_id = f"{self._membership.run_id}-{self._attempts}"
@@ -181,7 +181,7 @@ class Takeover:
         if self._pending is not None:
             answered(try_again(f"{self._own_address()} awaits the outcome of an earlier takeover"))
             return
-        survey = Survey(
+        survey = NodeSurvey(
             self._state(),
             self._member.topology.version,
             self._reached(),
@@ -303,12 +303,12 @@ class Takeover:
         return {"succeeded": complete} if complete else {}
 
 
-def _surveys(replies: dict[int, Reply]) -> dict[int, Survey]:
+def _surveys(replies: dict[int, Reply]) -> dict[int, NodeSurvey]:
     """Decode the replies to SURVEY; raise the first that is an error."""
     surveys = {}
     for number, reply in replies.items():
         if isinstance(reply, CommandError):
             raise reply
         assert isinstance(reply, bytes)
-        surveys[number] = Survey.decode(reply)
+        surveys[number] = NodeSurvey.decode(reply)
     return surveys
