@@ -70,11 +70,16 @@ def _node_bytes(nodes: PagedNodes, index: int) -> int:
 
 def _entries_bytes(nodes: PagedNodes, entry_ids: list[int]) -> int:
     """Return the size of these entries. A large entry is alone in its node."""
-    total = 0
+    total = mean_bytes = 0
+    first, last = 0, -1  # the IDs between them are in the node that was found last
     for entry_id in entry_ids:
-        at = nodes.index_of(entry_id)
-        if at >= 0 and entry_id <= nodes.last_id_at(at):
-            total += _node_bytes(nodes, at) // max(nodes.live_at(at), 1)
+        if not first <= entry_id <= last:
+            at = nodes.index_of(entry_id)
+            if at < 0 or entry_id > nodes.last_id_at(at):
+                continue
+            first, last = entry_id, nodes.last_id_at(at)
+            mean_bytes = _node_bytes(nodes, at) // max(nodes.live_at(at), 1)
+        total += mean_bytes
     return total
 
 
