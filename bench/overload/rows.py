@@ -2,6 +2,7 @@
 
 import itertools
 import os
+import signal
 import ssl
 import time
 from collections.abc import Callable
@@ -130,23 +131,32 @@ def _idle_workers(target: Target, count: int) -> float:
     return written / target.seconds * SECONDS_PER_DAY / 1e9
 
 
-def _store_page(target: Target) -> bytes:
+def _store_page(leader: CheckedClient) -> bytes:
     page = os.urandom(int(MB))
-    target.leader().call(b"SET", b"page", page)
+    leader.call(b"SET", b"page", page)
     return page
 
 
 def _unread_replies(target: Target, count: int) -> float:
-    _store_page(target)
-    with peak_of(target.memory_meter()) as peak:
-        for client in target.connect(len(target.nodes.client_ports())):
+    """The last follower is stopped meanwhile, so that it gets the GETs before it has the value."""
+    leader, clients = target.leader(), target.connect(len(target.nodes.client_ports()))
+    for client in clients:
+        client.call("PING")
+    with ExitStack() as stopped:
+        for node in target.nodes.leader_first()[2:]:
+            node.process.send_signal(signal.SIGSTOP)
+            stopped.callback(node.process.send_signal, signal.SIGCONT)
+        _store_page(leader)
+        growth_mb = target.memory_meter()
+        for client in clients:
             client.send_all(*["GET page"] * count)
+    with peak_of(growth_mb) as peak:
         time.sleep(target.seconds)
     return peak.value
 
 
 def _idle_tls(target: Target, count: int) -> float:
-    page = _store_page(target)
+    page = _store_page(target.leader())
     growth_mb = target.memory_meter()
     for client in target.connect(count, target.nodes.tls):
         if client.call("GET", "page") != page:
