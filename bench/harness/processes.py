@@ -216,6 +216,11 @@ def _await_rewrite(client: Client) -> None:
         time.sleep(0.05)
 
 
+def peak_resident_bytes(pid: int) -> int:
+    """Return a running process's peak memory. Unlike `ru_maxrss`, it excludes that of its parent."""
+    return 1024 * _sum_of(_read_proc(pid, "status"), ["VmHWM:"])
+
+
 def _read_proc(pid: int, name: str) -> str:
     """Return the content of /proc/PID/NAME; empty if the process has exited."""
     try:

@@ -11,8 +11,9 @@ from typing import NamedTuple
 
 from bench.harness.bench import Bench
 from bench.harness.client import Client
-from bench.harness.processes import Build
+from bench.harness.processes import Build, peak_resident_bytes
 from bench.harness.three_nodes import RespkvNodes, cluster_directory, even_tags, running_nodes
+from bench.storage.meters import MB, peak_of
 
 KEYS = 1_000_000
 
@@ -63,9 +64,10 @@ def run_tool(build: Build, *words: str | Path) -> ToolRun:
     began = time.perf_counter()
     with subprocess.Popen([build.program, *words, "--json"], stdout=subprocess.PIPE) as process:
         assert process.stdout is not None
-        output = process.stdout.read()
+        with peak_of(lambda: peak_resident_bytes(process.pid) / MB) as peak:
+            output = process.stdout.read()
         _, status, usage = os.wait4(process.pid, 0)
     if status:
         raise RuntimeError(f"respkv {words[0]} failed: {output.decode()}")
     seconds, result = time.perf_counter() - began, json.loads(output.splitlines()[-1])
-    return ToolRun(seconds, usage.ru_utime + usage.ru_stime, usage.ru_maxrss * 1024 / 1e6, result)
+    return ToolRun(seconds, usage.ru_utime + usage.ru_stime, peak.value, result)
