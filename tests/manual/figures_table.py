@@ -141,14 +141,6 @@ def _single(run: str, figures: dict[str, str]) -> dict[str, Sequence[Cell | Rati
     return {label: [Cell(run, figure)] for label, figure in figures.items()}
 
 
-def _once_published(
-    run: str, rows: dict[str, Sequence[Cell | Ratio]], build: str = COMPILED
-) -> dict[str, Sequence[Cell | Ratio]]:
-    """Return the rows of a new measurement, or none until a stored run includes the build."""
-    is_stored = (RESULTS / run / "results.json").exists() and build in _results(run)["about"]
-    return rows if is_stored else {}
-
-
 def _cpu(workload: str) -> Ratio:
     return Ratio("applications", f"CPU per unit: {STANDALONE.label(workload)}", min)
 
@@ -238,6 +230,7 @@ TABLES: Final = {
             label.format(ROWS[name].sizes[-1]): _overload(name)
             for name, label in {
                 "login-storm": "retry storm of clients that log in, with a timeout of 1 s: timely replies, % of capacity",
+                "short-login-storm": "the same with a short timeout: timely replies, % of capacity",
                 "retry-storm": "retry storm without logins, with a short timeout: timely replies, % of capacity",
                 "pooled-storm": "the same on {:,} pooled connections: timely replies, % of capacity",
                 "full-cache": "{:,} pipelined SETs at `maxmemory`, with `allkeys-lru`: refused, %",
@@ -269,14 +262,11 @@ TABLES: Final = {
                 },
             ).items()
         }
-        | _once_published(
-            "zadd",
-            {
-                "sorted set, with respkv's default cache: CPU of ZADD, µs": _compared(
-                    "zadd", f"delayed jobs, {BACKLOG_JOBS:,}, default cache: CPU of ZADD"
-                )
-            },
-        ),
+        | {
+            "sorted set, with respkv's default cache: CPU of ZADD, µs": _compared(
+                "zadd", f"delayed jobs, {BACKLOG_JOBS:,}, default cache: CPU of ZADD"
+            )
+        },
     ),
     "misses": _MISSES,
     "device": Table(
@@ -453,19 +443,12 @@ TABLES: Final = {
         | _single(
             "production", {"SETs/s with TLS ÷ SETs/s without TLS, no pipeline (`everysec`)": _TLS}
         )
-        | _once_published(
-            "production",
-            {f"for comparison, the same ratio of {VALKEY}": [Cell("production", _TLS, VALKEY)]},
-            VALKEY,
-        )
-        | _once_published(
+        | {f"for comparison, the same ratio of {VALKEY}": [Cell("production", _TLS, VALKEY)]}
+        | _single(
             "site-loss",
-            _single(
-                "site-loss",
-                {
-                    "[loss of a site](sites.md#take-over) with 1+1 nodes: from the start of `cluster takeover --yes` to the first acknowledged write, s": TAKEOVER
-                },
-            ),
+            {
+                "[loss of a site](sites.md#take-over) with 1+1 nodes: from the start of `cluster takeover --yes` to the first acknowledged write, s": TAKEOVER
+            },
         )
         | _single(
             "tools",
