@@ -59,6 +59,14 @@ def test_later_runs_keep_the_secrets_and_all_edits(tmp_path):
     assert "put it back" in respkv("init", "--dir", str(tmp_path), "--renew").stderr
 
 
+def test_a_run_that_misses_its_folder_says_how_to_name_it(tmp_path):
+    assert "new CA" in respkv("init", "--dir", str(tmp_path), *HOSTS).stdout
+    missed = respkv("init", "--dir", str(tmp_path / "respkv-deploy"))
+    assert (missed.returncode, "give --dir the folder" in missed.stderr) == (2, True)
+    assert not (tmp_path / "respkv-deploy").exists()
+    assert "new CA" not in respkv("init", "--dir", str(tmp_path)).stdout
+
+
 def test_files_that_windows_has_saved_again_are_not_edited(tmp_path):
     first = init(tmp_path, *HOSTS)
     for name, text in first.items():

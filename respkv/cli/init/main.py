@@ -123,6 +123,11 @@ def init(arguments: list[str]) -> int:
                 f"there is nothing to renew, because {path} does not exist; give --dir the folder "
                 "that the first `respkv init` wrote"
             )
+        elif not options.hosts:
+            parser.error(
+                f"{path} does not exist. To update a deployment, give --dir the folder that the "
+                "first `respkv init` wrote. To create one with new secrets, name all its hosts"
+            )
         state = _changed(before, options, parser)
         _write_folders(Folder(options.dir, state.digests), state, before, options.renew)
     except (json.JSONDecodeError, TypeError) as error:
@@ -186,6 +191,8 @@ def _write_folders(folder: Folder, state: State, before: State, renews: bool) ->
 
 
 def _print_steps(directory: Path, state: State, before: list[str]) -> None:
+    if not before:
+        print("This is a new deployment, with a new CA and new passwords.")
     print(
         f"Keep {directory} private, and back it up. Only {directory / 'secrets'} has the CA's key."
     )
