@@ -289,8 +289,8 @@ TABLES: Final = {
             "p99 latency at 3,000 SETs/s in three zones, ms": _compared(
                 "zones", "3,000 SETs/s: p99"
             ),
-            "BullMQ on three nodes, round trips/s": _compared(*_replicated("BullMQ")[:2]),
-            "CPU per Celery round trip, standalone, µs": _compared(*_cpu("Celery")[:2]),
+            "BullMQ on three nodes, command batches/s": _compared(*_replicated("BullMQ")[:2]),
+            "CPU per command batch of Celery, standalone, µs": _compared(*_cpu("Celery")[:2]),
             **_backlog(
                 "list of 1 KB jobs",
                 {
