@@ -40,7 +40,7 @@ Catch = tuple[int, str]  # seed, and the first line of its failure
 def plant(bug: PlantedBug, copy: Path) -> None:
     """Copy the source and the tests, with their cached bytecode, and apply the bug to the copy."""
     ignored = shutil.ignore_patterns("*.so", "node_modules")
-    for name in ("respkv", "tests"):
+    for name in ("respkv", "tests", "bench"):  # some tests use the benchmarks' modules
         shutil.copytree(ROOT / name, copy / name, ignore=ignored, copy_function=_link)
     shutil.copy(ROOT / "pyproject.toml", copy)  # pytest's settings: asyncio mode and timeout
     for file, source in bug.patched_sources().items():
