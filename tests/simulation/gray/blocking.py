@@ -3,6 +3,7 @@
 All scenarios use replicated mode, where a call can be blocked at a node that is not the leader.
 """
 
+from respkv.simulation.world import MILLISECOND
 from tests.simulation.gray.cluster import ELECTION_TIMEOUT_MS, GrayCluster, GrayNode, expect
 from tests.simulation.gray.probe import CLOSED
 
@@ -135,10 +136,15 @@ def push_after_disconnect(cluster: GrayCluster) -> None:
 
 
 def killed_consumer(cluster: GrayCluster) -> None:
-    """CLIENT KILL and a push arrive at any node, while the consumer's node has a backlog."""
+    """CLIENT KILL and a push arrive at any node, while the consumer's node has a backlog.
+
+    Its link to the leader is slow, so that a push through another node would overtake it.
+    """
     for killer in cluster.others():
-        home = cluster.pick(cluster.others(cluster.leader()))
+        leader = cluster.leader()
+        home = cluster.pick(cluster.others(leader))
         consumer = Consumer(cluster, home)
+        cluster.network.distances[home.id, leader.id] = 100 * MILLISECOND
         hang_ms = cluster.world.between(100, 400)
         for node in cluster.others():
             cluster.hang_disk(node, hang_ms)
@@ -148,6 +154,7 @@ def killed_consumer(cluster: GrayCluster) -> None:
         killed = cluster.connect(killer).call(f"CLIENT KILL ID {consumer.client_id}")
         expect(killed == 1, f"CLIENT KILL returns {killed}")
         consumer.expect_not_served(killer, "CLIENT KILL had replied")
+        del cluster.network.distances[home.id, leader.id]
         cluster.sleep(100, 300)
 
 

@@ -53,11 +53,11 @@ def fan_out(cluster: GrayCluster) -> None:
 
 
 def short_stalls(cluster: GrayCluster) -> None:
-    """Nodes stall for well under two election timeouts, which makes none of them unreachable."""
+    """Nodes stall for less than two election timeouts, which makes none of them unreachable."""
     for stalled in cluster.others():
         others = cluster.others(stalled)
         with cluster.frozen(stalled):
-            cluster.sleep(700, 800)  # an idle peer may have been silent for 300 ms before
+            cluster.sleep(840, 880)  # an idle peer may have been silent for 300 ms before
             for node in others:
                 expect(node.reaches(stalled), f"node {node.id} takes a short stall for a failure")
         cluster.sleep(400, 600)
