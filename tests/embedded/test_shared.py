@@ -206,6 +206,18 @@ def test_start_replaces_a_server_that_has_only_just_been_killed(is_shared):
         assert process_at(server.start().url) != killed
 
 
+def test_start_replaces_a_supervisor_that_is_killed_before_it_answers():
+    with shared() as server, ThreadPoolExecutor(1) as pool:
+        server.client().set("key", "kept")
+        os.kill(supervisor := int(status_of(process_at(server.url))[1]), signal.SIGSTOP)
+        try:
+            started = pool.submit(server.start)
+            wait_until(Path("data/.respkv-shared/request").exists)
+        finally:
+            os.kill(supervisor, signal.SIGKILL)
+        assert started.result().client().get("key") == b"kept"
+
+
 def test_it_returns_by_itself_after_a_crash():
     with shared() as server:
         client = server.connect()

@@ -131,12 +131,19 @@ class SharedServer:
             )
 
     def _start(self) -> None:
-        if not self._files.is_locked(SUPERVISOR):
-            self._files.remove(REQUEST)
-            command = [*run_module("respkv.embedded.shared.supervisor"), str(self._directory)]
-            output = start_detached([*command, str(self._files.path)])
-            if not self._files.is_locked(SUPERVISOR):
-                raise Error(f"the shared server in {self._directory} failed to start:\n{output}")
+        files = self._files
+        if files.is_locked(SUPERVISOR):
+            try:
+                self._address = Address(*self._request("start"))
+                return
+            except Error:
+                if files.is_locked(SUPERVISOR):  # a killed one holds its lock until it has exited
+                    raise
+        files.remove(REQUEST)
+        command = [*run_module("respkv.embedded.shared.supervisor"), str(self._directory)]
+        output = start_detached([*command, str(files.path)])
+        if not files.is_locked(SUPERVISOR):
+            raise Error(f"the shared server in {self._directory} failed to start:\n{output}")
         self._address = Address(*self._request("start"))
 
     def _request(self, *request: object) -> Any:
