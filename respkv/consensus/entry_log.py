@@ -105,13 +105,19 @@ class EntryLog:
         self._returned_index = self.last_index
         return entries
 
-    def evict(self, last: int, bytes_max: int) -> None:
-        """Evict the oldest entries until at most `bytes_max` are cached, none after `last`."""
+    def evict(self, last: int, bytes_max: int, applied_index: int) -> None:
+        """Evict the oldest entries until at most `bytes_max` are cached, none after `last`.
+
+        The oldest remaining entry does not count unless it is applied. Reading a large one back
+        would take twice its size, while a batch or a send queue may still hold the original.
+        """
         count = 0
         for entry in self._entries:
-            if entry.index > last or self.cached_bytes <= bytes_max:
+            size = _bytes_of(entry)
+            uncounted = size if entry.index > applied_index else 0
+            if entry.index > last or self.cached_bytes - uncounted <= bytes_max:
                 break
-            self.cached_bytes -= _bytes_of(entry)
+            self.cached_bytes -= size
             self._note_evicted(entry.index, entry.term)
             count += 1
         del self._entries[:count]

@@ -343,7 +343,8 @@ class Replica(ProposalPath):
             self.raft.compact(covered)
         share = self._cache_share
         if self.raft.log.cached_bytes > share:
-            self.raft.evict(share * 3 // 4)  # in bulk: each call shifts the rest of the list
+            # In bulk: each call shifts the rest of the list.
+            self.raft.evict(share * 3 // 4, self.applied_index)
 
     def sweep(self, is_continued: bool = False) -> None:
         """Active expiry: as the leader, log the removal of expired keys and fields.
