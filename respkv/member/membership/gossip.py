@@ -296,7 +296,11 @@ class Gossip:
         with contextlib.suppress(OSError):  # a full disk: the file only detects copied directories
             self._membership.persist_peer(node_id, peer_info)
         number = self._owner.topology.number_of(node_id)
+        peer = self._view.nodes[number]
+        address = peer.host, peer.port
         self._dial(number)
+        if peer.up and (peer.host, peer.port) != address:  # the link to it has reopened first
+            self._partitions.log_reachability(number)
         if has_changed:
             warning = listener_warning(self._view.own, self._view.nodes[number])
             if warning:

@@ -634,8 +634,13 @@ class Partitions:
             for replica in self.groups.values():
                 if replica.raft.leader_id == number:
                     replica.raft.leader_lost()
+        self.log_reachability(number)
+
+    def log_reachability(self, number: int) -> None:
+        """Log whether a peer is connected, with its address."""
+        node = self.view.nodes[number]
         why = ": its link is open, but it sends nothing" if number in self.detector.silent else ""
-        state = "connected" if up else "unreachable"
+        state = "connected" if node.up else "unreachable"
         logger.info("node %s is %s (%s:%s)%s", node.node_id, state, node.host, node.port, why)
 
 
