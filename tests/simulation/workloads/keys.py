@@ -72,7 +72,7 @@ class Workload:
         self.chunks = 300  # per mille: calls that arrive separately from the previous one
         self.late_chunks = 250  # per mille of chunks: delayed much longer
         self.strays = 100  # per mille: calls that ignore which node leads the key
-        self.timeouts_ms = (5000, 600, 2500)  # assigned to the clients round-robin
+        self.timeouts_ms: tuple[int, ...] = (5000, 600, 2500)  # assigned to clients round-robin
         self.families = b"rrcttw"
         self.databases = 1  # keys are spread over them, so that entries contain SELECT
         self.by_scripts = 0  # per mille: values that a script sets
