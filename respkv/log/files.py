@@ -149,7 +149,7 @@ class FileSystem(Protocol):
         ...
 
     def reserve_inodes(self, directory: str, count: int) -> int:
-        """Keep so many empty files, which `open` uses when it cannot create one in the directory.
+        """Keep at least so many empty files, which `open` uses when it cannot create one there.
 
         Returns how many of them are missing because the disk is full.
         """

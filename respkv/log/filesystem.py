@@ -238,7 +238,7 @@ class RealFileSystem:
         return system.free_bytes(directory)
 
     def reserve_inodes(self, directory: str, count: int) -> int:
-        """Keep so many empty files in the data directory; return how many do not fit."""
+        """Keep at least so many empty files in the data directory; return how many do not fit."""
         inodes = self._inodes
         while inodes.count < count:
             inodes.count += 1

@@ -70,7 +70,6 @@ class DiskSpace:
         # A first checkpoint replaces no files. The metadata group has one too.
         self._inodes = max(self._inodes, CHECKPOINT_INODES * (len(replicas) + 2))
         missing = volume.fs.reserve_inodes(volume.directory, self._inodes + FREEING_INODES)
-        volume.lacks_inodes = missing > 0
         storage.is_full = free < reserve or is_stalled or missing > self._inodes
         storage.is_low = storage.is_full or wal.full or free < LOW_RESERVES * reserve
         # Without a spare segment not even DEL could be logged, so that has the first claim.
@@ -162,7 +161,7 @@ class DiskSpace:
         if refusal != node.write_refusal:
             node.write_refusal, node.readiness.disk = refusal, condition
             logger.warning("writes: %s", refusal.decode() or "accepted again")
-            if refusal and node.runtime.storage.volume.lacks_inodes:
+            if refusal and node.runtime.storage.volume.lacks_inodes():
                 logger.warning("the disk has no free inodes (see df -i): delete other files")
         for replica in node.replicas():
             replica.refusals.refuse_writes(refusal, allows_freeing)

@@ -40,7 +40,7 @@ class Checkpoint:
         self._counts = {table: table.count for table in self._tables.values()}
         arrays = [words for table in self._tables.values() for words in table.arrays()]
         index_bytes = sum(store.indexes.values()) + sum([each.delta_bytes() for each in arrays])
-        files_max = 1 if store.volume.lacks_inodes else INDEX_FILES_MAX
+        files_max = 1 if store.volume.lacks_inodes() else INDEX_FILES_MAX
         self._is_image = not 0 < len(store.indexes) < files_max or (
             index_bytes > INDEX_PER_IMAGE_BYTE * sum([each.memory_bytes() for each in arrays])
         )
@@ -76,6 +76,8 @@ class Checkpoint:
             OSError: the disk is full, or a file is missing. After any other error, no later checkpoint can be trusted.
         """
         store, volume = self._store, self._store.volume
+        if volume.lacks_inodes():
+            yield from store.file_set.deleting()
         indexes = {} if self._is_image else dict(store.indexes)
         index = self._new_name(INDEX)
         indexes[index] = yield from writing_file(volume, index, self._index_chunks())

@@ -36,7 +36,6 @@ class Volume:
         # A sync has failed, or a write for good. Appending never raises, so the owner checks.
         self.failure: OSError | None = None
         self.promised_bytes = 0  # of the free space, which records must leave to others
-        self.lacks_inodes = False  # new files take those of the reserve
         self.written_bytes = 0
         self.compactions = 0
         self.compacted_bytes = 0
@@ -55,6 +54,10 @@ class Volume:
     def path(self, name: str) -> str:
         """Return the path of a file."""
         return join(self.directory, name)
+
+    def lacks_inodes(self) -> bool:
+        """Return whether new files have taken spare inodes that the disk cannot replace."""
+        return self.fs.reserve_inodes(self.directory, 0) > 0
 
     def file(self, name: str, create: bool = False) -> File:
         """Return an open file, which the next call may close. Threads open their own."""
