@@ -14,7 +14,8 @@ from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 EXPOSURE_MAX = 20  # on systemd-analyze's scale, where 100 is a service without a sandbox
 # glibc asks the kernel for the host's addresses to sort a name's addresses, and copes without them.
 OPTIONAL_FAMILIES = {"AF_NETLINK"}
-_TRACE = ("strace", "--follow-forks", "--output-append-mode", "--output=/tmp/trace")
+# Each thread has its own file: in a shared one, the lines of two services would be mixed.
+_TRACE = ("strace", "--follow-forks", "--output-separately", "--output=/tmp/trace")
 
 
 def _system_calls(name: str) -> set[str]:
@@ -33,14 +34,18 @@ def _allowed_calls(service: Service) -> set[str]:
     return allowed
 
 
+def _read_traces(directory: Path) -> str:
+    return "\n".join(path.read_text() for path in directory.glob("trace.*"))
+
+
 def _check_trace(trace: str, service: Service) -> None:
-    used = set(re.findall(r"^\d+ +(\w+)\(", trace, re.MULTILINE))
+    used = set(re.findall(r"^(\w+)\(", trace, re.MULTILINE))
     assert {"fdatasync", "execve"} <= used
     assert "O_DIRECT" in trace
     assert used - _allowed_calls(service) == set()
-    families = set(re.findall(r" socket\((\w+)", trace)) - OPTIONAL_FAMILIES
+    families = set(re.findall(r"\bsocket\((\w+)", trace)) - OPTIONAL_FAMILIES
     assert families <= set(service.unit["RestrictAddressFamilies"][0].split())
-    refused = r"PROT_WRITE\|PROT_EXEC|mprotect\(.*PROT_EXEC|CLONE_NEW| shm(?:get|at)\("
+    refused = r"PROT_WRITE\|PROT_EXEC|mprotect\(.*PROT_EXEC|CLONE_NEW|\bshm(?:get|at)\("
     assert re.findall(rf"^.*(?:{refused}).*$", trace, re.MULTILINE) == []
     print(f"the sandbox allows all {len(used)} system calls that were traced", flush=True)
 
@@ -52,10 +57,10 @@ def run(directory: Path) -> None:
     with deployment.client_of(host) as client:
         assert client.eval("return redis.call('SET', KEYS[1], cjson.encode({1}))", 1, "a")
         client.config_set("snapshot-log-bytes", "1mb")
-        trace = host.machine.path("/tmp/trace")
+        traces = host.machine.path("/tmp")
         # Once the log has outgrown the data, a child computes a digest at a low priority.
         value = bytes(IN_PROCESS_BYTES + 1024)
-        wait_until(lambda: client.set("large", value) and b"setpriority(" in trace.read_bytes())
+        wait_until(lambda: client.set("large", value) and "setpriority(" in _read_traces(traces))
         assert client.save()
     host.follow_until_it_works(verify_backup)
     for name, service in reversed(host.services.items()):
@@ -68,4 +73,4 @@ def run(directory: Path) -> None:
         security = f"systemd-analyze security --offline=true --threshold={EXPOSURE_MAX} {path}"
         print(host.machine.run(security).splitlines()[-1], flush=True)
     for service in host.services.values():
-        _check_trace(trace.read_text(), service)
+        _check_trace(_read_traces(traces), service)
