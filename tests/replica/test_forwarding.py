@@ -2,6 +2,8 @@
 
 from typing import Any
 
+import pytest
+
 from respkv.clock import SeededRng
 from respkv.commands.table import resolve
 from respkv.consensus.election_timer import ELECTION_TIMEOUT_TICKS
@@ -18,12 +20,15 @@ from respkv.entry import FORWARDED, NOOP, VOID, Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.protocol.forward import (
     BEGUN,
+    BUSY,
     MISSING,
     RESENT_AFTER_TICKS,
     UNPACED_MAX,
     Forward,
     ForwardAnswer,
     Origin,
+    decode_forward,
+    encode_forward,
     with_origin,
 )
 from respkv.simulation.faulty_disk import FaultyDisk
@@ -226,6 +231,29 @@ def test_the_leader_does_not_wait_for_batches_abandoned_for_a_snapshot() -> None
     assert numbers(batches) == list(range(1, UNPACED_MAX + 2))
     node.append(*batches)
     assert client.replies == [b":3\r\n"]
+
+
+@pytest.mark.parametrize("is_overtaken", [False, True])
+def test_a_busy_answer_that_an_entry_has_overtaken_refuses_nothing(is_overtaken) -> None:
+    node = Follower()
+    client = RecordingClient()
+    node.write(client, b"APPEND", b"key", b"a")  # stands for the long script
+    first = node.forwarded()
+    if not is_overtaken:
+        node.append(*first)  # so the script is that of another client
+    node.write(client, b"APPEND", b"key", b"b")
+    node.forwarded()
+    answer = ForwardAnswer(LEADER, 1, node.term, 1, 2, BUSY, b"BUSY running a script")
+    answer.epoch, answer.last_index = 1, node.last[0]
+    if is_overtaken:
+        node.append(*first)
+    data = b"".join(encode_forward(0, answer))
+    node.replica.handle_forward_answer(decode_forward(data, 0, len(data))[1])
+    node.append(*node.forwarded())
+    assert client.replies == [
+        b":1\r\n",
+        b":2\r\n" if is_overtaken else b"-BUSY running a script\r\n",
+    ]
 
 
 def test_a_blocked_call_times_out_during_a_leader_change() -> None:

@@ -143,9 +143,11 @@ class Forwarder:
         if answer.status == LATE:  # a leader that is always slow must still get batches
             self._slack_ms = min(2 * self._slack_ms + DELAYED_MS // 2, SLACK_MAX_MS)
         replica.runtime.notice_stall()
-        if answer.status == BUSY:  # they have reached the leader, so that was no outage
+        # If the script's entry has overtaken the answer, it is no longer known whose script it was.
+        is_busy = answer.status == BUSY and raft.last_index <= answer.last_index
+        if is_busy:
             batches = self._refuse_as_busy(replica, answer)
-        else:
+        elif answer.status != BUSY:  # returned batches have reached the leader: that was no outage
             began_ms = min([batch.began_ms for batch in batches if batch.items], default=now_ms)
             replica.outages.add(began_ms, now_ms)
         drop_late_writes(replica, batches)
@@ -156,7 +158,7 @@ class Forwarder:
                 batch.items, batch.payload, batch.is_speculative = [], [], False
             if batch.sent_messages is not None:
                 batch.sent_messages = collect_messages(batch)
-            self._send(replica, batch, self._deadline(replica, now_ms), answer.status == BUSY)
+            self._send(replica, batch, self._deadline(replica, now_ms), is_busy)
 
     def _refuse_as_busy(self, replica: ReplicaBase, answer: ForwardAnswer) -> list[Batch]:
         """Refuse the commands of the batches that a busy leader has returned; return what is left.
@@ -462,5 +464,5 @@ def answer_forward(
         status,
         error_line,
     )
-    answer.epoch = epoch
+    answer.epoch, answer.last_index = epoch, replica.raft.last_index
     replica.peers.send(answer)

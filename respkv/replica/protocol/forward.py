@@ -106,7 +106,17 @@ class Forward:
 class ForwardAnswer:
     """The leader's status report for a forwarded batch that is not committed yet."""
 
-    __slots__ = ("epoch", "error", "number", "recipient", "sender", "start", "status", "term")
+    __slots__ = (
+        "epoch",
+        "error",
+        "last_index",
+        "number",
+        "recipient",
+        "sender",
+        "start",
+        "status",
+        "term",
+    )
 
     def __init__(
         self,
@@ -126,6 +136,7 @@ class ForwardAnswer:
         self.status = status
         self.error = error
         self.epoch = 0  # of MISSING, LATE and BUSY
+        self.last_index = 0  # of the leader's log; sent only with BUSY
 
 
 def encode_forward(partition: int, message: Forward | ForwardAnswer) -> list[bytes]:
@@ -147,8 +158,8 @@ def encode_forward(partition: int, message: Forward | ForwardAnswer) -> list[byt
             deadline = _DEADLINE.pack(message.epoch, message.deadline_ms)
     elif message.epoch:
         kind, last, body = FORWARD_ANSWER, message.status, b"%d" % message.epoch
-        if message.error:
-            body += b" " + message.error
+        if message.status == BUSY:
+            body += b" %d %b" % (message.last_index, message.error)
     else:
         kind, last, body = FORWARD_ANSWER, message.status, message.error
     head: bytes = _HEAD.pack(
@@ -195,9 +206,11 @@ def decode_forward(data: bytes, start: int, end: int) -> tuple[int, Forward | Fo
         message.waits = last & _WAITS != 0
         return partition, message
     answer = ForwardAnswer(sender, recipient, term, starts, number, last, body)
-    if last in (MISSING, LATE, BUSY):
-        epoch_text, _, answer.error = body.partition(b" ")
-        answer.epoch = int(epoch_text)
+    if last == BUSY:
+        epoch_text, index_text, answer.error = body.split(b" ", 2)
+        answer.epoch, answer.last_index = int(epoch_text), int(index_text)
+    elif last in (MISSING, LATE):
+        answer.epoch, answer.error = int(body), b""
     return partition, answer
 
 
