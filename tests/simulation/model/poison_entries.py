@@ -54,7 +54,12 @@ class PoisonEntryFaults:
         poison = self._poisons.get(entry)
         if poison is None or host.id not in poison.victims or index in replica.raft.skips.voids:
             return
-        if world.now < poison.until and not (poison.until < FOR_GOOD and self._cluster.faults.over):
+        # An entry that ran ahead of its commit was answered without a crash. It is never skipped.
+        must_end = poison.until < FOR_GOOD or (
+            len(poison.victims) == len(self._cluster.nodes)
+            and index in self._cluster.invariants.partitions[replica.partition].applied
+        )
+        if world.now < poison.until and not (must_end and self._cluster.faults.over):
             if poison.raises:
                 host.writes_until_failure = 2
             else:
