@@ -329,7 +329,7 @@ class Tree:
         self.size += growth
         siblings = self._split(page, side)
         pages.resize(cached)
-        has_shrunk = growth < 0
+        has_shrunk = growth < 0 and not siblings  # a leaf of a larger page size splits even then
         while self._path:
             cached, slot = self._path.pop(), self._slots.pop()
             if added or growth or siblings:
