@@ -1,6 +1,7 @@
 """Poison entries: applying one ends the process every time, for good or until it has more memory."""
 
 from typing import TYPE_CHECKING, NamedTuple
+from zlib import crc32
 
 from respkv.log.apply_marks import APPLYING
 from respkv.replica.replica import Replica
@@ -55,10 +56,10 @@ class PoisonEntryFaults:
         if poison is None or host.id not in poison.victims or index in replica.raft.skips.voids:
             return
         # An entry that ran ahead of its commit was answered without a crash. It is never skipped.
-        must_end = poison.until < FOR_GOOD or (
-            len(poison.victims) == len(self._cluster.nodes)
-            and index in self._cluster.invariants.partitions[replica.partition].applied
-        )
+        applied = self._cluster.invariants.partitions[replica.partition].applied.get(index)
+        is_answered = applied is not None and applied[2] != crc32(b"")  # a skip has no payload
+        is_everywhere = len(poison.victims) == len(self._cluster.nodes)
+        must_end = poison.until < FOR_GOOD or (is_answered and is_everywhere)
         if world.now < poison.until and not (must_end and self._cluster.faults.over):
             if poison.raises:
                 host.writes_until_failure = 2
