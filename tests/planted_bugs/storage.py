@@ -147,4 +147,11 @@ BUGS = [
         test="tests/cluster/failover/test_damaged_data.py::"
         "test_a_damaged_leader_gives_way_if_a_power_loss_has_left_the_others_behind_its_log",
     ),
+    PlantedBug(
+        "a damaged leader asks for a witness",
+        "member/multiraft/witnesses.py",
+        [("if not manager.is_intact():", "if False:")],
+        test="tests/cluster/failover/test_damaged_data.py::"
+        "test_a_damaged_leader_gives_way_if_one_node_is_behind_its_log_and_one_has_other_writes",
+    ),
 ]

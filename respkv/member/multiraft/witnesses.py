@@ -60,6 +60,8 @@ def _ask_for_witnesses(manager: SnapshotManager) -> None:
     replica, raft = manager.replica, manager.replica.raft
     if replica.log_writer.wait_for_sync or raft.is_held or raft.is_transferring:
         return
+    if not manager.is_intact():  # its witness would get no snapshot, and elect no other leader
+        return
     if raft.witnessing.request <= raft.commit_index:
         raft.witnessing.request = raft.propose(raft.log_time_ms, b"", NOOP).index
         # Begin right after that entry: a later script would run ahead, and never commit.

@@ -6,7 +6,7 @@ import pytest
 
 from respkv.cluster.topology import METADATA
 from respkv.simulation.host import DIRECTORY
-from tests.cluster.failover.test_unsynced_writes import lose_power
+from tests.cluster.failover.test_unsynced_writes import leave_last_writes_on_the_leader, lose_power
 from tests.harness.client import Client
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 
@@ -343,3 +343,33 @@ def test_a_damaged_leader_gives_way_if_a_power_loss_has_left_the_others_behind_i
         cluster.advance(20)
         assert followers[0].call("SET", "later", "1") == b"OK"
         assert_repaired(cluster, leader, {**DATA, b"later": b"1"})
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("damaged", ["record", "index"])
+def test_a_damaged_leader_gives_way_if_one_node_is_behind_its_log_and_one_has_other_writes(damaged):
+    with SimulatedReplicatedCluster("--appendfsync", "no") as cluster:
+        set_cache(cluster, 0)
+        cluster.clients[0].mset(DATA)
+        ahead = leave_last_writes_on_the_leader(cluster)
+        others = [node for node in cluster.nodes if node is not ahead]
+        leader, behind = sorted(others, key=lambda node: node.call("ROLE")[0] != b"master")
+        behind.hang_disk(0.5)
+        assert leader.call("SET", "unsynced", "1") == b"OK"
+        lose_power(behind)
+        leader.raw_client().send("SET", "uncommitted", "1")  # tells its next process the log time
+        cluster.advance(0.1)
+        assert leader.call("SAVE") == b"OK"
+        leader.kill()
+        if damaged == "record":
+            flip(leader)
+        else:
+            for path in paths(leader, "index-0-") + paths(leader, "mirror-index-0-"):
+                leader.machine.disk.flip_bit(path, 200)
+        leader.launch()
+        cluster.heal(settle=False)
+        cluster.advance(12)
+        behind.launch()
+        cluster.advance(30)
+        assert behind.call("SET", "later", "1") == b"OK"
+        assert_repaired(cluster, leader, {**DATA, b"old": b"kept", b"later": b"1"})
