@@ -171,4 +171,11 @@ BUGS = [
         ],
         simulation=PIPELINES,
     ),
+    PlantedBug(
+        "undo: a child without any state waits for a leader",
+        "member/split/children.py",
+        [("                self._replay_split(child)\n", "                pass\n")],
+        test="tests/node/host/test_undone_scripts.py::"
+        "test_a_script_that_every_replica_of_an_unsaved_child_undoes_costs_no_key",
+    ),
 ]

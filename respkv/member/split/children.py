@@ -14,6 +14,7 @@ from respkv.member.multiraft.partitions import Partitions
 from respkv.node.node import Node
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.checkpointer import Reason
+from respkv.replica.snapshots.damage_recovery import LEADERLESS_TICKS
 from respkv.replica.snapshots.job import Job
 from respkv.replica.snapshots.manager import freeing
 from respkv.steps import finish
@@ -56,6 +57,8 @@ class Children:
             elif (parent := self._source_of(child)) is not None:  # its leader may lack the entries
                 parent.raft.learn_committed(*child.raft.configuration_at(INHERITED_INDEX).origin)
                 parent.log_writer.touch(parent)
+            elif child.raft.silent_ticks() >= LEADERLESS_TICKS:
+                self._replay_split(child)
         for number, file_set in self._file_sets.items():
             has_owner = number in self._partitions.replicas
             if file_set.obsolete and not (has_owner or self._deletion.is_running):
@@ -105,6 +108,27 @@ class Children:
         awaits_void = any([by > max(index, raft.commit_index) for by in raft.skips.voids.values()])
         is_stuck = awaits_void or raft.skips.halted_before or parent.refusals.all_writes
         return parent if raft.term_at(index) == term and not is_stuck else None
+
+    def _replay_split(self, child: Replica) -> None:
+        """Rebuild the parent, and with it the child, of which no other replica may have a state."""
+        number = child.partition
+        manager = self._partitions.snapshot_managers.get(self._view.layout.parent_of(number))
+        origin = child.raft.configuration_at(INHERITED_INDEX).origin
+        if manager is None or not origin or manager.saved.is_inherited:
+            return
+        parent = manager.replica
+        if (
+            manager.saved.base.index < origin[1] <= parent.applied_index
+            and self._needs_state(number)
+            and not (parent.state.is_lost or parent.poison.halted_before)
+            and not (parent.is_script_running() or number in self._starting)
+        ):
+            logger.warning(
+                "partition %d has no leader and no state; replaying its split from partition %d",
+                number,
+                parent.partition,
+            )
+            parent.give_up_proposals()
 
     def _will_inherit(self, number: int) -> bool:
         parent = self._partitions.replicas.get(self._view.layout.parent_of(number))

@@ -271,3 +271,28 @@ def test_the_unsaved_child_of_a_split_gets_its_keys_from_another_replica():
         wait_for_split(cluster, 2)
         assert_filled(cluster, others=1)
         assert cluster.at_leader(b"LRANGE", b"{a}due", b"0", b"-1") == JOBS
+
+
+@pytest.mark.parametrize(("count", "down"), [(1, 0), (3, 1), (3, 0)])
+def test_a_script_that_every_replica_of_an_unsaved_child_undoes_costs_no_key(count, down):
+    with one_partition(count=count) as cluster:
+        fill(cluster)
+        leader = cluster.leader_of(b"{a}")
+        leader.call("RPUSH", "{a}due", *JOBS)
+        for node in [each for each in cluster.nodes if each is not leader][:down]:
+            node.kill()
+        for node in cluster.running():
+            node.machine.node.mode.is_log_needed = lambda _: True  # delays its checkpoints
+        request_split(cluster, 2)
+        cluster.advance(3)
+        assert leader.call("RPUSH", "{a}due", "last") == len(JOBS) + 1
+        for _ in cluster.running():
+            for node in cluster.running():
+                node.raw_client().send(*TOO_MANY)
+            cluster.advance(2)
+        assert all("has reached a limit" in node.log_text() for node in cluster.running())
+        for node in cluster.running():
+            del node.machine.node.mode.is_log_needed
+        cluster.advance(15)
+        assert cluster.at_leader(b"LRANGE", b"{a}due", b"0", b"-1") == [*JOBS, b"last"]
+        assert_filled(cluster, others=1)
