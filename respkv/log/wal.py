@@ -554,6 +554,10 @@ class Wal:
         for name in recycling.spares:
             self._spares.add(name)
 
+    def has_covered_segments(self) -> bool:
+        """Return whether no partition needs the oldest closed segment."""
+        return len(self._segments) > 1 and self._is_covered(self._segments[0])
+
     def _covered_segments(self) -> list[Segment]:
         count = 0
         while count < len(self._segments) - 1 and self._is_covered(self._segments[count]):

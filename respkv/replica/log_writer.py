@@ -153,10 +153,19 @@ class LogWriter:
     def recycle(self, then: Callable[[], None]) -> None:
         """Free the covered segments; call `then` once older snapshots may be removed too.
 
-        Only the callback of `add_snapshot` may call this.
+        `Wal.may_recycle` must hold, as it does in the callback of `add_snapshot`.
         """
         recycling = self._wal.begin_recycle()
         self._runtime.run_blocking(recycling.run, partial(self._recycled, recycling, then))
+
+    def recycle_leftovers(self) -> None:
+        """Free the segments that are covered already, after a replica's deletion or a crash."""
+        if not self._wal.has_covered_segments():
+            return
+        if self._wal.may_recycle():
+            self.recycle(lambda: None)
+        else:
+            self.sync_unawaited()
 
     def _recycled(
         self, recycling: Recycling, then: Callable[[], None], failure: OSError | None

@@ -99,6 +99,8 @@ class CheckpointScheduler:
                     each.save(lambda _: None, is_urgent=True)
             return
         is_long = is_cramped or self._is_log_long(managers)
+        if is_long:
+            runtime.log_writer.recycle_leftovers()
         # In cluster mode, the others do not have to be saved yet.
         pinning = wal.pinning() if is_long and self._config["cluster-enabled"] else None
         costly = self._costly_to_replay(managers)

@@ -244,3 +244,20 @@ def test_add_says_why_a_node_gets_nothing():
         assert "disk space" in reply["left_out"]
         assert id_of(full) not in str(reply["moves"])
         assert all(reply["moves"].values())
+
+
+@pytest.mark.slow
+def test_a_drained_node_frees_the_log_that_no_checkpoint_has_covered():
+    with SimulatedCluster(*FOUR, "--snapshot-log-bytes", "100000", count=4) as cluster:
+        asked, *_, drained = cluster.nodes
+
+        def log_bytes():
+            return int(drained.info("persistence")["aof_current_size"])
+
+        drained.machine.node.mode.is_log_needed = lambda _: True  # delays its checkpoints
+        fill(cluster, keys=100)
+        assert log_bytes() > 500_000
+        order(asked, "DRAIN", id_of(drained))
+        wait(cluster, lambda: copies(cluster) == [4, 4, 4, 0])
+        cluster.advance(2)
+        assert log_bytes() < 100_000
