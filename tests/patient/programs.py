@@ -36,6 +36,8 @@ for first = 1, #due, 100 do
 end
 return #due
 """
+# A script that was undone is refused for a minute, so its error asks for another one.
+MOVE_PORTION = MOVE_DUE.replace("'BYSCORE'", "'BYSCORE', 'LIMIT', 0, 250")
 
 
 def _name(function: Program) -> str:
@@ -86,9 +88,9 @@ def schedule(site: Site, count: int, size: int) -> None:
             exchange(client, ["ZADD", site.key("delayed"), *jobs])
 
 
-def move_due(site: Site, now: int) -> Command:
+def move_due(site: Site, now: int, script: str = MOVE_DUE) -> Command:
     """Return the script call with which Laravel queues the jobs that are due."""
-    return ["EVAL", MOVE_DUE, 2, site.key("delayed"), site.key("queued"), now]
+    return ["EVAL", script, 2, site.key("delayed"), site.key("queued"), now]
 
 
 def netcat(site: Site, commands: list[Command], pause_seconds: float = 0) -> None:
@@ -292,8 +294,8 @@ def backlog_of_due_jobs(site: Site) -> None:
         client.send_bytes(encode([move_due(site, count)]))
         reply = client.reply()
         if str(reply).startswith("OOM "):
-            for now in range(250, count + 1, 250):
-                exchange(client, move_due(site, now))
+            for _ in range(count // 250):
+                exchange(client, move_due(site, count, MOVE_PORTION))
         else:
             check([reply])
 
