@@ -26,5 +26,9 @@ def seconds_per_key(node: SimulatedNode, count: int, per_command: int) -> float:
 def test_the_cost_of_a_key_does_not_grow_with_their_number(
     node: SimulatedNode, per_command: int
 ) -> None:
-    few = seconds_per_key(node, 2_000, per_command)
-    assert seconds_per_key(node, 30_000, per_command) < 4 * few  # a quadratic cost gives 15
+    # The least of three runs, since any one may include a full garbage collection.
+    few, many = [
+        min(seconds_per_key(node, count, per_command) for _ in range(3))
+        for count in (2_000, 30_000)
+    ]
+    assert many < 4 * few  # a quadratic cost gives 15
