@@ -5,7 +5,7 @@ from typing import Any
 
 from respkv.admin.health import member_condition
 from respkv.admin.quorum import has_all_quorums
-from respkv.cluster.health import GOOD, condition_of
+from respkv.cluster.health import DISK_FULL, GOOD, condition_of
 from respkv.cluster.topology import LEAVING
 from respkv.remote.client import Refused, Unreachable
 from respkv.remote.slot_map import parse_members
@@ -85,6 +85,12 @@ def merge_reports(reports: list[dict[str, Any]]) -> dict[str, Any]:
         split = report.get("split")  # releases before 0.4.0 lack the field
         if merged.get("split") and split and (split["keys"] or split["obstacle"]):
             merged["split"] = split
+    for report in reports:  # a leader sees only that such a replica is behind
+        for partition, node_id in report.get("lacks_space", {}).items():  # since 0.8.0
+            waits_for = merged["moves"].get(partition, {}).get("waits_for", {})
+            if node_id in waits_for:
+                waits_for[node_id] = DISK_FULL
+    merged.pop("lacks_space", None)
     return merged
 
 

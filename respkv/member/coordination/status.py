@@ -23,6 +23,7 @@ def members_status(cluster: ClusterCoordinator, client_endpoint: ClientEndpoint)
     `bytes` is the memory used by each partition that this node leads. `wiped` lists the
     unreachable members at whose address a node without their data is waiting to join, and
     `quorum_lost` is whether a partition or the metadata group has no majority without them.
+    `lacks_space` names this node for each partition whose snapshot does not fit on its disk.
     """
     topology, view, health = cluster.topology, cluster.view, cluster.view.health()
     up = health.up()
@@ -99,6 +100,11 @@ def members_status(cluster: ClusterCoordinator, client_endpoint: ClientEndpoint)
             partition: _move_status(cluster, partition, placement)
             for partition, placement in topology.moving().items()
             if _leads(cluster, partition)
+        },
+        "lacks_space": {
+            partition: cluster.member.membership.node_id
+            for partition, manager in cluster.partitions.snapshot_managers.items()
+            if manager.recovery.lacks_space
         },
     }
 

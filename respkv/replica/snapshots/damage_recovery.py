@@ -56,12 +56,12 @@ class DamageRecovery:
     def __init__(self, replica: Replica, saved: SavedStates, rebuild: Callable[[], None]) -> None:
         self.job = Job(replica.runtime)
         self.is_scrubbing = False  # the scrubber handles the damage that its reads find
+        self.lacks_space = False  # for the last snapshot that a leader has offered
         self._replica = replica
         self._saved = saved
         self._volume = saved.file_set.volume
         self._rebuild = rebuild
         self._rebuild_after_ms = 0
-        self._has_reported_space = False
         self._ticks = 0  # since another replica was the leader
         self._campaign_ticks = LEADERLESS_TICKS
         self._damaged_snapshot: SnapshotName | None = None  # it was read, and is wrong
@@ -295,14 +295,14 @@ class DamageRecovery:
         replica, saved, volume = self._replica, self._saved, self._volume
         missing = int(INSTALLED_PER_BYTE * snapshot_bytes) - volume.fs.free_bytes(volume.directory)
         if missing <= 0:
-            self._has_reported_space = False
+            self.lacks_space = False
             if self._retry_ms is not None:
                 now_ms = replica.runtime.monotonic_ms()
                 received_ms = now_ms + RETRY_MS_MIN + snapshot_bytes // RECEIVED_BYTES_PER_MS
                 self._retry_ms = max(self._retry_ms, received_ms)
             return True
-        if not self._has_reported_space:
-            self._has_reported_space = True
+        if not self.lacks_space:
+            self.lacks_space = True
             logger.error(
                 "%s: the leader's snapshot needs %d more bytes of disk space",
                 group_name(replica.partition),

@@ -100,8 +100,10 @@ def test_a_change_that_another_command_undoes_fails(operate, line, opposite, rea
 
 @slow
 @pytest.mark.parametrize("command", ["add", "rebalance"])
-@pytest.mark.parametrize("reason", ["cancelled", "disk space"])
-def test_a_node_that_does_not_get_its_share_is_no_success(operate, command, reason):
+@pytest.mark.parametrize(
+    ("reason", "free_bytes"), [("cancelled", 0), ("disk space", 0), ("disk space", 50_000)]
+)
+def test_a_node_that_does_not_get_its_share_is_no_success(operate, command, reason, free_bytes):
     operator = operate()
     node = operator.holders[0]
     operator.run("partitions 8")
@@ -115,7 +117,7 @@ def test_a_node_that_does_not_get_its_share_is_no_success(operate, command, reas
     if reason == "cancelled":
         operator.meanwhile(lambda: operator.request("CANCEL"))
     else:
-        node.machine.disk.capacity = node.machine.disk.used + 50_000
+        node.machine.disk.capacity = node.machine.disk.used + free_bytes
         operator.limit_moves(0)
     line = f"add {address(node)}" if command == "add" else command
     assert reason in operator.run(line, status=1).splitlines()[-1]
