@@ -2,7 +2,7 @@
 
 import os
 import socket
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 import hiredis
@@ -18,8 +18,15 @@ if TYPE_CHECKING:  # slow to import, and needed only with TLS
 Reply: TypeAlias = "str | int | list[Reply] | None"
 
 REPLY_BYTES_MAX = 16 << 20
-# Encodes a command; hiredis declares that its tuple has one item.
-pack_command: Callable[[Any], bytes] = hiredis.pack_command
+_pack: Callable[[Any], bytes] = hiredis.pack_command  # hiredis declares a tuple of one item
+
+
+def pack_command(words: Iterable[object]) -> bytes:
+    """Encode a command whose words are bytes, text or numbers.
+
+    hiredis 3.5 crashes if a signal's handler raises while it formats a number, so it gets none.
+    """
+    return _pack(tuple([repr(word) if type(word) in (int, float) else word for word in words]))
 
 
 class Refused(Exception):

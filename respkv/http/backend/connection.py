@@ -18,12 +18,11 @@ from redis.exceptions import ResponseError
 from respkv.cluster.client_ids import HTTP_CLIENT_NAME
 from respkv.http.backend.caller import current_caller
 from respkv.http.problems import Unauthorized, refused
+from respkv.remote.client import pack_command
 from respkv.remote.linearizable import READWRITE, is_harmless
 from respkv.remote.slot_map import Address
 
 Word = bytes | str | int
-
-_pack: Final[Any] = hiredis.pack_command  # its type stub allows only one word
 
 CONNECTIONS_MAX: Final = 128  # per login and node
 CONNECT_SECONDS: Final = 2.0
@@ -132,8 +131,8 @@ async def _packed(commands: Iterable[Sequence[Word]]) -> bytes:
     for argv in commands:
         parts.append(b"*%d\r\n" % len(argv))
         for first in range(0, len(argv), STEP_WORDS):
-            step = tuple(argv[first : first + STEP_WORDS])
-            parts.append(_pack(step).partition(b"\n")[2])
+            step = argv[first : first + STEP_WORDS]
+            parts.append(pack_command(step).partition(b"\n")[2])
             words += len(step)
             if words >= STEP_WORDS:
                 words = 0
