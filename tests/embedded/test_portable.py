@@ -43,13 +43,15 @@ def test_a_reset_rebuilds_a_changed_server(respkv_server):
 def test_processes_share_a_server_that_returns_after_a_crash(tmp_path):
     other = "import respkv, sys; print(respkv.Server(dir=sys.argv[1], shared=True).start().url)"
     with respkv.Server(dir=tmp_path, shared=True) as server:
-        assert output(sys.executable, "-c", other, tmp_path) == [server.url]
-        with pytest.raises(respkv.Error, match="pass shared=True"):
-            respkv.Server(dir=tmp_path).start()
         client = server.connect()
         client.set("key", 1, ex=7200)
         server.advance_time(3600)
-        os.kill(client.info()["process_id"], KILL)
+        # Ask early: Wine 8 may never free the port of a process that is killed just after a reply.
+        process_id = client.info()["process_id"]
+        assert output(sys.executable, "-c", other, tmp_path) == [server.url]
+        with pytest.raises(respkv.Error, match="pass shared=True"):
+            respkv.Server(dir=tmp_path).start()
+        os.kill(process_id, KILL)
         assert 0 < client.ttl("key") <= 3600
     with respkv.Server(dir=tmp_path) as server:
         assert server.client().get("key") == b"1"
