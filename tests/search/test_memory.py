@@ -124,6 +124,23 @@ def test_the_process_stays_within_the_limit_at_each_start(tmp_path, create):
 
 @linux
 @pytest.mark.system
+def test_a_full_cache_gives_way_as_fast_as_a_build_grows(tmp_path):
+    with (
+        ServerProcess(tmp_path, "--memory-limit", "128mb", "--cache-memory", "40mb") as server,
+        InlineClient(server) as client,
+    ):
+        for _ in range(8):  # in some rounds, a tick shrinks the cache in time
+            fill(client, 1_000)
+            for at in range(300):
+                client.call("SET", f"other:{at}", bytes(100_000))
+            client(CREATE)
+            wait_until(lambda: NO_MEMORY in client(COUNT))
+            assert peak_mebibytes(server) < 128
+            client("FT.DROPINDEX idx")
+
+
+@linux
+@pytest.mark.system
 def test_abandoned_cursors_stay_within_the_limit(tmp_path):
     with (
         ServerProcess(tmp_path, "--memory-limit", "128mb") as server,

@@ -331,13 +331,19 @@ class MemoryLimit:
         """Like `may_build`, for complete indexes. They may also take the spare memory."""
         if not self._resident.is_measured():
             return search_bytes <= self.search_bytes_max() + self._usable_bytes // SPARE_SHARE
-        mark = self._resident.last_mark_bytes() + self._runtime.storage.budget.used_bytes
-        return not (has_grown and self._resident.exceeds(mark))
+        return not (has_grown and self._exceeds_without_cache(self._resident.last_mark_bytes()))
 
     def is_exhausted(self) -> bool:
         """Return whether the process would be near the limit even without its cache."""
-        cache = self._runtime.storage.budget.used_bytes
-        return self._resident.exceeds(self._resident.build_mark_bytes() + cache)
+        return self._exceeds_without_cache(self._resident.build_mark_bytes())
+
+    def _exceeds_without_cache(self, mark_bytes: int) -> bool:
+        """Above the mark, also shrink the cache: an index can outgrow the limit within a tick."""
+        resident, storage = self._resident, self._runtime.storage
+        if not resident.exceeds(mark_bytes):
+            return False
+        storage.trim_cache(0)
+        return resident.exceeds(mark_bytes + storage.budget.used_bytes)
 
     def release(self) -> None:
         """Return the free heap to the system."""
