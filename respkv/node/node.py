@@ -125,6 +125,7 @@ class Node:
         self.runtime = runtime
         self.cluster_time = ClusterTime(runtime)
         self._access_settings = ("", 0, 0)
+        self.on_new_tracker: Callable[[], None] | None = None  # see `ReadReports`
         self.sweeps = True
         self.started = self.turn_time = runtime.now_ms() / 1000
         self.loading = True
@@ -593,6 +594,8 @@ class Node:
             self.environment.eviction_tracker = tracker
             for replica in self.replicas():
                 replica.keyspace.track_accesses(tracker)
+            if self.on_new_tracker is not None:
+                self.on_new_tracker()
         self.memory.limit(limit, policy, config["maxmemory-samples"])
 
     def adopt(self, replica: Replica) -> None:

@@ -57,12 +57,12 @@ def test_the_leader_refuses_and_others_still_redirect(cluster: SimulatedCluster)
 
 
 SESSIONS = [f"{{t}}session:{number}" for number in range(20)]
+PAGES = [f"{{t}}page:{number}" for number in range(100)]
 
 
 def fill_and_read_sessions(cluster: SimulatedCluster, writer, reader) -> None:
     """Write the sessions, then 100 other keys, and then read the sessions with READONLY."""
-    pages = [f"{{t}}page:{number}" for number in range(100)]
-    for keys in SESSIONS, pages:
+    for keys in SESSIONS, PAGES:
         writer.pipeline(*[("SET", key, VALUE, "EX", "1000") for key in keys])
         cluster.advance(1)
     assert reader.pipeline("READONLY", *[("MGET", *SESSIONS)] * 3)[-1] == [VALUE] * len(SESSIONS)
@@ -96,6 +96,21 @@ def test_eviction_knows_readonly_reads_at_a_follower(policy: str) -> None:
         leader = cluster.leader_of(b"t")
         follower = next(node for node in cluster.nodes if node is not leader)
         fill_and_read_sessions(cluster, leader, follower)
+        assert sessions_after_evictions(cluster, leader) == len(SESSIONS)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("policy", ["allkeys-lru", "volatile-lfu"])
+def test_eviction_knows_the_reads_right_after_a_change_of_policy(policy: str) -> None:
+    with SimulatedReplicatedCluster() as cluster:
+        leader, follower = cluster.leader(), cluster.followers()[0]
+        leader.pipeline(*[("SET", key, VALUE, "EX", "1000") for key in SESSIONS + PAGES])
+        cluster.advance(5)
+        replies = follower.pipeline(
+            ("CONFIG", "SET", "maxmemory-policy", policy), *[("MGET", *SESSIONS)] * 3
+        )
+        assert replies == [b"OK", *[[VALUE] * len(SESSIONS)] * 3]
+        cluster.advance(0.3)
         assert sessions_after_evictions(cluster, leader) == len(SESSIONS)
 
 

@@ -26,6 +26,7 @@ class ReadReports:
         self._view = view
         self._calls = calls
         calls.handlers[READS] = self._handle_report
+        node.on_new_tracker = self.tick  # a tracker reports no reads until it has had a tick
 
     def tick(self) -> None:
         """Send the reads since the last tick."""
