@@ -124,7 +124,9 @@ class Broadcaster:
         self._call = calls.call
         self._ticks = 0
         self._reachable: set[int] = set()
-        self._pause_changed_ms = 0  # when CLIENT PAUSE or UNPAUSE last ran
+        # In cluster time: the last CLIENT PAUSE or UNPAUSE, the last UNPAUSE alone, and the last
+        # PAUSE that a peer has reported.
+        self._pause_changed_ms = self._unpaused_ms = self._reported_pause_ms = 0
         self.gossip = SubscriberGossip(
             node.pubsub, self._linked_peers, node.call_soon, self._send_subscribers, starts
         )
@@ -294,7 +296,10 @@ class Broadcaster:
         session = RemoteSession(self._node, answered)
         reply = execute(command.handler, session, argv)
         if command.name in (b"CLIENT|PAUSE", b"CLIENT|UNPAUSE"):
-            self._pause_changed_ms = max(self._node.runtime.now_ms(), self._pause_changed_ms + 1)
+            now_ms = self._node.cluster_time.now_ms()
+            self._pause_changed_ms = max(now_ms, self._pause_changed_ms + 1)
+            if command.name == b"CLIENT|UNPAUSE":
+                self._unpaused_ms = self._pause_changed_ms
         if not isinstance(reply, Wait):
             self._node.router.answer(session, reply)
 
@@ -361,8 +366,11 @@ class Broadcaster:
             self._calls.notify(node, [SUBSCRIBERS_WANTED])
 
     def _send_state(self, node: int) -> None:
-        left_ms, everything = self._node.pause.remaining()
-        numbers = self.gossip.last_sent(node), self._pause_changed_ms, left_ms, everything
+        """Report the active pause, or else the last UNPAUSE: an expired pause ends no other."""
+        pause = self._node.pause
+        left_ms, everything = (0, False) if pause.is_local else pause.remaining()
+        changed_ms = self._pause_changed_ms if left_ms else self._unpaused_ms
+        numbers = self.gossip.last_sent(node), changed_ms, left_ms, everything
         self._calls.notify(node, [STATE, *[b"%d" % each for each in numbers]])
 
     def _handle_state(
@@ -371,10 +379,12 @@ class Broadcaster:
         """Catch up on subscriber counts and pause changes missed while unreachable or down."""
         if not self.gossip.has_all(node, sequence):
             self._calls.notify(node, [SUBSCRIBERS_WANTED])
-        if changed_ms > self._pause_changed_ms:
-            self._pause_changed_ms = changed_ms
-            pause = self._node.pause
-            if left_ms:
-                pause.begin(left_ms, everything == 1)
-            elif pause.active and not pause.is_local:
+        pause = self._node.pause
+        if left_ms and changed_ms > max(self._unpaused_ms, self._reported_pause_ms):
+            self._reported_pause_ms = changed_ms
+            self._pause_changed_ms = max(self._pause_changed_ms, changed_ms)
+            pause.begin(left_ms, everything == 1)
+        elif not left_ms and changed_ms > self._pause_changed_ms:
+            self._pause_changed_ms = self._unpaused_ms = changed_ms
+            if pause.active and not pause.is_local:
                 pause.end()
