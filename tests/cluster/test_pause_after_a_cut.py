@@ -14,12 +14,6 @@ def cluster():
         yield cluster
 
 
-def run(node, *commands):
-    """Return the reply to the last command."""
-    with node.raw_client() as client:
-        return client.pipeline(*commands)[-1]
-
-
 def paused_nodes(cluster):
     return [node for node in cluster.nodes if node.redis().info()["paused_actions"] != "none"]
 
@@ -33,8 +27,8 @@ def test_an_expired_pause_of_a_cut_off_node_neither_ends_nor_hides_the_real_one(
     leader, lost = cluster.leader(), cluster.followers()[0]
     cluster.cut(lost)
     cluster.advance(5)
-    assert run(leader, LONG_PAUSE) == b"OK"
-    assert str(run(lost, SHORT_PAUSE)).startswith("TRYAGAIN")
+    assert leader.pipeline(LONG_PAUSE)[-1] == b"OK"
+    assert str(lost.pipeline(SHORT_PAUSE)[-1]).startswith("TRYAGAIN")
     cluster.advance(1)
     reconnect(cluster)
     assert paused_nodes(cluster) == cluster.nodes
@@ -45,10 +39,10 @@ def test_a_node_whose_clock_is_ahead_does_not_end_a_later_pause(cluster, earlier
     leader, lost = cluster.leader(), cluster.followers()[0]
     lost.machine.skew_ms += 3_600_000
     cluster.advance(5)
-    assert run(leader, *earlier) == b"OK"
+    assert leader.pipeline(*earlier)[-1] == b"OK"
     cluster.cut(lost)
     cluster.advance(5)
-    assert run(leader, LONG_PAUSE) == b"OK"
+    assert leader.pipeline(LONG_PAUSE)[-1] == b"OK"
     reconnect(cluster)
     assert paused_nodes(cluster) == cluster.nodes
 
@@ -56,10 +50,10 @@ def test_a_node_whose_clock_is_ahead_does_not_end_a_later_pause(cluster, earlier
 @pytest.mark.parametrize("later", [[], [SHORT_PAUSE]])
 def test_a_node_that_has_missed_unpause_resumes_and_pauses_no_other(cluster, later):
     leader, lost = cluster.leader(), cluster.followers()[0]
-    assert run(leader, LONG_PAUSE) == b"OK"
+    assert leader.pipeline(LONG_PAUSE)[-1] == b"OK"
     cluster.cut(lost)
     cluster.advance(5)
-    assert run(leader, "CLIENT UNPAUSE", *later) == b"OK"
+    assert leader.pipeline("CLIENT UNPAUSE", *later)[-1] == b"OK"
     cluster.advance(1)
     assert paused_nodes(cluster) == [lost]
     reconnect(cluster)
@@ -68,8 +62,8 @@ def test_a_node_that_has_missed_unpause_resumes_and_pauses_no_other(cluster, lat
 
 def test_a_pause_inside_multi_stays_on_its_node(cluster):
     leader, other = cluster.leader(), cluster.followers()[0]
-    assert run(leader, SHORT_PAUSE) == b"OK"
+    assert leader.pipeline(SHORT_PAUSE)[-1] == b"OK"
     cluster.advance(0.2)
-    assert run(other, "MULTI", LONG_PAUSE, "EXEC") == [b"OK"]
+    assert other.pipeline("MULTI", LONG_PAUSE, "EXEC")[-1] == [b"OK"]
     cluster.advance(3)
     assert paused_nodes(cluster) == [other]
