@@ -7,6 +7,7 @@ from random import Random
 from typing import Any
 
 from respkv.errors import CommandError
+from respkv.scripts.lua_state import KILLED
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import World
 from tests.search.model.changes import KINDS, encoded, random_change, random_document
@@ -121,14 +122,21 @@ class Scans:
         changes = [random_change(rng) for _ in range(rng.choice((0, 0, 0, 2)))]
         if rng.random() < 0.03:
             changes += _creation(rng, kind, replaces=True)
-        argv = _IN_SCRIPT * (rng.random() < 0.15) + search.argv
+        is_in_script = rng.random() < 0.15
+        argv = _IN_SCRIPT * is_in_script + search.argv
 
         def done(replies: Any) -> None:
             if isinstance(replies, list):
                 reply, *scanned = replies[len(changes) :]
-                self._compare(search, reply, scanned, "searches in transactions")
+                if not (is_in_script and self._was_killed(reply)):
+                    self._compare(search, reply, scanned, "searches in transactions")
 
         return call_of([*changes, argv, *search.scan], done)
+
+    def _was_killed(self, reply: Any) -> bool:
+        """Return whether the reply is the error of a SCRIPT KILL that the simulator has sent."""
+        has_killed = self._world.counts.get("scripts killed", 0) > 0
+        return has_killed and str(reply).startswith(KILLED.decode())
 
     def between_scans(self, kind: str, counter: str) -> list[Call]:
         """Send a search by itself. WATCH rules out writes around it, and equal scans expiry."""
