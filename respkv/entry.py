@@ -8,7 +8,7 @@ from respkv.semantics import SEMANTICS
 
 COMMANDS: Final = 0  # payload is RESP commands, starting in database 0
 # A new leader's empty first entry, which commits older terms (Raft paper, 8). With the index of an
-# earlier entry as its payload, it is a request for consent to a VOID; earlier releases ignore that.
+# earlier entry as its payload, it is a request for consent to a VOID.
 NOOP: Final = 1
 
 CONFIGURATION: Final = 2  # a membership change (consensus/configuration.py)

@@ -58,7 +58,7 @@ def all_names() -> frozenset[bytes]:
 
 @cache
 def _needed_for_import() -> frozenset[bytes]:
-    """Return all commands of release 0.6.0, whose replicas must come to the same decision."""
+    """Return all commands of release 0.6.0, so that stored entries get the same decision."""
     newer = [
         each for each in commands() if each.name == b"HOTKEYS" or each.since > RELEASE_0_6_SEMANTICS
     ]

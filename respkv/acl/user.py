@@ -6,7 +6,7 @@ from hashlib import sha256
 from typing import Final
 
 from respkv.acl.denial import COMMAND, Denial
-from respkv.acl.newer_commands import encode_hotkeys
+from respkv.acl.newer_commands import decode_hotkeys
 from respkv.acl.prepared import PreparedPermissions
 from respkv.acl.selector import SYNTAX, BadRule, Selector
 from respkv.commands.table import Argv, Command
@@ -165,7 +165,7 @@ def user_of(rules: bytes) -> User:
 def literal_rules(stored: bytes) -> bytes:
     """Return stored rules in a form that grants the same through ACL SETUSER or an ACL file."""
     user = user_of(stored)
-    return encode_hotkeys(user.describe()) if user.revoked_count else stored
+    return user.describe() if user.revoked_count else decode_hotkeys(stored)
 
 
 def joined_selectors(words: list[bytes]) -> list[bytes]:

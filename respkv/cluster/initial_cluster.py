@@ -102,7 +102,7 @@ class InitialCluster:
         }
         if self.databases:
             fields |= {"format": REPLICATED_FORMAT, "databases": self.databases}
-        if self.semantics > DEFAULT_SEMANTICS:  # older releases do not know this field
+        if self.semantics > DEFAULT_SEMANTICS:  # stored bytes of 0.1.0 lack this field
             fields["semantics"] = self.semantics
         if self.placement_version != RING_PLACEMENT:
             fields |= {"placement": self.placement_version, "count_set": self.is_count_set}

@@ -15,13 +15,12 @@ from respkv.cluster.signing import Sign
 from respkv.cluster.storage import MembershipStore
 from respkv.cluster.topology import Topology, first_topology
 from respkv.errors import LOST_QUORUM_ADVICE, CommandError
-from respkv.semantics import DEFAULT_SEMANTICS
+from respkv.semantics import LIVE_SEMANTICS_MIN, TOO_OLD
 
 JOINED: Final = b"JOINED"  # request kind under which a member signs its reply to JOIN
 FIELDS: Final = 3  # in that reply
 JOINING_NODES_MAX: Final = 64
 JOINING_NODE_TTL_MS: Final = 10_000  # a joining node is forgotten this long after its last JOIN
-DIGEST_DIGITS: Final = 16  # length of the peer list digest, which older releases send in JOIN
 NO_CLUSTER: Final = b"ERR the cluster is not bootstrapped yet"  # also a wiped node's reply to JOIN
 
 # A peer's reply: its fields, a status or error line, or None after a timeout.
@@ -52,9 +51,11 @@ class JoiningNodes:
             raise CommandError(b"ERR that node has not found its cluster at the listed addresses")
         try:
             member = Member(**json.loads(data))
-            semantics = int(supported) if len(supported) < DIGEST_DIGITS else DEFAULT_SEMANTICS
+            semantics = int(supported)
         except (ValueError, TypeError):
             raise CommandError(b"ERR invalid node description") from None
+        if semantics < LIVE_SEMANTICS_MIN:
+            raise CommandError(b"ERR the joining node " + TOO_OLD.encode())
         if semantics < store.semantics:
             raise CommandError(
                 b"ERR the cluster uses semantics %d: start this node with the release that the "

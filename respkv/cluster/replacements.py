@@ -123,8 +123,3 @@ class MemberList:
             if self.successor(first) == number:
                 return member.node_id
         raise KeyError(number)
-
-    def successor_of(self, node_id: str) -> Member | None:
-        """Return the member that directly replaced a node, None if there is none."""
-        new = self._successor.get(self.number_ever(node_id))
-        return None if new is None else self._ever[new]

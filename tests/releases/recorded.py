@@ -29,6 +29,7 @@ READS: Final[dict[bytes, tuple[Any, ...]]] = {
     b"zset": ("ZRANGE", 0, -1, "WITHSCORES"),
     b"stream": ("XRANGE", "-", "+"),
     b"ReJSON-RL": ("JSON.GET",),
+    b"MBbloom--": ("BF.MEXISTS", "", "late", "early 7", "late 7", *range(2000)),
 }
 SEARCHES: Final = (
     ("items", "run @hue:{red}"),
@@ -151,6 +152,8 @@ def _comparable(read: Reader, key: bytes, kind: bytes, value: Any) -> Any:
         return [(member, float(score)) for member, score in _pairs(value).items()]
     if kind == b"ReJSON-RL":
         return json.dumps(json.loads(value))
+    if kind == b"MBbloom--":
+        return [*value, *read("BF.INFO", key)]
     return [*value, *_stream_state(read, key)] if kind == b"stream" else value
 
 

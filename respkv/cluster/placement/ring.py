@@ -41,7 +41,7 @@ class Placement:
 
 
 def partitions_for(nodes: int) -> int:
-    """Return how many partitions a new cluster gets if a member is older than 0.4.0."""
+    """Return how many partitions a new cluster got by default before 0.4.0."""
     for nodes_max, partitions in ((4, 16), (6, 32), (16, 64), (64, 256)):
         if nodes <= nodes_max:
             return partitions

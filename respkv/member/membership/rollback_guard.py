@@ -157,7 +157,7 @@ class RollbackGuard:
         try:
             peer_info: dict[str, Any] = json.loads(introduction)
             starts, run_id = int(peer_info["starts"]), str(peer_info["run_id"])
-            incarnations = decode_positions(peer_info.pop("runs", []))  # none before 0.3.0
+            incarnations = decode_positions(peer_info.pop("runs"))
             other = json.loads(connected)["run_id"] if connected else run_id
         except (ValueError, KeyError, TypeError):
             raise Malformed("the peer's introduction is malformed") from None

@@ -17,7 +17,6 @@ from respkv.cluster.view import ClusterView
 from respkv.pubsub.broker import Publisher
 from respkv.pubsub.peer_streams import IS_QUIET, IS_WITNESS, PeerStreams
 
-# Release 0.6 reads this channel as that of a message with the number 0, which it ignores.
 WITNESS_CHANNEL: Final = b"w" + bytes(33)
 # Whether it is an answer, sender, serial of the question, subject, number of the subject's last
 # message; and in an answer the sender's term, and whether the subject is quiet at that number.

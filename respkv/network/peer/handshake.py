@@ -10,7 +10,9 @@
 
 The semantics in use fix the peer protocol (`replica/DESIGN.md`). Each side sends its version and
 the higher one applies, as the other side may not have learned of an upgrade yet. A node that does
-not support that version closes the connection.
+not support that version closes the connection. No link carries the formats below
+`LIVE_SEMANTICS_MIN`: a dialer that still uses them gets no WELCOME. It connects again, and
+meanwhile learns the higher version on the link in the other direction.
 
 Both HMACs (SHA-256, keyed with `cluster-secret`) cover the role, the semantics, the cluster id,
 both node ids, both nonces and the dialer's introduction. So the nonces prevent replay, the role
@@ -44,7 +46,7 @@ class Refused(Exception):
 
     def __init__(self, detail: str = "") -> None:
         super().__init__(f"{self.reason}: {detail}" if detail else self.reason)
-        self.signature = b""  # sent after the code; releases before 0.3.0 ignore it
+        self.signature = b""  # sent after the code
 
 
 class WrongVersion(Refused):
@@ -266,6 +268,7 @@ class Acceptor:
     def __init__(self, identity: Identity, is_peer: Callable[[str], bool], nonce: bytes) -> None:
         self.peer_id = ""  # authenticated once `welcome` has returned
         self.introduction = b""  # the dialer's; authenticated at the same time
+        self.peer_semantics = 0  # those of its HELLO
         self._identity = identity
         self._is_peer = is_peer
         self._nonce = nonce
@@ -282,7 +285,7 @@ class Acceptor:
         """
         me = self._identity
         theirs, cluster_id, ids, self._peer_nonce = _read(hello, DEFAULT_SEMANTICS, me.newest, 2)
-        self._semantics = max(theirs, me.semantics)
+        self.peer_semantics, self._semantics = theirs, max(theirs, me.semantics)
         if cluster_id != me.cluster_id:
             raise WrongCluster(_shown(cluster_id))
         dialer_id, wanted_id = ids

@@ -14,6 +14,7 @@ from respkv import __version__
 from respkv.errors import FrameError, PeerCodecError
 from respkv.network.addresses import remote_address
 from respkv.network.peer.handshake import REASONS, Identity, Malformed, Refused, WrongVersion
+from respkv.semantics import LIVE_SEMANTICS_MIN, TOO_OLD
 from respkv.wire.frames import FrameSplitter, pack_frame
 
 logger = logging.getLogger("respkv")
@@ -192,7 +193,9 @@ class PeerProtocol:
         code = body[0] if body else 0
         reason = REASONS.get(code, "unknown reason")
         message = f"the peer replied '{reason}'"
-        if code == WrongVersion.code:
+        if code == WrongVersion.code and self.identity.semantics == LIVE_SEMANTICS_MIN:
+            message = f"{reason}: node {self.peer_id} {TOO_OLD}"
+        elif code == WrongVersion.code:
             message = (
                 f"{reason}: node {self.peer_id} does not know semantics {self.identity.semantics}, "
                 f"which this cluster uses; install respkv {__version__} there, or a later release"

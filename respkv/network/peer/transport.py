@@ -47,6 +47,7 @@ from respkv.replica.protocol.codec import (
     decode_single_entry,
     single_entry_head,
 )
+from respkv.semantics import LIVE_SEMANTICS_MIN
 from respkv.steps import Waits
 from respkv.wire.frames import ChunkJoiner
 
@@ -100,6 +101,9 @@ class AcceptedProtocol(PeerProtocol):
             welcome = self._acceptor.welcome(body)
             self.introduction = self._acceptor.introduction
             self._network.introduced(self._acceptor.peer_id, self.introduction, self.address)
+            if self._acceptor.peer_semantics < LIVE_SEMANTICS_MIN:
+                self.transport.close()  # see `handshake.py`
+                return
             self.send_frame(WELCOME, welcome)
             self.mark_authenticated()
             self._network.authenticated(self, self._acceptor.peer_id)

@@ -19,8 +19,7 @@ from respkv.wire.run import Argv
 
 # The RPC. Each argument is an entry, as "partition term index"; the reply lists those on disk.
 FSYNC: Final = b"FSYNC"
-# An argument that asks to match all terms. Releases up to 0.6.0 ignore it, as an unknown partition.
-# Their own requests never move on to a later term, so a compacted entry must pass by its index.
+# An argument that asks 0.8.0 to match the terms of compacted entries too. It names no partition.
 EXACT: Final = b"-1 0 0"
 POLL_SECONDS: Final = 0.001  # for a local fsync
 RETRY_SECONDS_MIN: Final = 0.002  # for peers that lack an entry
@@ -88,13 +87,13 @@ class FsyncChecks:
     def handle_request(self, _: int, argv: Argv, answered: Callable[[Reply], None]) -> None:
         """Serve a peer's FSYNC, whose entries are committed."""
         replicas = {replica.partition: replica for replica in self.replicas()}
-        held, is_exact = [], EXACT in argv
+        held = []
         for entry in argv[1:]:
             partition, term, index = map(int, entry.split())
             replica = replicas.get(partition)
             if replica is None or replica.awaits_record or replica.raft.persisted_index < index:
                 continue
-            if term and (is_exact or index >= replica.raft.log.base_index):
+            if term:
                 is_held = _term_from(replica, index) == term
             else:
                 is_held = replica.raft.commit_index >= index

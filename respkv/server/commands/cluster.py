@@ -109,7 +109,7 @@ def cluster_shards(session: ClientSession, argv: Argv) -> Reply:
 def cluster_nodes(session: ClientSession, argv: Argv) -> Reply:
     """Describe each node in one line."""
     if session.node.config["report-cluster"] != "nodes":
-        cluster_of(session)  # some plain clients, and the tools of 0.3.0, tell the mode by this
+        cluster_of(session)  # some plain clients tell the mode by this
     cluster = _map_for(session, argv)
     text = replies.nodes_text(cluster, session.endpoint, _only_master(session, cluster))
     return Verbatim(text.encode())

@@ -19,7 +19,7 @@ from respkv.system import system
 RECORD: Final = "redis-import.json"
 SAVED: Final = "/saved"  # after a name: the last file that respkv has put there
 NEXT: Final = "/next"  # after a name: the file that respkv is about to put there
-FROM_VALKEY: Final = f"{RECORD}/valkey"
+FROM_VALKEY: Final = f"{RECORD}/valkey"  # in a record of 0.6.0, which has no RELEASE
 RELEASE: Final = f"{RECORD}/release"  # has a name such as redis-7.4 in place of the SHA-256
 
 Fingerprint: TypeAlias = list[Any]  # the size, the modification time in ns, and the SHA-256

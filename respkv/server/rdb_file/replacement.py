@@ -144,8 +144,6 @@ class Replacement:
         if writers:
             newest = max([*writers, (REDIS, 5, 0)])  # respkv writes no older format
             record[RELEASE] = [0, 0, "{}-{}.{}".format(*newest)]
-            if newest[0] == VALKEY:
-                record[FROM_VALKEY] = [0, 0, ""]  # for a return to respkv 0.6.0
 
     def _copy_permissions(self) -> None:
         """Whoever could read the old file, such as the user of a backup script, can read the new."""
