@@ -70,7 +70,9 @@ MANY_STRINGS = b"local t = {} for i = 1, 2e5 do t[i] = 'element:' .. i end"
 
 
 def test_many_strings_are_collected_in_small_steps_and_not_by_later_scripts(handlers: Ours) -> None:
-    handlers.call([b"EVAL", MANY_STRINGS, b"0"])
+    """Where a step ends depends on addresses, by which Lua hashes, so no assertion relies on it."""
+    # Stopped until the script ends, the collector is in the same phase then in every run.
+    handlers.call([b"EVAL", b"collectgarbage('stop') " + MANY_STRINGS, b"0"])
     sizes = [engine.memory_bytes()]
     for _ in engine.engine().shrinking([]):
         sizes.append(engine.memory_bytes())
@@ -78,8 +80,11 @@ def test_many_strings_are_collected_in_small_steps_and_not_by_later_scripts(hand
         assert engine.memory_bytes() >= sizes[-1] or sizes[-1] < 2 * MIB
     assert sizes[0] > 10 * MIB
     assert sizes[-1] < 2 * MIB
-    drops = sorted(before - after for before, after in pairwise(sizes))
-    assert drops[-3] < MIB // 2  # the two largest are the table, and Lua's table of strings
+    # Three blocks are freed whole: the script's table (4 MiB), and half of Lua's table of strings
+    # at the end of each cycle (2 MiB, then 1 MiB).
+    large = [before - after for before, after in pairwise(sizes) if before - after >= MIB // 2]
+    assert len(large) <= 3
+    assert sum(large) < 8 * MIB
 
 
 @pytest.mark.parametrize("wrap", [b"%b", b"coroutine.wrap(function() %b end)()"])
