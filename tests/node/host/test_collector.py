@@ -5,10 +5,17 @@ import sys
 
 import pytest
 
-# Each scenario has its own process, because it freezes the heap.
+# Each scenario has its own process, because it freezes the heap. Its CPU clock follows the work of
+# the scans, so that the speed of the machine does not decide what is frozen.
 PRELUDE = """
-import gc, weakref
+import gc, time, weakref
 from respkv.node.host.collector import Collector
+spent = [0.0]
+def charge(phase, _):
+    if phase == "start":
+        spent[0] += 1e-4 + 5e-8 * len(gc.get_objects())
+gc.callbacks.append(charge)
+time.thread_time = lambda: spent[0]
 gc.disable()
 gc.freeze()
 class Cycle:
