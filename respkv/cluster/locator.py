@@ -12,6 +12,7 @@ from respkv.cluster.initial_cluster import InitialCluster, Member, peers_digest
 from respkv.cluster.join import Answer
 from respkv.cluster.signing import Signer
 from respkv.config import Config
+from respkv.semantics import SEMANTICS
 
 Address = tuple[str, int]
 
@@ -38,7 +39,7 @@ class Locator:
     def command(self) -> list[bytes]:
         """Begin a round, and return the request for each address in `unanswered`."""
         self._signer.begin_round()
-        return self._signer.command(STATUS, peers_digest(self.listed).encode(), b"")
+        return self._signer.command(STATUS, peers_digest(self.listed).encode(), b"%d" % SEMANTICS)
 
     def handle_answers(self, answers: list[Answer]) -> list[Member]:
         """Handle the answers of `unanswered`, in the same order; return the nodes just found."""
@@ -49,7 +50,7 @@ class Locator:
                 self.refusals[address] = answer[1:].decode(errors="replace") or "it is not respkv"
             if not isinstance(answer, list):
                 self.unanswered.append(address)
-            elif len(answer) in FIELDS[STATUS] and answer[5] == self._cluster:
+            elif len(answer) == FIELDS[STATUS] and answer[5] == self._cluster:
                 try:
                     self.found[address] = member_at(address, answer)
                 except ValueError:

@@ -125,15 +125,12 @@ def test_a_limit_that_closes_a_client_is_named_in_the_log(option, value, sent) -
         ("+slowlog (+HOTKEYS|GET)", "GET"),
     ],
 )
-def test_rules_about_hotkeys_are_stored_without_naming_that_command(rules, allowed) -> None:
+def test_rules_about_hotkeys_survive_a_later_change_of_the_user(rules, allowed) -> None:
     with SimulatedServer() as server:
         client = InlineClient(server.leader())
         client.pipeline(f"ACL SETUSER ada {rules}", "ACL SETUSER ada on +@connection")
         replies = {name: client(f"ACL DRYRUN ada HOTKEYS {name}") for name in ("GET", "STOP")}
         assert [name for name in replies if replies[name] == b"OK"] == allowed.split()
-        assert b"quit|" not in client("ACL LIST")[0]
-        stored = server.leader().machine.node.users.rules[b"ada"]
-        assert not re.search(rb" [+-]hotkeys", stored)  # release 0.6.0 could not read that
 
 
 @pytest.mark.parametrize(

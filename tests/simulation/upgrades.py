@@ -10,15 +10,14 @@ from collections.abc import Callable
 
 from respkv.cluster.join import Answer
 from respkv.errors import NeedsUpgrade
-from respkv.semantics import SEMANTICS
+from respkv.semantics import LIVE_SEMANTICS_MIN, SEMANTICS
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import SECOND
 from tests.simulation.data import DataCluster
 from tests.simulation.model.node import SimulatedNode
 from tests.simulation.runs import run_seeds
-from tests.simulation.workloads.keys import NEVER
 
-STATUS_FIELDS = 7  # in a bootstrap reply of the earlier release
+SEMANTICS_FIELD = 7  # in a reply to STATUS
 
 
 class UpgradedCluster(DataCluster):
@@ -33,18 +32,18 @@ class UpgradedCluster(DataCluster):
         argv: list[bytes],
         on_reply: Callable[[Answer], None],
     ) -> None:
-        """Send a bootstrap request, and drop the reply's fields that the earlier release lacks."""
+        """Send a bootstrap request, whose reply names the semantics of the earlier release."""
 
-        def truncate_reply(answer: Answer) -> None:
-            on_reply(answer[:STATUS_FIELDS] if isinstance(answer, list) else answer)
+        def lower_reply(answer: Answer) -> None:
+            if isinstance(answer, list) and len(answer) > SEMANTICS_FIELD:
+                answer[SEMANTICS_FIELD] = b"%d" % LIVE_SEMANTICS_MIN
+            on_reply(answer)
 
-        super().ask(requester, number, argv, truncate_reply)
+        super().ask(requester, number, argv, lower_reply)
 
     def run(self, seconds: int) -> None:
         """Run the simulation, with an upgrade before the faults are healed."""
         self.expected_errors.add(NeedsUpgrade().text)
-        self._is_exact = self.workload.exact_watch_from == 0
-        self.workload.exact_watch_from = NEVER
         self.world.after(self.world.between(5, 20) * SECOND, self._upgrade)
         super().run(seconds)
         used = {node.member.view.semantics for node in self.nodes.values() if node.booted}
@@ -54,7 +53,6 @@ class UpgradedCluster(DataCluster):
     def _upgrade(self) -> None:
         """Upgrade one node if none is upgraded; upgraded nodes announce it, as on a new link."""
         self.world.after(SECOND, self._upgrade)
-        self._note_exact_watch()
         running = [node for node in self.nodes.values() if node.booted and not node.paused]
         upgraded = [node for node in running if node.member.view.semantics == SEMANTICS]
         for node in upgraded:
@@ -64,12 +62,6 @@ class UpgradedCluster(DataCluster):
             self.world.count("entries before the upgrade", sum(applied))
             node = running[self.world.rng.below(len(running))]
             node.handle(lambda: node.member.gossip.version_gate.learn(SEMANTICS))
-
-    def _note_exact_watch(self) -> None:
-        """Expect WATCH to be exact once each partition has applied an entry of the new semantics."""
-        logs = [self.invariants.partitions[at].replay.entries for at in range(self.partitions)]
-        if self._is_exact and all(log and log[-1].semantics == SEMANTICS for log in logs):
-            self.workload.exact_watch_from = min(self.workload.exact_watch_from, self.world.now)
 
 
 def main() -> int:

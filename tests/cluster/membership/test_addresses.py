@@ -29,9 +29,8 @@ CLUSTER = InitialCluster("cluster", 1, 3, MEMBERS)
 def status(node_id: str) -> Answer:
     """Return a node's answer to STATUS: `-` stands for silence, and `?` for another cluster."""
     initial_cluster = b"" if node_id == "?" else CLUSTER.encode()
-    return (
-        None if node_id == "-" else [node_id.encode(), b"", b"0", b"9", b"", initial_cluster, b"1"]
-    )
+    fields = [node_id.encode(), b"", b"0", b"9", b"", initial_cluster, b"1", b"10", b"0"]
+    return None if node_id == "-" else fields
 
 
 @pytest.mark.parametrize(

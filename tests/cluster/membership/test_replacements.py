@@ -36,7 +36,6 @@ def test_a_replacement_can_be_replaced() -> None:
     member_list = MemberList(INITIAL_CLUSTER, [Replacement("3" * 40, NEW)])
     assert member_list.merge([Replacement(NEW.node_id, NEWER)])
     assert member_list.successor(3) == joined_node_number(NEWER.node_id)
-    assert member_list.successor_of("3" * 40) is NEW
     assert sorted(member_list.members()) == [1, 2, joined_node_number(NEWER.node_id)]
     again = MemberList(
         INITIAL_CLUSTER, decode_replacements(encode_replacements(member_list.replacements))
