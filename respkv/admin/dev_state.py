@@ -58,7 +58,7 @@ def read_state(directory: str) -> dict[str, Any] | None:
     """
     path = os.path.join(directory, _FILE)
     try:
-        with open(path, encoding="utf-8") as file:
+        with open(path, encoding="utf-8-sig") as file:
             state: dict[str, Any] = json.load(file)
         ports = [node["port"] for node in state["nodes"]]
         if not ports or not isinstance(state["control"], str):
@@ -67,6 +67,8 @@ def read_state(directory: str) -> dict[str, Any] | None:
         return None
     except OSError as error:
         raise DevError(f"{directory}: {error.strerror}; choose another --dir") from None
+    except UnicodeDecodeError:
+        raise DevError(f"{path}: invalid UTF-8; save the file as UTF-8") from None
     except (ValueError, KeyError, TypeError):
         raise DevError(f"{path} is malformed; remove it, or choose another --dir") from None
     return state

@@ -8,7 +8,7 @@ from respkv.cluster.info_parser import partitions_in
 
 
 class PartitionLoad(NamedTuple):
-    """A figure is None without a leader, or if that runs a release before 0.5.0."""
+    """A figure is None without a leader."""
 
     leader: str | None = None  # a node id
     keys: int | None = None

@@ -1,13 +1,12 @@
 """Replaces a node that has lost its data."""
 
 from collections.abc import Callable
-from contextlib import suppress
 from typing import Any
 
 from respkv.admin.goals import Goal
 from respkv.admin.members import submit_change
 from respkv.admin.membership import MembershipReader
-from respkv.remote.client import Refused, Unreachable
+from respkv.remote.client import Refused
 
 
 class NodeReplacement:
@@ -25,25 +24,15 @@ class NodeReplacement:
         if not plan["new"]:
             raise Refused(f"node {old_id} was removed; add a new node with respkv cluster add")
         self.summary = {"old": old_id, "new": plan["new"], "partitions": 0, "done": 0}
-        self._reader = reader
         self._goal = Goal(["REPLACE"], plan)
 
     def is_reached(self, membership: dict[str, Any]) -> bool:
         """Like `Goal.is_reached`; also update `summary`. The new node may be replaced in turn."""
         summary = self.summary
-        if membership["version"]:
-            rows = {each["id"]: each for each in membership["members"]}
-            while successor := membership.get("replaced", {}).get(summary["new"]):
-                summary["new"] = successor
-                self._goal = Goal(["REPLACE"], {"new": successor, "version": membership["version"]})
-            if row := rows.get(summary["new"]):
-                summary.update(partitions=row["copies"] + row["coming"], done=row["copies"])
-            return self._goal.is_reached(membership)
-        phases: dict[str, str] = {}  # without a metadata group, only the leaders know the voters
-        for node in self._reader.best.live_nodes():
-            with suppress(Refused, Unreachable):
-                reply = node.call_json("RESPKV.REPLACEMENT", summary["old"])
-                phases.update(reply["led"])
-                summary["partitions"] = max(summary["partitions"], reply["partitions"])
-        summary["done"] = list(phases.values()).count("done")
-        return bool(0 < summary["partitions"] == summary["done"])
+        rows = {each["id"]: each for each in membership["members"]}
+        while successor := membership.get("replaced", {}).get(summary["new"]):
+            summary["new"] = successor
+            self._goal = Goal(["REPLACE"], {"new": successor, "version": membership["version"]})
+        if row := rows.get(summary["new"]):
+            summary.update(partitions=row["copies"] + row["coming"], done=row["copies"])
+        return bool(membership["version"]) and self._goal.is_reached(membership)

@@ -9,9 +9,9 @@ from respkv.backup.errors import BackupError
 from respkv.keyspace.slots import slot_of
 from respkv.keyspace.type_table.base import PIECE_BYTES, Command
 from respkv.remote.client import Refused, Unreachable, pack_command
-from respkv.remote.layout import IS_SPLITTING, has_split, layout_of, read_status, routing_keys
+from respkv.remote.layout import IS_SPLITTING, has_split, layout_of, routing_keys, target_status
 from respkv.remote.pipeline import Pipeline
-from respkv.remote.refusals import code_of, is_missing_feature
+from respkv.remote.refusals import code_of
 from respkv.remote.router import Router
 
 COMMAND: Final = b"RESPKV.RESTORE"
@@ -30,7 +30,7 @@ class Fence:
         self._router = router
         self._pipeline = Pipeline(router)
         self._run = secrets.token_hex(8)
-        status = read_status(router.call)
+        status = target_status(router)
         layout = layout_of(status)
         self._partition_of_slot = layout.partition_of_slot()
         self._serials = [0] * layout.count
@@ -118,10 +118,10 @@ class Fence:
 
 
 def open_fence(router: Router) -> Fence | None:
-    """Return a fence; None if the target is of an older release, or the user is restricted."""
+    """Return a fence; None if the user is restricted."""
     try:
         return Fence(router)
     except Refused as refusal:
-        if is_missing_feature(refusal) or code_of(refusal) == "NOPERM":
+        if code_of(refusal) == "NOPERM":
             return None
         raise

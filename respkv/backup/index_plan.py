@@ -4,7 +4,6 @@ from respkv.admin.formatting import shown
 from respkv.backup.errors import BackupError
 from respkv.commands.common.glob import Matcher
 from respkv.keyspace.keyspace import Keyspace
-from respkv.remote.capacity import UPGRADE
 from respkv.remote.indexes import (
     NO_SEARCH_IN_CLUSTER,
     Definitions,
@@ -14,11 +13,10 @@ from respkv.remote.indexes import (
 )
 from respkv.remote.router import Router
 from respkv.search.schema import parse_schema
-from respkv.semantics import SEARCH_SEMANTICS
 
 
 def plan_indexes(
-    keyspace: Keyspace, matches: Matcher | None, router: Router, semantics_max: int
+    keyspace: Keyspace, matches: Matcher | None, router: Router
 ) -> tuple[Definitions, list[str]]:
     """Return the indexes to restore, and warnings about the others.
 
@@ -36,8 +34,6 @@ def plan_indexes(
                 continue
         if router.is_cluster_mode:
             problem = NO_SEARCH_IN_CLUSTER
-        elif semantics_max < max(SEARCH_SEMANTICS, parse_schema(arguments).needed_semantics()):
-            problem = UPGRADE
         elif own is None:
             problem = "the user needs the permission +@search"
         elif name in own and not is_same_index(arguments, own[name]):

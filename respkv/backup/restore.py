@@ -7,12 +7,11 @@ target from one with other data, and lets the same command continue with the sam
 import json
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from functools import cached_property, partial
+from functools import partial
 from typing import Any, Final
 
-from respkv.acl.newer_commands import without_newer_commands
 from respkv.acl.user import DEFAULT, joined_selectors, literal_rules, user_of
-from respkv.admin.formatting import megabytes, shown
+from respkv.admin.formatting import megabytes
 from respkv.backup.conflicts import Candidate, Conflicts
 from respkv.backup.errors import BackupError
 from respkv.backup.fence import MARKER, Fence
@@ -29,29 +28,24 @@ from respkv.keyspace.cluster_wide.users import Users
 from respkv.keyspace.database import Database
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.forgotten import Forgotten
-from respkv.keyspace.type_table.table import TYPES
 from respkv.keyspace.types.hash import has_only_expired_fields
-from respkv.keyspace.types.values import Container, type_name
+from respkv.keyspace.types.values import Container
 from respkv.remote.capacity import (
     EVICTED,
-    PROBED_KEY,
-    UPGRADE,
     EvictionWatch,
     count_keys,
     exceeded_maxmemory,
-    missing_types,
     node_infos,
 )
 from respkv.remote.client import Refused, pack_command
 from respkv.remote.indexes import Definitions, put_index
 from respkv.remote.layout import layout_of, read_status, routing_keys
-from respkv.remote.refusals import code_of, is_missing_feature
+from respkv.remote.refusals import code_of
 from respkv.remote.router import Router
-from respkv.semantics import AGGREGATE_SEMANTICS, SEMANTICS
 
 UNFENCED: Final = (
     "The target could not protect this run from other restores and imports, or count existing keys "
-    "exactly: that needs respkv 0.4.0 (respkv cluster upgrade), and a user with all permissions."
+    "exactly: that needs a user with all permissions."
 )
 UNFINISHED_IMPORT: Final = "At that moment an import was unfinished, so keys may be missing."
 PROGRESS_KEYS: Final = 1_000
@@ -159,7 +153,6 @@ class Restore:
         self._partitions = 0  # that have been replayed
         self._libraries = Libraries()
         self._indexes: Definitions = {}
-        self._missing_types: set[str] = set()
         self._users = Users()
         self._forgotten = Forgotten()
         self._conflicts = Conflicts(router)
@@ -181,9 +174,6 @@ class Restore:
             self._marker = json.dumps({"request": request, "time_ms": self._cut.time_ms})
         if self._fence is None:
             outcome.warnings.append(UNFENCED)
-        self._missing_types = missing_types(partial(router.call, key=PROBED_KEY))
-        if self._missing_types:  # any partition may have them, so this takes a pass of its own
-            replay(self._history, self._cut, self._check_types)
         seconds, microseconds = map(int, router.call(b"TIME"))
         self._now_ms = 1000 * seconds + microseconds // 1000
         if options.shifts_deadlines:
@@ -207,23 +197,11 @@ class Restore:
         elif self._fence and not options.is_dry_run:
             self._fence.finish(has_marker=False)
 
-    def _check_types(self, keyspace: Keyspace, offset_ms: int) -> None:
-        matches = self._options.matches
-        for _, database in self._databases_of(keyspace):
-            for key, value, _ in database.iter_items():
-                if type_name(value) in self._missing_types and (matches is None or matches(key)):
-                    raise BackupError(
-                        f"the target lacks the type {type_name(value)} of the key "
-                        f"{shown(key)}: {UPGRADE}, or choose other keys with --match"
-                    )
-
     def _plan_indexes(self, keyspace: Keyspace) -> None:
         """Only a single partition can have indexes, so this fails before anything is written."""
         options = self._options
         if options.restores_indexes and options.db in (None, 0) and not options.prefix:
-            planned, warnings = plan_indexes(
-                keyspace, options.matches, self._router, self._semantics_max
-            )
+            planned, warnings = plan_indexes(keyspace, options.matches, self._router)
             self._indexes |= planned
             self.outcome.warnings += warnings
 
@@ -424,14 +402,14 @@ class Restore:
             self._call_if_latest(b"FUNCTION", b"LOAD", b"REPLACE", library.code)
         default_rules = users.pop(DEFAULT, None)
         for name, rules in users.items():
-            self._call_if_latest(*self._set_user(name, rules))
+            self._call_if_latest(*_set_user(name, rules))
         if self._fence is None:
             router.call(b"DEL", MARKER, key=MARKER)
         else:
             self._fence.finish(has_marker=True)
         outcome.has_all_keys = True
         if default_rules is not None:  # last, because it may lock this connection out
-            router.call(*self._set_user(DEFAULT, default_rules))
+            router.call(*_set_user(DEFAULT, default_rules))
 
     def _call_if_latest(self, *argv: bytes) -> Any:
         """Change what all partitions share, which no batch can do."""
@@ -448,26 +426,10 @@ class Restore:
         self.outcome.kept_users = [_text(name) for name in self._users.rules if name in own]
         return {name: rules for name, rules in self._users.rules.items() if name not in own}
 
-    def _set_user(self, name: bytes, stored: bytes) -> list[bytes]:
-        rules = literal_rules(stored)
-        if self._missing_types:  # such a target refuses rules about newer commands
-            rules = without_newer_commands(rules, self._semantics_max)
-        if self._lacks_aggregation:
-            rules = without_newer_commands(rules, AGGREGATE_SEMANTICS - 1)
-        return [b"ACL", b"SETUSER", name, *_RESET_RULES, *joined_selectors(rules.split())]
 
-    @property
-    def _semantics_max(self) -> int:
-        """The newest semantics that the target may have, judging by the types that it lacks."""
-        return min([TYPES[name].since - 1 for name in self._missing_types], default=SEMANTICS)
-
-    @cached_property
-    def _lacks_aggregation(self) -> bool:
-        try:
-            self._router.call(b"FT.CURSOR", b"READ", PROBED_KEY, b"0")
-        except Refused as refusal:
-            return is_missing_feature(refusal)
-        return False
+def _set_user(name: bytes, stored: bytes) -> list[bytes]:
+    rules = joined_selectors(literal_rules(stored).split())
+    return [b"ACL", b"SETUSER", name, *_RESET_RULES, *rules]
 
 
 def _text(name: bytes) -> str:

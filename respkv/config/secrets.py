@@ -7,9 +7,8 @@ import os
 import re
 from typing import Final
 
-from respkv.config.file import file_text
+from respkv.config.file import utf8_text
 from respkv.config.option import ConfigError
-from respkv.config.tokenizer import to_text
 
 SECRETS: Final = ("requirepass", "cluster-secret", "cluster-secret-previous", "sentinel-password")
 # Options that CONFIG GET also hides when they come from the environment.
@@ -29,14 +28,14 @@ def read_secret(path: str) -> str:
     """Return a secret file's content without the line ending and any blank lines after it.
 
     Raises:
-        ConfigError: the file cannot be read, is empty, or has several lines.
+        ConfigError: the file cannot be read, is not UTF-8, is empty, or has several lines.
     """
-    line, _, rest = file_text(path).partition(b"\n")
+    line, _, rest = utf8_text(path).partition(b"\n")
     secret = line.removesuffix(b"\r")
     if rest.strip() or not secret:
         held = "several lines" if rest.strip() else "nothing"
         raise ConfigError(f"{path}: the file holds {held}; expected the secret on a single line")
-    return to_text(secret)
+    return secret.decode()
 
 
 def whitespace_warning(path: str, secret: str) -> str:

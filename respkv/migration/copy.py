@@ -199,11 +199,6 @@ def import_by_scan(
         if is_dry_run:
             for records in _scanned(reader, counts, inventory.unsupported):
                 inventory.add(records)
-        elif deployment.missing_types:  # finding them in time takes a pass of its own
-            preview = Inventory(request)
-            for records in _scanned(reader, counts, preview.unsupported):
-                preview.add(records)
-            preview.check(deployment)
         inventory.check(deployment)
         if not is_dry_run:
             with _importing(deployment, request, inventory) as batches:

@@ -15,7 +15,7 @@ from respkv.migration.files.rdb import KeyRecord
 from respkv.migration.target.deployment import Deployment, Request
 from respkv.migration.target.indexes import CREATE, can_run
 from respkv.migration.unsupported import Unsupported
-from respkv.remote.capacity import UPGRADE, exceeded_maxmemory
+from respkv.remote.capacity import exceeded_maxmemory
 from respkv.remote.indexes import Definitions, is_same_index, read_indexes
 
 SAMPLED_EVERY: Final = 31  # containers; a prime, so that a pattern in the data does not bias it
@@ -100,8 +100,6 @@ class Inventory:
             problems.append(str(error))
         if self.unsupported.counts and not self._request.skips_unsupported:
             problems.append(self.unsupported.refusal())
-        if missing := deployment.missing_types & {name for name, _ in self._samples}:
-            problems.append(f"the target lacks the type {min(missing)}: {UPGRADE}")
         if limit := exceeded_maxmemory(deployment.router, self.memory_bytes):
             problems.append(
                 f"the data needs about {megabytes(self.memory_bytes)} of memory, and the target's "

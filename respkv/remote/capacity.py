@@ -13,7 +13,6 @@ from respkv.remote.router import Router
 from respkv.remote.slot_map import Address
 
 EVICTED: Final = "the target has evicted keys to free memory: raise its maxmemory"
-UPGRADE: Final = "upgrade all nodes of the target, and then run respkv cluster upgrade"
 PROBED_KEY: Final = b"respkv:probe"  # only read
 
 

@@ -29,7 +29,7 @@ class Router:
     All reads of data are linearizable.
 
     Raises:
-        Refused, Unreachable: the node at `seed` cannot be queried.
+        Refused, Unreachable: the node at `seed` cannot be queried, or its release is too old.
     """
 
     def __init__(self, seed: Target, timeout: float, name: str = "the target") -> None:
@@ -43,6 +43,7 @@ class Router:
         self._clients: dict[Address, RespClient] = {}
         self._slots = SlotMap(self.nodes[0])
         self._discover(self.nodes[0])
+        seed.check_release()
 
     def address_of(self, key: bytes) -> Address:
         """Return the node that serves a key."""

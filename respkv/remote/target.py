@@ -1,15 +1,20 @@
 """The address, credentials and TLS settings that tools use to reach a node."""
 
 import json
+import re
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Final
 
-from respkv.remote.client import Refused, RespClient
+from respkv.cluster.info_parser import parse_info
+from respkv.remote.client import Refused, RespClient, Unreachable
 from respkv.remote.refusals import is_login_refused
 from respkv.remote.slot_map import parse_members
 
 if TYPE_CHECKING:
     import ssl
+
+_UNSUPPORTED_RELEASE: Final = re.compile(r"0\.[0-7]\.")
 
 
 class Target:
@@ -62,6 +67,20 @@ class Target:
             client.close()
             raise
         return client
+
+    def check_release(self) -> None:
+        """Raise Refused if the node runs a release whose replies the tools could misread.
+
+        Any other failure is left to the caller's own requests, which report it.
+        """
+        release = ""
+        with suppress(Refused, Unreachable), self.connect() as client:
+            release = parse_info(client.call_text("INFO", "server")).get("respkv_version", "")
+        if _UNSUPPORTED_RELEASE.match(release):
+            raise Refused(
+                f"{self.host}:{self.port} runs respkv {release}, and this tool needs 0.8.0 or "
+                "later: upgrade the server to 0.8.0 first, with the tools of that release"
+            )
 
     def peer(self, host: str, port: int) -> "Target":
         """Return a target for another node of the cluster, with the same credentials."""

@@ -153,6 +153,7 @@ class Nodes:
         Raises:
             BackupError, Refused, Unreachable: it does not, or cannot.
         """
+        self._seed.check_release()
         future = self._links[self._seed.host, self._seed.port].ask_status()
         try:
             if future is not None:
@@ -160,8 +161,8 @@ class Nodes:
         except Refused as refusal:
             if is_unknown_command(refusal):
                 raise BackupError(
-                    f"the server at {self._seed.host}:{self._seed.port} does not support backups: "
-                    "upgrade it to respkv 0.3.0, or stop it and use respkv restore --from-dir"
+                    f"the server at {self._seed.host}:{self._seed.port} is not respkv: "
+                    "name one with --host and --port"
                 ) from None
             if code_of(refusal) != "LOADING":  # the polls wait for that to end
                 raise
@@ -277,7 +278,5 @@ def _is_denied(reply: "Future[Status] | None") -> bool:
 def _problem_of(link: NodeLink, reply: "Future[Status] | None") -> str:
     error = _error_of(reply)
     if isinstance(error, Refused):
-        if is_unknown_command(error):
-            return f"{link.address} runs a release without backups"
         return f"{link.address} replies: {error}"
     return str(error or f"no response from {link.address}")

@@ -105,7 +105,7 @@ def _ca_bundle(variables: Mapping[str, str]) -> bytes:
     else:
         if b"BEGIN CERTIFICATE" in bundle:
             return bundle
-        problem = "it holds no certificate"
+        problem = "it holds no certificate, or is not UTF-8"
     raise BackupError(f"cannot use {path}: {problem}; set AWS_CA_BUNDLE to a PEM file, or unset it")
 
 

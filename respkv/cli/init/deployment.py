@@ -10,11 +10,10 @@ from typing import Final
 
 from respkv.cli.init.certificates import create_authority, issue
 from respkv.cli.init.files import Folder
-from respkv.cli.init.old_layout import divide
-from respkv.config.file import file_text
+from respkv.config.file import utf8_text
 from respkv.config.option import ConfigError
 from respkv.config.secrets import read_secret, whitespace_warning
-from respkv.config.tokenizer import to_bytes, to_text
+from respkv.config.tokenizer import to_bytes
 
 TEMPLATES: Final = Path(__file__).with_name("templates")
 LOCAL_BACKUP: Final = "/var/lib/respkv-backup/production"
@@ -70,9 +69,9 @@ def generate(private: Path, state: State) -> dict[str, bytes]:
     is_on_local_path = state.backup[0] == "/"
     is_pair = state.is_cluster and len(state.hosts) == 2  # a third replica would be missing forever
     values = {
-        "FUNCTIONS": _render("functions.sh", {"IDENTITY": state.identity}),
+        "FUNCTIONS": render("functions.sh", {"IDENTITY": state.identity}),
         "IS_CLUSTER": "yes" if state.is_cluster else "no",
-        "PEERS": _peers(state.hosts),
+        "PEERS": peers_directive(state.hosts),
         "FACTOR_LINE": "\ncluster-replication-factor 2" * is_pair,
         "BACKUP_URL": state.backup,
         "BACKUP_PATH": state.backup * is_on_local_path,
@@ -85,54 +84,36 @@ def generate(private: Path, state: State) -> dict[str, bytes]:
         "CREDENTIALS": f"/etc/prometheus/respkv/{state.name}".removesuffix("/"),
     }
     shared = {name: _read_private(private / name) for name in ("ca.crt", *_SECRETS)}
-    files = {name: _render(name, values) for name in SHARED_FILES}
-    files["applications/setup.sh"] = _render("applications.sh", values)
+    files = {name: render(name, values) for name in SHARED_FILES}
+    files["applications/setup.sh"] = render("applications.sh", values)
     for name in _APPLICATION_FILES[state.is_cluster :]:  # cluster clients need no proxy
-        files[f"applications/{name}"] = _render(name, values)
+        files[f"applications/{name}"] = render(name, values)
     for name in ("ca.crt", "password"):
         files[f"applications/{name}"] = shared[name]
     for host in state.hosts:
-        values |= _own_values(host, state.zones.get(host, ""))
+        values |= own_values(host, state.zones.get(host, ""))
         values["RUNS_BACKUP"] = "yes" if host == state.backup_host else "no"
         for name in _HOST_FILES:
-            files[f"{host}/{name}"] = _render(name, values)
+            files[f"{host}/{name}"] = render(name, values)
         files |= {f"{host}/{name}": text for name, text in shared.items()}
         for suffix in ("crt", "key"):
             files[f"{host}/node.{suffix}"] = _read_private(private / f"node-{host}.{suffix}")
     return {name: to_bytes(text) for name, text in files.items()}
 
 
-def convert_old_layout(folder: Folder, state: State, hosts: list[str], default: bytes) -> None:
-    """Move the settings in the `hosts`' files of 0.7.0 into settings.conf, which has a `default`."""
-    names = {host: f"{host}/respkv.conf" for host in hosts}
-    old = {host: folder.read(name) for host, name in names.items() if folder.has(name)}
-    if old and not folder.has("settings.conf"):
-        for host in old:
-            if folder.is_edited(names[host]):
-                folder.replace(f"{names[host]}.old", old[host])
-        settings, own = divide(old, _peers(state.initial_hosts))
-        folder.replace("settings.conf", default.partition(b"\n\n")[0] + b"\n\n" + settings)
-        print(f"moved the hosts' settings into {folder.path / 'settings.conf'}")
-        for host, lines in own.items():
-            generated = to_bytes(_render("respkv.conf", _own_values(host)))
-            header, _, usual = generated.rpartition(b"\n\n")
-            folder.replace(names[host], b"\n".join([header, b"", *lines, b""]))
-            folder.note_generated(names[host], generated)
-            if extra := {line.split()[0] for line in lines if line not in usual.splitlines()}:
-                print(f"{host} keeps its own {to_text(b', '.join(sorted(extra)))}")
-    state.initial_hosts = []
-
-
-def _peers(hosts: list[str]) -> str:
+def peers_directive(hosts: list[str]) -> str:
+    """Return the line of peers.conf."""
     return " ".join(["cluster-peers", *map(address_of, hosts)])
 
 
-def _own_values(host: str, zone: str = "") -> dict[str, str]:
+def own_values(host: str, zone: str = "") -> dict[str, str]:
+    """Return the values of the templates that differ between hosts."""
     zone_line = f"cluster-zone {zone}\n" if zone else ""
     return {"HOST": host, "BIND": "::* *" if ":" in host else "*", "ZONE_LINE": zone_line}
 
 
-def _render(name: str, values: dict[str, str]) -> str:
+def render(name: str, values: dict[str, str]) -> str:
+    """Return a template with each @NAME@ replaced by its value."""
     template = (TEMPLATES / name).read_text("utf-8")
     return re.sub("@([A-Z_]+)@", lambda match: values[match[1]], template)
 
@@ -144,7 +125,7 @@ def _read_private(path: Path) -> str:
         if warning := whitespace_warning(str(path), secret):
             print(f"respkv init: {warning}", file=sys.stderr)
         return f"{secret}\n"
-    text = to_text(file_text(str(path)))
+    text = utf8_text(str(path)).decode()
     if "-----END " not in text:
         raise ConfigError(f"{path} is not a complete PEM file; restore it")
     return "".join(f"{line.rstrip()}\n" for line in text.strip().splitlines())

@@ -5,7 +5,7 @@ import hashlib
 from collections.abc import Iterable
 from pathlib import Path
 
-from respkv.config.file import file_text
+from respkv.config.file import utf8_text
 from respkv.log.filesystem import RealFileSystem
 from respkv.system import system
 
@@ -35,7 +35,7 @@ class Folder:
 
     def read(self, name: str) -> bytes:
         """Return a text file as UTF-8 with line feeds, or raise a ConfigError."""
-        return b"".join(line + b"\n" for line in file_text(str(self.path / name)).splitlines())
+        return b"".join(line + b"\n" for line in utf8_text(str(self.path / name)).splitlines())
 
     def write(self, name: str, content: bytes) -> None:
         """Write a file. If the user has edited it, write any change to NAME.new instead."""

@@ -17,12 +17,13 @@ from respkv.cli.init.deployment import (
     SHARED_FILES,
     State,
     address_of,
-    convert_old_layout,
     create_secrets,
     generate,
 )
 from respkv.cli.init.files import Folder
+from respkv.cli.init.old_layout import convert_old_layout
 from respkv.cli.suggestions import parse_options
+from respkv.config.file import utf8_text
 from respkv.config.option import ConfigError
 
 _STATE_FILE: Final = "respkv-init.json"
@@ -117,7 +118,7 @@ def init(arguments: list[str]) -> int:
     try:
         before = State([], options.cluster)
         if path.exists():
-            before = State(**json.loads(path.read_bytes()))
+            before = State(**json.loads(utf8_text(str(path))))
         elif options.renew:
             parser.error(
                 f"there is nothing to renew, because {path} does not exist; give --dir the folder "

@@ -7,15 +7,39 @@ import re
 from itertools import chain
 from typing import Final
 
+from respkv.cli.init.deployment import State, own_values, peers_directive, render
+from respkv.cli.init.files import Folder
 from respkv.config.file import line_words
 from respkv.config.options import OPTIONS
+from respkv.config.tokenizer import to_bytes, to_text
 
 _OWN: Final = re.compile(r"bind.*|cluster-(announce-.*|zone|peers|join)")
 
 Directives = dict[str, tuple[bytes, ...]]  # the lines of each directive
 
 
-def divide(files: dict[str, bytes], peers: str) -> tuple[bytes, dict[str, list[bytes]]]:
+def convert_old_layout(folder: Folder, state: State, hosts: list[str], default: bytes) -> None:
+    """Move the settings in the `hosts`' files of 0.7.0 into settings.conf, which has a `default`."""
+    names = {host: f"{host}/respkv.conf" for host in hosts}
+    old = {host: folder.read(name) for host, name in names.items() if folder.has(name)}
+    if old and not folder.has("settings.conf"):
+        for host in old:
+            if folder.is_edited(names[host]):
+                folder.replace(f"{names[host]}.old", old[host])
+        settings, own = _divide(old, peers_directive(state.initial_hosts))
+        folder.replace("settings.conf", default.partition(b"\n\n")[0] + b"\n\n" + settings)
+        print(f"moved the hosts' settings into {folder.path / 'settings.conf'}")
+        for host, lines in own.items():
+            generated = to_bytes(render("respkv.conf", own_values(host)))
+            header, _, usual = generated.rpartition(b"\n\n")
+            folder.replace(names[host], b"\n".join([header, b"", *lines, b""]))
+            folder.note_generated(names[host], generated)
+            if extra := {line.split()[0] for line in lines if line not in usual.splitlines()}:
+                print(f"{host} keeps its own {to_text(b', '.join(sorted(extra)))}")
+    state.initial_hosts = []
+
+
+def _divide(files: dict[str, bytes], peers: str) -> tuple[bytes, dict[str, list[bytes]]]:
     """Return the shared settings, with the first host's comments, and each host's own lines.
 
     `files` has each host's respkv.conf, and `peers` the directive that 0.7.0 generated.

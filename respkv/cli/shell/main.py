@@ -6,13 +6,14 @@ import os
 import re
 import sys
 from contextlib import closing
-from pathlib import Path
 from typing import Final
 
 from respkv.cli.connection_options import add_options, tls_context, with_next_step
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.shell.replies import Reply, format_raw, format_typed
 from respkv.cli.shell.session import STREAMING, Argv, Session
+from respkv.config.file import utf8_text
+from respkv.config.option import ConfigError
 from respkv.config.tokenizer import split_words, to_bytes, to_text
 from respkv.remote.client import Refused, Unreachable
 from respkv.remote.refusals import is_login_refused
@@ -83,9 +84,9 @@ def _command(options: argparse.Namespace) -> Argv:
         raise ValueError("--pipe-timeout must not be negative")
     if options.eval is not None:
         try:
-            script = Path(options.eval).read_bytes()
-        except OSError as error:
-            raise Refused(f"cannot read {options.eval}: {error.strerror}") from None
+            script = utf8_text(options.eval)
+        except ConfigError as error:
+            raise Refused(f"cannot read {error}") from None
         keys = argv.index(b",") if b"," in argv else len(argv)
         return [b"EVAL", script, b"%d" % keys, *argv[:keys], *argv[keys + 1 :]]
     return [*argv, sys.stdin.buffer.read()] if argv and options.appends_input else argv

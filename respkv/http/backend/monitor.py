@@ -114,7 +114,7 @@ class Monitor:
         except ResponseError as error:
             if str(error) == AT_MAXCLIENTS:
                 raise AtMaxclients(AT_MAXCLIENTS) from None
-            reply = await self.ask(address, "INFO", "all")  # a release before 0.3.0
+            raise
         return parse_info(reply.decode(errors="replace"))
 
     async def has_wrong_password(self) -> bool:

@@ -44,7 +44,7 @@ class NodeRow(TypedDict):
     feed_events: int
     feed_bytes: int
     log_bytes: int
-    storage: Storage | None  # null for a release before 0.4.0
+    storage: Storage | None  # null until the node has reported it
     clients: int  # without the connections of HTTP processes
     connections: int  # with them
     connections_limit: int  # `maxclients`
@@ -72,7 +72,7 @@ class PartitionRow(TypedDict):
     leader: str | None
     term: int
     followers: list[FollowerRow]
-    keys: int | None  # these three are null without a leader, or for a release before 0.5.0
+    keys: int | None  # these three are null without a leader
     bytes: int | None  # as `maxmemory` counts them
     calls_per_second: float | None
 

@@ -10,7 +10,7 @@ from respkv.migration.errors import MigrationError
 from respkv.migration.feed.client import FeedClient
 from respkv.migration.feed.destination import Destination
 from respkv.remote.client import Refused, Unreachable
-from respkv.remote.refusals import code_of, is_transient, is_unknown_command
+from respkv.remote.refusals import code_of, is_transient
 
 EXPORT: Final = b"RESPKV.EXPORT"
 TEMPORARY_PREFIX: Final = b"respkv:export:partial:"
@@ -119,7 +119,7 @@ class LargeKeys:
         try:
             (opened,) = self._source.run_in(db, [(key, (EXPORT, key, self.temporary))])
         except Refused as refusal:
-            if is_unknown_command(refusal) or code_of(refusal) == "NOPERM":
+            if code_of(refusal) == "NOPERM":
                 self.is_refused = True
                 return None
             raise

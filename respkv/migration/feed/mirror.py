@@ -10,7 +10,6 @@ import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import closing
-from functools import partial
 from itertools import chain, product
 from typing import Any, Final
 
@@ -24,15 +23,14 @@ from respkv.migration.key_reader import SCAN_KEYS
 from respkv.migration.live.pause import PROBE_SECONDS, is_paused
 from respkv.migration.server import ALL_SLOTS, Server, Shard
 from respkv.migration.sizes import LARGE_BYTES, in_groups
-from respkv.remote.capacity import PROBED_KEY, missing_types
 from respkv.remote.client import Refused
 from respkv.remote.indexes import Definitions, read_indexes
 from respkv.remote.refusals import code_of
 
 STATUS_SECONDS: Final = 1.0
 _READ_WHOLE: Final = (
-    "Large keys are read whole, which stalls the source. Reading them in parts needs respkv 0.6.0, "
-    "and a user who may read all keys and has +@admin."
+    "Large keys are read whole, which stalls the source. Reading them in parts needs a user who "
+    "may read all keys and has +@admin."
 )
 _PAUSED: Final = "has paused its writes, as after import --finish: run CLIENT UNPAUSE there"
 _OF_DATABASES: Final = (FLUSHED.decode(), SWAPPED.decode())
@@ -134,8 +132,7 @@ class Mirror:
 
     def check_types(self) -> None:
         """Raise MigrationError if the source has a key of a type that the destination lacks."""
-        unused = missing_types(partial(self._source.router.call, key=PROBED_KEY))
-        for name, db in product(self._destination.missing_types - unused, self._scans):
+        for name, db in product(self._destination.missing_types, self._scans):
             for key in chain.from_iterable(self._scan_source(db, b"TYPE", name.encode())):
                 if key.startswith(self.prefixes or b""):
                     self._destination.check_type(key, name)

@@ -4,8 +4,7 @@ from typing import Final
 
 from respkv.errors import CommandError
 from respkv.migration.target.deployment import Deployment
-from respkv.migration.unsupported import JSON_TYPE, Unsupported
-from respkv.remote.capacity import UPGRADE
+from respkv.migration.unsupported import Unsupported
 from respkv.remote.indexes import NO_SEARCH_IN_CLUSTER
 from respkv.search.schema import parse_schema
 from respkv.wire.run import Argv
@@ -32,12 +31,9 @@ def can_run(argv: Argv, deployment: Deployment, unsupported: Unsupported) -> boo
     problem = ""
     if deployment.is_cluster_mode:
         problem = NO_SEARCH_IN_CLUSTER
-    elif JSON_TYPE in deployment.missing_types:  # search came with the JSON type
-        problem = UPGRADE
     elif argv[0] == CREATE:
         try:
-            if parse_schema(argv[2:]).needed_semantics() > deployment.semantics:
-                problem = UPGRADE
+            parse_schema(argv[2:])
         except CommandError as error:
             problem = error.text.decode(errors="replace").removeprefix("ERR ")
     if problem:

@@ -1,0 +1,26 @@
+"""The tools refuse a server before 0.8.0, whose replies they could misread."""
+
+import pytest
+
+from tests.harness.dev_cluster import respkv
+from tests.harness.process import ServerProcess
+from tests.harness.releases import unpack
+
+pytestmark = pytest.mark.system
+
+
+def test_each_tool_names_the_release_and_the_next_step(tmp_path):
+    old = ServerProcess(tmp_path / "data")
+    old.source = unpack("0.7.0", tmp_path / "release")
+    with old:
+        for words in (
+            ("cluster", "status"),
+            ("cluster", "upgrade"),
+            ("backup", "create", str(tmp_path / "backup")),
+            ("restore", "--from-dir", str(tmp_path / "data")),
+            ("import", "--status"),
+            ("export", str(tmp_path / "dump.rdb")),
+        ):
+            result = respkv(*words, "--port", str(old.port))
+            assert result.returncode, words
+            assert "runs respkv 0.7.0, and this tool needs 0.8.0" in result.stderr, words
