@@ -18,7 +18,7 @@ def test_each_tool_names_the_release_and_the_next_step(tmp_path):
             ("cluster", "upgrade"),
             ("backup", "create", str(tmp_path / "backup")),
             ("restore", "--from-dir", str(tmp_path / "data")),
-            ("import", "--status"),
+            ("import", "--abort"),
             ("export", str(tmp_path / "dump.rdb")),
         ):
             result = respkv(*words, "--port", str(old.port))

@@ -153,6 +153,7 @@ class Search:
         self._scratch = Config()
         while len(accepted) < count:
             line = generate_line(self._rng, self._accepted_arguments)
+            line = line.decode(errors="replace").encode()  # unlike Redis, respkv needs UTF-8
             if self._is_accepted(line):
                 accepted.append(line)
             elif self._rng.random() < REFUSED_COMPARED:
