@@ -2,9 +2,11 @@
 
 python -m tests.releases.surface > tests/releases/surface.txt
 
-A line is a subject, a colon, and some of the subject's items.
+A line is a subject, a colon, and some of the subject's items. Only names that the manual shows are
+promised, so the others are left out, unless you pass `--all`.
 """
 
+import argparse
 import inspect
 import io
 import re
@@ -25,6 +27,8 @@ from respkv.config.options import ALIASES, OPTIONS
 from respkv.testing import plugin
 from tests.harness.dev_cluster import free_ports
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
+from tests.manual.links import FENCE
+from tests.manual.pages import DOCS
 
 Subjects = Iterator[tuple[str, Iterable[str]]]
 
@@ -134,7 +138,60 @@ def _surface() -> Subjects:
         yield from _flags(command)
 
 
-if __name__ == "__main__":
+class Manual:
+    """Tells which names a text shows. Only code counts, since many names are also plain words."""
+
+    def __init__(self, text: str) -> None:
+        self._text = " ".join(text.replace("&nbsp;", " ").split())
+        self._code = " ".join(re.findall(FENCE + "|`[^`]+`", text, re.MULTILINE))
+
+    def shown(self, subject: str, items: Iterable[str]) -> list[str]:
+        if not self._shows_subject(subject):
+            return []
+        if subject == "commands":
+            return [item for item in items if self._shows_command(item)]
+        if subject == "respkv server":  # every directive is a flag too
+            return [item for item in items if _has(item, self._code) or _has(item[2:], self._code)]
+        if subject == "pytest settings":
+            return [item for item in items if f"--respkv-{item}".replace("_", "-") in self._code]
+        return [item for item in items if self._shows_item(item)]
+
+    def _shows_command(self, name: str) -> bool:
+        """The pages of modules list their commands without a prefix such as `JSON.`."""
+        return _has(name.rpartition(".")[2].upper().replace("|", " "), self._text)
+
+    def _shows_subject(self, subject: str) -> bool:
+        name = re.split("[ .]", subject.removesuffix(".__init__()").removesuffix("()"))[-1]
+        if subject.endswith("()"):
+            return f"{name}(" in self._code
+        if name.startswith("/"):
+            path = re.sub(r"{\w+}", r"\\w", name) if "{" in name else name + r"(?![\w/:])"
+            return bool(re.search(rf"(?:\$H|[ `]){path}", self._code))
+        return not re.fullmatch("respkv( [a-z-]+)+", subject) or _has(name, self._code)
+
+    def _shows_item(self, item: str) -> bool:
+        if re.fullmatch(r"\(\d+\)|\*+|a?sync|__a?(enter|exit)__", item):  # the form of a call
+            return True
+        if item.isdigit():  # an HTTP status
+            return _has(item, self._text)
+        return _has(item.rpartition(":")[2].removesuffix("?"), self._code)
+
+
+def _has(name: str, text: str) -> bool:
+    return bool(re.search(rf"(?<![\w-]){re.escape(name)}(?![\w-])", text))
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description="List the public surface.")
+    parser.add_argument("--all", action="store_true", help="also what the manual does not show")
+    lists_all = parser.parse_args().all
+    pages = [DOCS.parent / "README.md", *DOCS.rglob("*.md")]
+    manual = Manual("\n".join(page.read_text("utf-8") for page in pages))
     for subject, items in sorted((subject, sorted(set(items))) for subject, items in _surface()):
-        for line in textwrap.wrap(" ".join(items), 160, break_on_hyphens=False):
+        listed = items if lists_all else manual.shown(subject, items)
+        for line in textwrap.wrap(" ".join(listed), 160, break_on_hyphens=False):
             print(f"{subject}: {line}")
+
+
+if __name__ == "__main__":
+    main()
