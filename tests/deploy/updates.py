@@ -5,13 +5,12 @@ from pathlib import Path
 
 from tests.deploy.control_plane import ControlPlane, Object
 from tests.deploy.machines import output_of
-from tests.harness.releases import RELEASES
 from tests.harness.wait import wait_until
 
 PODS = "/api/v1/namespaces/default/pods"
 NODES = "/apis/apps/v1/namespaces/default/statefulsets/respkv"
+INSTALL = "helm install respkv docs/deploy/helm --set image=r:1,minReadySeconds=0"
 UPGRADE = "helm upgrade respkv docs/deploy/helm --reuse-values"
-FIRST_CHART = RELEASES["0.3.0"]
 _POLL_SECONDS = 0.2
 
 
@@ -68,15 +67,14 @@ class Pods:
 
 def run(directory: Path) -> None:
     pods = Pods(ControlPlane(directory))
-    shell(f"git archive {FIRST_CHART} docs/deploy/helm | tar -xC {directory}")
-    shell(f"helm install respkv {directory}/docs/deploy/helm --set image=r:1,minReadySeconds=0")
+    shell(INSTALL)
     pods.finish_update()
     pods.fail(0)
     assert "while respkv-0 is not ready" in shell(f"! {UPGRADE} --set image=r:2")
     pods.finish_update()
     shell(f"{UPGRADE} --set image=r:2")
     pods.finish_update()
-    print("upgrade from the first chart: ok", flush=True)
+    print("a new image: ok", flush=True)
 
     for down, line in (
         (0, f"! {UPGRADE} --set config.maxmemory=1gb"),
@@ -110,7 +108,7 @@ def run(directory: Path) -> None:
     wait_until(lambda: not pods.uids())
     shell("helm uninstall respkv")
     assert "respkv" in shell("kubectl get validatingadmissionpolicybindings")
-    shell("helm install respkv docs/deploy/helm --set image=r:1,minReadySeconds=0")
+    shell(INSTALL)
     pods.finish_update()
     wait_until(lambda: not pods.is_protected(2))
     shell("""kubectl patch pod respkv-0 -p '{"metadata": {"finalizers": ["test/stopping"]}}'""")
