@@ -21,7 +21,7 @@ def links(page: Path) -> list[str]:
 
 @cache
 def anchors(page: Path) -> set[str]:
-    """Return the link anchors of a page: its headings, and those kept for sections that moved."""
+    """Return the link anchors of a page: its headings, and its `<a id>` elements."""
     text = re.sub(FENCE, "", page.read_text("utf-8"), flags=re.MULTILINE)
     found = set(re.findall(r'<a id="([^"]+)">', text))
     seen: Counter[str] = Counter()

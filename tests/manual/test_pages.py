@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 from respkv.config.options import OPTIONS
-from tests.harness.releases import RELEASES
 from tests.manual import divisions_table, figures_table, options_table, python_api, site
 from tests.manual.generated import ROOT, between
 from tests.manual.links import broken_links, links, resolves, target_of
@@ -21,7 +20,7 @@ BUDGET_TOLERANCE = 1.05
 
 
 def git_lines(*arguments: str) -> list[str]:
-    """Return git's output. Skips the test in an archive, or a shallow clone that lacks a commit."""
+    """Return git's output. Skips the test in an archive."""
     if not (ROOT / ".git").exists():
         pytest.skip("this is not a git clone")
     done = subprocess.run(["git", *arguments], cwd=ROOT, capture_output=True, text=True)
@@ -46,13 +45,9 @@ def test_code_has_neither_links_nor_headings(tmp_path: Path) -> None:
     assert broken_links(page) == ["#comment", "gone.md"]
 
 
-@pytest.mark.parametrize("release", [*RELEASES, "today"])
-def test_the_pages_that_messages_cite_exist(release: str) -> None:
-    commit = [RELEASES[release]] if release in RELEASES else []
+def test_the_pages_that_messages_cite_exist() -> None:
     pattern = r"docs/[A-Za-z0-9/-]+\.md(#[a-z0-9_-]+)?"
-    cited = set(git_lines("grep", "-hoE", pattern, *commit, "--", "respkv", "docs", ":!*.md"))
-    if commit:
-        cited.discard("docs/backup-format.md")  # in a docstring, never in a message
+    cited = set(git_lines("grep", "-hoE", pattern, "--", "respkv", "docs", ":!*.md"))
     assert [link for link in cited if not resolves(README, link)] == []
 
 

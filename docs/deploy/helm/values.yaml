@@ -15,7 +15,7 @@ config:
   maxmemory: 768mb
   maxmemory-policy: noeviction
   # Set these for a new deployment in replicated mode, so that each node looks like a plain Redis
-  # server. They are no defaults because images before 0.6.0 lack them.
+  # server. Cluster and Sentinel clients need other values.
   # initial-report-cluster: "no"
   # initial-report-role: master
 
