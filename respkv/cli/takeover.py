@@ -8,6 +8,9 @@ from typing import Any, Final
 from respkv.admin.takeover import plan_takeover, take_over
 from respkv.backup.times import format_duration, format_time, now_ms
 from respkv.cli.confirmation import confirm_explicitly
+from respkv.cluster.addresses import is_loopback_host
+from respkv.cluster.join import rejoin_steps
+from respkv.config.parsers import shown_address
 from respkv.remote.client import Refused
 from respkv.remote.target import Target
 
@@ -43,7 +46,20 @@ def run_takeover(
     show(f"done: {verdict}")
     if membership["moving"]:
         show("replicas are being rebuilt: respkv cluster check shows the progress")
+    show(f"to fail back, stop each old node, {rejoin_steps(_join_address(plan, target))}")
+    show("then add those nodes with respkv cluster add; see docs/sites.md#failback")
     return {**plan, "verdict": verdict, "done": True}
+
+
+def _join_address(plan: dict[str, Any], target: Target) -> str:
+    """Return a survivor's address for the old nodes; empty if none is known."""
+    host, _, port = plan.get("join", "").rpartition(":")
+    if host:
+        return f"{host}:{port}"
+    # A node that was grown from a standalone server does not know its host.
+    is_local = all([is_loopback_host(each["address"].rpartition(":")[0]) for each in plan["lost"]])
+    is_usable = is_local or not is_loopback_host(target.host)
+    return shown_address(target.host, target.port) if is_usable else ""
 
 
 def _plan_lines(plan: dict[str, Any]) -> list[str]:

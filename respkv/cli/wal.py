@@ -16,6 +16,7 @@ from respkv.backup.history.directory import (
 from respkv.backup.history.survivors import history_of_directories
 from respkv.backup.store.ownership import OwnerPreservingFileSystem
 from respkv.cli.suggestions import parse_options
+from respkv.cluster.join import rejoin_steps
 from respkv.errors import LOST_QUORUM_ADVICE
 from respkv.groups import group_name
 from respkv.keyspace.slots import PARTITIONS_MAX
@@ -48,7 +49,7 @@ _ROLLED_BACK: Final = (
 _MEMBER: Final = (
     "Nothing was changed. This directory belongs to a cluster member, which must not lose its Raft "
     "state.\n"
-    "If the other nodes have a quorum, move the directory away, restart the node, and run the "
+    f"If the other nodes have a quorum, {rejoin_steps()}. Then run the "
     "respkv cluster replace command that it logs.\n"
     f"If they can never have one again, {LOST_QUORUM_ADVICE}. With --accept-loss, the restore also "
     "reads damaged directories."

@@ -4,8 +4,9 @@ from ipaddress import ip_address
 from typing import Any
 
 from respkv.cluster.initial_cluster import Member
-from respkv.cluster.view import NodeInfo
+from respkv.cluster.view import NodeInfo, has_tls_links
 from respkv.config import Config
+from respkv.config.parsers import shown_address
 
 
 def set_addresses(
@@ -22,6 +23,12 @@ def set_addresses(
     node.hostname = announced.get("hostname", "")
     node.tls_port = announced.get("tls_port", 0)
     node.listeners = [(host, port) for host, port in announced.get("listeners", ())]
+
+
+def join_address(member: Member, node: NodeInfo, config: Config) -> str:
+    """Return a member's address for `cluster-join`. The host is empty if it is not known."""
+    port = node.tls_port if has_tls_links(config) else node.port
+    return shown_address(member.peer_host or node.host, port or member.port)
 
 
 def node_info(member: Member) -> NodeInfo:

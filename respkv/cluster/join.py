@@ -149,6 +149,19 @@ class JoinClient:
         return _join_instruction(initial_cluster, topology, own, empty)
 
 
+def rejoin_steps(member: str = "", directory: str = "its directory") -> str:
+    """Return how a node comes back without its data. `member` is the address of a running one.
+
+    The option comes first. On an empty directory, the old options may start a new deployment, and
+    a supervisor may start the node at any moment.
+    """
+    option = f"--cluster-join {member or 'HOST:PORT'}"
+    return (
+        f"first add {option} {'' if member else 'of a running member '}to its options, then move "
+        f"{directory} away, and start it"
+    )
+
+
 def has_address_of(joining: Member, member: Member) -> bool:
     """Return whether a joining node runs where a member used to."""
     return (member.peer_host or member.host) == joining.peer_host and (

@@ -52,6 +52,11 @@ def examples_in(page: str, heading: str) -> list[str]:
     return examples
 
 
+def join_option_in(page: str) -> str:
+    """Return the option that a page gives to a node that returns without its data."""
+    return re.findall(rf"`(--cluster-join {HOST}:6379)`", (DOCS / page).read_text())[0]
+
+
 def pattern_of(shown: str) -> str:
     """Match a line of output whose addresses, node IDs and long numbers may differ from the page's."""
     words = [
@@ -163,6 +168,19 @@ class Operator:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(server.pid, signal.SIGKILL)
             server.wait()
+
+    def add_option(self, name: str, option: str) -> None:
+        """Give a host's server another option from its next start on."""
+        self._commands[name] += f" {option}"
+
+    def log_of(self, name: str) -> str:
+        """Return what a host's servers have logged."""
+        return (self._directory / name / "log").read_text()
+
+    def last_words(self, name: str) -> str:
+        """Wait until a host's server has exited with 0, and return its last log line."""
+        assert self._servers[name].wait(WAIT_TIMEOUT_SECONDS) == 0, self._logs()
+        return self.log_of(name).splitlines()[-1]
 
     def lose_data(self, *names: str) -> None:
         """Kill servers, and start them with empty directories."""
@@ -296,6 +314,7 @@ def test_restarts_and_lost_nodes_lose_no_write(operator: Operator) -> None:
         operator.follow("replicated.md", "Planned failovers")
         restart_in_turn(operator)
         operator.follow("maintenance.md", "What waits for `cluster upgrade`")
+        operator.add_option(HOSTS[2], join_option_in("maintenance.md"))
         operator.lose_data(HOSTS[2])
         operator.follow("maintenance.md", "A node that has lost its data")
         operator.expect_nodes(3)

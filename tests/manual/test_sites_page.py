@@ -127,6 +127,9 @@ def drill(sites, east, west):
         assert "so this node serves nothing" in east.log_text().splitlines()[-1]
     listed = sites.run(f"respkv backup log --from-dir {east.directory} --command INCRBY")
     assert listed.stdout.count("count0") == 2, listed
+    option = f"--cluster-join 127.0.0.1:{sites.cluster.tls_ports[west.port]}"
+    assert option in east.log_text().splitlines()[-1]
+    east.options += tuple(option.split())
     shutil.move(east.directory, f"{east.directory}.old")
     east.directory.mkdir()
     east.launch()

@@ -7,11 +7,16 @@ server refuses to start.
 import os
 
 from respkv import file_names
+from respkv.cluster.join import rejoin_steps
 from respkv.cluster.topology import Topology
 from respkv.log.damage import ForeignDirectory, TakenOver
 from respkv.log.directory import holds_data
 from respkv.log.filesystem import RealFileSystem
-from respkv.member.membership.rollback_guard import is_marked_removed, is_marked_taken_over
+from respkv.member.membership.rollback_guard import (
+    is_marked_removed,
+    is_marked_taken_over,
+    successor_address,
+)
 from respkv.member.multiraft.cluster_file import FILE as MEMBERSHIP_FILE
 from respkv.member.multiraft.cluster_file import stored_membership
 from respkv.node.host.foreign_files import is_foreign, refuse_foreign_file
@@ -99,16 +104,17 @@ class NodeDirectories:
             )
         if self.removed.issuperset(range(1, count + 1)):
             paths = [directory_of(self._top, number) for number in self.removed]
-            if any([is_marked_taken_over(RealFileSystem(), path) for path in paths]):
+            if taken := [path for path in paths if is_marked_taken_over(RealFileSystem(), path)]:
+                address = successor_address(RealFileSystem(), taken[0])
                 raise TakenOver(
                     f"another site has taken over, so the nodes in {self._top} serve nothing and "
-                    "stop. Keep their files until the takeover has been checked. To join again, "
-                    "move that directory away and start with an empty one; see "
-                    "docs/sites.md#failback"
+                    "stop. Keep their files until the takeover has been checked. To fail back "
+                    f"this server, {rejoin_steps(address, 'that directory')}. Then add its nodes "
+                    "with respkv cluster add; see docs/sites.md#failback"
                 )
             raise ForeignDirectory(
-                f"all nodes in {self._top} were removed from their cluster: start with an empty "
-                "directory to join again"
+                f"all nodes in {self._top} were removed from their cluster. To let this server join "
+                f"again, {rejoin_steps()}"
             )
 
     def _is_needed(self, number: int) -> bool:

@@ -18,10 +18,11 @@ from typing import Final, NoReturn
 
 from respkv.cli.processes.directories import NodeDirectories, directory_of
 from respkv.cli.processes.node_options import configure_node
+from respkv.cluster.join import rejoin_steps
 from respkv.config import Config
 from respkv.log.damage import LogDamaged
 from respkv.log.filesystem import RealFileSystem
-from respkv.member.membership.rollback_guard import is_marked_taken_over
+from respkv.member.membership.rollback_guard import is_marked_taken_over, successor_address
 from respkv.node.host.logging_setup import label_log_lines
 from respkv.node.host.systemd import DESCRIPTOR_PREFIX, READY, ServiceManager
 from respkv.node.node import Node
@@ -264,15 +265,14 @@ class Supervisor:
     def _log_removal(self, number: int) -> None:
         directory = directory_of(self._directory, number)
         if is_marked_taken_over(RealFileSystem(), directory):
-            cause, step = "another site has taken over", f"move {directory} away"
+            cause = "another site has taken over"
         else:
-            cause, step = "its node was removed from the cluster", f"delete {directory}"
+            cause = "its node was removed from the cluster"
         logger.warning(
-            "process %d does not run, because %s. To let it join as a new node, %s and restart the "
-            "server",
+            "process %d does not run, because %s. To let it join as a new node, stop the server, %s",
             number,
             cause,
-            step,
+            rejoin_steps(successor_address(RealFileSystem(), directory), directory),
         )
 
     def _restart_later(self, child: _Child, outcome: str) -> None:

@@ -23,6 +23,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from respkv.cluster.incarnations import Position, decode_positions, is_rolled_back
+from respkv.cluster.join import rejoin_steps
 from respkv.log.damage import ForeignDirectory, TakenOver
 from respkv.log.files import FileSystem, join, replace_file
 from respkv.member.multiraft.cluster_file import Membership
@@ -40,22 +41,22 @@ REPORT_TICKS: Final = 10
 ROLLED_BACK: Final = (
     "{directory} is an older copy of the directory of node {node_id}: node {witness} knows that "
     "it had acknowledged more. This node has forgotten writes and votes, so it stops. Start it "
-    "with its current directory. Or, if the other nodes have a quorum, move this one away, start "
-    "again, and run against a running node: respkv cluster replace {node_id}. If most nodes were "
+    f"with its current directory. Or, if the other nodes have a quorum, {rejoin_steps()}. Then "
+    "run against a running node: respkv cluster replace {node_id}. If most nodes were "
     "restored from copies and you accept the loss of later writes, stop all nodes, delete the file "
     "'{file}' in the directory of each, and start them again. To keep the later writes instead, "
     "give the directories that hold them to 'respkv restore --from-dir'; see "
     "docs/backup.md#damaged-or-copied-directory"
 )
 REMOVED: Final = (
-    "{directory} belongs to node {node_id}, which was replaced or removed: start this node with an "
-    "empty directory to join the cluster again"
+    "{directory} belongs to node {node_id}, which was replaced or removed. To let this node join "
+    f"the cluster again, {rejoin_steps()}"
 )
 TAKEN_OVER: Final = (
     "node {successor} has taken over while this node could not be reached, so this node serves "
     "nothing and stops. Its files in {directory} are unchanged: keep them until the takeover has "
-    "been checked. To join again, move that directory away and start this node with an empty one; "
-    "see docs/sites.md#failback"
+    "been checked. To fail back, {steps}. Then add it with respkv cluster add; see "
+    "docs/sites.md#failback"
 )
 
 
@@ -89,6 +90,7 @@ class RollbackGuard:
         self._witness = ""  # the node that found this directory rolled back
         self._is_removed = False
         self._successor = ""  # if a takeover has removed this node: the node that said so
+        self._successor_address = ""
         self._sent_lsn: dict[int, int] = {}  # by the number of each peer that understands reports
         self._stored = b""
         self._ticks = 0
@@ -166,7 +168,8 @@ class RollbackGuard:
         if incarnations and self._refuses(node_id, incarnations):
             raise CopiedNode(
                 f"node {node_id} has acknowledged more than this directory holds; start it with "
-                f"its current directory, or with an empty one and respkv cluster replace {node_id}"
+                f"its current directory, or with an empty one, --cluster-join and respkv cluster "
+                f"replace {node_id}"
             )
         known = self._membership.peers.get(node_id, {})
         is_known_incarnation = (starts, run_id) == (known.get("starts"), known.get("run_id"))
@@ -236,18 +239,17 @@ class RollbackGuard:
             replace_file(self._fs, self._directory, FILE, self._encode())
         self._node.runtime.fail(self._rolled_back())
 
-    def stop_as_removed(self, successor_id: str = "") -> None:
+    def stop_as_removed(self, successor_id: str = "", successor_address: str = "") -> None:
         """Stop, and record that this node was replaced or removed while it could not be reached."""
         self._is_removed, self._successor = True, successor_id
+        self._successor_address = successor_address
         with contextlib.suppress(OSError):
             replace_file(self._fs, self._directory, FILE, self._encode())
         self._node.runtime.fail(self._removed())
 
     def _removed(self) -> ForeignDirectory:
         if self._successor:
-            return TakenOver(
-                TAKEN_OVER.format(successor=self._successor, directory=self._directory)
-            )
+            return _taken_over(self._directory, self._successor, self._successor_address)
         node_id = self._membership.node_id
         return ForeignDirectory(REMOVED.format(directory=self._directory, node_id=node_id))
 
@@ -269,6 +271,7 @@ class RollbackGuard:
             "witness": self._witness,
             "removed": self._is_removed,
             "successor": self._successor,
+            "successor_address": self._successor_address,
         }
         payload = json.dumps(fields).encode()
         return b"%08x %b\n" % (zlib.crc32(payload), payload)
@@ -292,26 +295,42 @@ class RollbackGuard:
         self._committed = {int(key): (at[0], at[1]) for key, at in fields["committed"].items()}
         self._witness = fields["witness"]
         self._is_removed = fields.get("removed", False)
-        self._successor = fields.get("successor", "")
+
+
+def refuse_taken_over(fs: FileSystem, directory: str) -> None:
+    """Raise `TakenOver` if the directory's node was removed by a takeover, and knows it."""
+    fields = _marks(fs, directory)
+    if fields.get("successor"):
+        raise _taken_over(directory, fields["successor"], successor_address(fs, directory))
+
+
+def _taken_over(directory: str, successor: str, address: str) -> TakenOver:
+    steps = rejoin_steps(address, "that directory")
+    return TakenOver(TAKEN_OVER.format(successor=successor, directory=directory, steps=steps))
+
+
+def successor_address(fs: FileSystem, directory: str) -> str:
+    """Return the address of a node that has taken over; empty if the directory has none."""
+    return str(_marks(fs, directory).get("successor_address", ""))
 
 
 def is_marked_rolled_back(fs: FileSystem, directory: str) -> bool:
     """Return whether a peer has found that a directory is an older copy; no node starts on one."""
-    return _is_marked(fs, directory, "witness")
+    return bool(_marks(fs, directory).get("witness"))
 
 
 def is_marked_removed(fs: FileSystem, directory: str) -> bool:
     """Return whether a peer has proved that a directory's node is no longer a member."""
-    return _is_marked(fs, directory, "removed")
+    return bool(_marks(fs, directory).get("removed"))
 
 
 def is_marked_taken_over(fs: FileSystem, directory: str) -> bool:
     """Return whether a directory's node was removed by a takeover, and knows it."""
-    return _is_marked(fs, directory, "successor")
+    return bool(_marks(fs, directory).get("successor"))
 
 
-def _is_marked(fs: FileSystem, directory: str, field: str) -> bool:
-    return FILE in fs.names(directory) and bool(_read_fields(fs, join(directory, FILE)).get(field))
+def _marks(fs: FileSystem, directory: str) -> dict[str, Any]:
+    return _read_fields(fs, join(directory, FILE)) if FILE in fs.names(directory) else {}
 
 
 def _read_fields(fs: FileSystem, path: str) -> dict[str, Any]:
