@@ -27,8 +27,9 @@ def set_addresses(
 
 def join_address(member: Member, node: NodeInfo, config: Config) -> str:
     """Return a member's address for `cluster-join`. The host is empty if it is not known."""
-    port = node.tls_port if has_tls_links(config) else node.port
-    return shown_address(member.peer_host or node.host, port or member.port)
+    port = (node.tls_port if has_tls_links(config) else node.port) or member.port
+    joined = [host for host, at in config["cluster-join"] if at == port]
+    return shown_address(member.peer_host or node.host or next(iter(joined), ""), port)
 
 
 def node_info(member: Member) -> NodeInfo:

@@ -155,11 +155,9 @@ def rejoin_steps(member: str = "", directory: str = "its directory") -> str:
     The option comes first. On an empty directory, the old options may start a new deployment, and
     a supervisor may start the node at any moment.
     """
-    option = f"--cluster-join {member or 'HOST:PORT'}"
-    return (
-        f"first add {option} {'' if member else 'of a running member '}to its options, then move "
-        f"{directory} away, and start it"
-    )
+    if not member.rpartition(":")[0]:
+        member = "HOST:PORT of a running member"
+    return f"first add --cluster-join {member} to its options, then move {directory} away, and start it"
 
 
 def has_address_of(joining: Member, member: Member) -> bool:

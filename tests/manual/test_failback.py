@@ -96,3 +96,17 @@ def test_a_grown_server_that_has_lost_its_data_is_replaced(operator):
     operator.follow("maintenance.md", "A node that has lost its data")
     operator.expect_nodes(3)
     operator.run(f'respkv cli -h {first} GET key\n"kept"')
+
+
+@pytest.mark.slow
+def test_an_old_node_learns_of_the_takeover_by_a_grown_server(operator):
+    operator.run('export RESPKV_REQUIREPASS_FILE="$PWD/password"')
+    operator.install(f"{SERVER} --bind 10.0.0.2")
+    operator.run("respkv cluster grow --host 10.0.0.2")
+    operator.install(f"{SERVER} --bind 10.0.0.1 {join_option_in('sites.md')}")
+    operator.run("respkv cluster add 10.0.0.1:6379 --yes --host 10.0.0.2")
+    operator.kill("10.0.0.1")
+    output = operator.run("respkv cluster takeover --yes --accept-loss --host 10.0.0.2")
+    operator.start("10.0.0.1")
+    for text in (output, operator.last_words("10.0.0.1")):
+        assert re.search(r"add --cluster-join 127\.0\.0\.12:\d+ ", text)
