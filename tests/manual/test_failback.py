@@ -5,7 +5,8 @@ import re
 import pytest
 
 from tests.harness.wait import wait_until
-from tests.manual.test_cluster_examples import examples_in, join_option_in, operator  # noqa: F401
+from tests.manual.test_cluster_examples import examples_in, join_option_in
+from tests.manual.test_cluster_examples import operator as operator
 
 pytestmark = pytest.mark.system
 

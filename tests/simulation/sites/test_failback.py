@@ -18,7 +18,7 @@ def lose_site(sites):
         node.kill()
     sites.take_over()
     lines = [node.launch_until_exit() for node in sites.a]
-    return [re.search(r"--cluster-join (\S+)", line)[1] for line in lines][0]
+    return re.search(r"--cluster-join (\S+)", lines[0])[1]
 
 
 def start_empty(sites, node):
@@ -82,7 +82,7 @@ def test_an_old_founder_without_the_option_founds_nothing_with_one_that_has_it(f
 
 
 @MODES
-def test_waiting_nodes_that_restart_with_their_old_options_go_on_waiting(factor):
+def test_waiting_nodes_that_restart_with_their_old_options_keep_waiting(factor):
     with TwoSites("aabb", factor=factor) as sites:
         survivor = lose_site(sites)
         sites.cut()
