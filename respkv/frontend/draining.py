@@ -100,6 +100,7 @@ class ClosingClients:
         return client.inbox.wait is not None and client.inbox.wait.reason in (
             reasons.PAUSE,
             reasons.MAINTENANCE,
+            reasons.UNDO,
         )
 
     def _lingers(self, client: Session, until_ms: int) -> bool:

@@ -109,6 +109,16 @@ class Multi:
         self.is_broken = self.runs_alone = False
         self.unwatch()
 
+    def reopen(self, session: Session, transaction: Transaction) -> bool:
+        """Make the last transaction, which has not run, await its EXEC again, if nothing is lost."""
+        has_local = any([is_local for _, _, is_local in transaction.commands])
+        if has_local or transaction.watches or self.has_watched or self._selects:
+            return False
+        session.transaction, self.needs_recheck = transaction, True
+        self._encode_again(transaction)
+        self.queued_bytes = sum(map(len, self._raws))
+        return True
+
     def close(self, session: Session) -> None:
         """Drop all references to a closed client."""
         self.assumed = self._subscribing = None

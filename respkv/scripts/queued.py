@@ -14,14 +14,15 @@ _FLUSH: Final = [b"SCRIPT", b"FLUSH"]
 
 
 class CachingScript:
-    """Wraps the handler of a queued EVAL, so that it caches the source when it runs."""
+    """Wraps the handler of a queued EVAL, whose source is cached once its transaction has run."""
 
     def __init__(self, cache: ScriptCache, handler: Handler) -> None:
         self.handler = handler
         self._cache = cache
 
     def __call__(self, keyspace: Keyspace, argv: Argv) -> Reply:
-        self.cache_source(argv)
+        if keyspace.context.effects is None:  # otherwise the transaction may yet be undone
+            self.cache_source(argv)
         return self.handler(keyspace, argv)
 
     def cache_source(self, argv: Argv) -> None:

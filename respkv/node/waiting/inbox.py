@@ -145,6 +145,11 @@ class Inbox:
         """Return the end of a segment that has not begun."""
         self._insert(0, runs)
 
+    def take_back(self, argvs: list[Argv]) -> None:
+        """Outside dispatch: take back the last calls that were in flight, and run them again."""
+        self._insert(0, [(argvs, b"".join([encode_command(argv) for argv in argvs]))])
+        self._wake()
+
     def _insert(self, position: int, runs: list[Run]) -> None:
         if self.runs is NO_RUNS:
             self.runs = []

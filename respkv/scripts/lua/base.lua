@@ -7,18 +7,26 @@ local getmetatable, loadstring, load, next, pairs, pcall, rawget, rawset, select
   = getmetatable, loadstring, load, next, pairs, pcall, rawget, rawset, select, setfenv, setmetatable
 local status, sub, type, unpack, xpcall = coroutine.status, string.sub, type, unpack, xpcall
 local collectgarbage, create, resume, wrap = collectgarbage, coroutine.create, coroutine.resume, coroutine.wrap
-local charge, check, contents_of, is_stopped, unwatch, watch
-  = guard.charge, guard.check, guard.contents_of, guard.is_stopped, guard.unwatch, guard.watch
+local charge, check, contents_of, is_stopped, own, unwatch, watch
+  = guard.charge, guard.check, guard.contents_of, guard.is_stopped, guard.own, guard.unwatch, guard.watch
 
 local PIECE = 65536 -- bytes of a source that are read at once
 local RESULTS_MAX = 7999 -- the capacity of Lua's stack
 
 local base = {
-  _VERSION = _VERSION, assert = assert, error = error, gcinfo = gcinfo, ipairs = ipairs,
+  _VERSION = _VERSION, assert = assert, gcinfo = gcinfo, ipairs = ipairs,
   rawequal = rawequal, select = select, tonumber = tonumber, tostring = tostring, type = type,
 }
 
 -- --- catching errors --------------------------------------------------------------------------------
+
+function base.error(problem, level)
+  local caller = tonumber(level == nil and 1 or level)
+  if not caller then
+    refuse(error, problem, level)
+  end
+  error(own(problem), caller >= 1 and caller + 1 or 0)
+end
 
 local function end_pcall(ok, problem, ...)
   if ok then
@@ -55,7 +63,7 @@ function base.xpcall(...)
       return problem
     end
     check(problem)
-    return handler(problem)
+    return own((handler(problem)))
   end))
 end
 
@@ -98,7 +106,7 @@ local function end_wrapped(ok, ...)
     return ...
   end
   check((...))
-  error((...), 3)
+  error(own((...)), 3)
 end
 
 function coroutines.wrap(...)

@@ -134,10 +134,26 @@ function guard.charge(amount)
   end
 end
 
+-- Lua reports a failed allocation only by its text, so an error that the script raises is marked.
+local is_own_error = false
+
+function guard.own(problem)
+  is_own_error = true
+  return problem
+end
+
+-- Removes that mark, so it is called once for each error that is caught.
+local function is_failed_allocation(problem)
+  local is_own = is_own_error
+  is_own_error = false
+  return problem == NO_MEMORY and not is_own
+end
+guard.is_failed_allocation = is_failed_allocation
+
 -- Re-raises a pending abort, and aborts after a failed allocation. Every function that catches errors
 -- calls this, or `complain`.
 function guard.check(problem)
-  if problem == NO_MEMORY and not stopped then
+  if problem ~= nil and is_failed_allocation(problem) and not stopped then
     host.allocation_failed()
     stopped = true
   end
@@ -151,7 +167,7 @@ function guard.is_stopped()
 end
 
 function guard.begin()
-  stopped = false
+  stopped, is_own_error = false, false
 end
 
 -- Installs the count hook on a coroutine, or on the calling thread if none is given.

@@ -17,10 +17,10 @@ def keyspace_fields(node: Node) -> dict[str, object]:
     expires: Counter[int] = Counter()
     total_ttl_ms: Counter[int] = Counter()
     for replica in node.reported_replicas():
-        for number, db in replica.keyspace.databases.items():
-            keys[number] += db.size()
+        for number, count, with_deadline in replica.committed_sizes:
+            keys[number] += count
+            expires[number] += with_deadline
     for number, count, ttls_ms in _sampled_ttls(node):
-        expires[number] += count
         total_ttl_ms[number] += int(count * fmean([max(0, ttl_ms) for ttl_ms in ttls_ms]))
     return {
         f"db{number}": f"keys={count},expires={expires[number]},"

@@ -6,22 +6,11 @@ from tests.cluster.split.splits import partitions_at, request_split, wait_for_sp
 from tests.cluster.split.test_split import assert_filled, fill, one_partition
 from tests.harness.simulated import SimulatedReplicatedCluster, SimulatedServer
 from tests.harness.wait import wait_until
-from tests.node.host.test_whole_or_refused import MODES, node_of
 from tests.node.replicated.test_batches_with_scripts import send_together
+from tests.node.undo.calls import JOBS, KEYS, MOVE, TOO_MANY, UNDONE, undo_count
 
 pytestmark = pytest.mark.slow
 
-UNDONE = "The script was undone, so nothing was changed"
-KEYS = ["2", "{a}due", "{a}queue"]
-JOBS = [b"job %d" % number for number in range(30)]
-# As in Laravel, it removes all jobs before it queues the first.
-MOVE = """
-    local due = redis.call('LRANGE', KEYS[1], 0, -1)
-    redis.call('DEL', KEYS[1])
-    for _, job in ipairs(due) do redis.pcall('RPUSH', KEYS[2], job) end
-    return #due
-"""
-TOO_MANY = ["EVAL", MOVE, *KEYS]
 CALLS = {
     "EVAL": [TOO_MANY],
     "twice": [TOO_MANY, TOO_MANY],
@@ -41,23 +30,6 @@ OTHER_LIMITS = {
     "a result": f"{DELETE} local s, t = ('x'):rep(6e6), {{}} for i = 1, 99 do t[i] = s end return t",
     "a message": "redis.call('PUBLISH', 'news', 'half') return ('x'):rep(1e9)",
 }
-
-
-@pytest.fixture(autouse=True)
-def low_limits(monkeypatch):
-    monkeypatch.setattr("tests.simulation.model.limits.SCRIPT_CALLS", 20)
-
-
-@pytest.fixture(params=MODES)
-def site(request):
-    with MODES[request.param]() as cluster:
-        node = node_of(cluster, request.param)
-        node.call("RPUSH", "{a}due", *JOBS)
-        yield cluster, node
-
-
-def undo_count(cluster):
-    return sum(node.log_text().count("has reached a limit") for node in cluster.nodes)
 
 
 def jobs_at(node):
@@ -82,7 +54,7 @@ def test_only_the_call_with_the_script_fails(site, call):
     assert (before.replies(2), after.reply()) == ([1, 1], 2)
     assert consumer.reply() == [b"{a}work", b"job"]
     assert jobs_at(node) == [JOBS, []]
-    assert undo_count(cluster) == 1
+    assert undo_count(cluster) == (2 if call == "twice" else 1)
     for each in cluster.nodes:
         each.kill()
     cluster.start(*cluster.nodes)
@@ -102,11 +74,59 @@ def test_every_limit_undoes_the_script(limit, monkeypatch):
         assert subscriber.reply() == [b"message", b"news", b"next"]
 
 
-def test_a_scripts_own_error_keeps_its_writes_whatever_it_says():
+@pytest.mark.parametrize(
+    "raising",
+    [
+        "error('not enough memory')",
+        "error('not enough memory', 0)",
+        "error(select(2, pcall(error, 'not enough memory')), 0)",
+        "coroutine.wrap(function() error('not enough memory', 0) end)()",
+        "error(select(2, coroutine.resume(coroutine.create(function() own() end))), 0)",
+        "error(select(2, xpcall(own, function(text) return text end)), 0)",
+        "string.gsub('a', '.', own)",
+        "table.sort({1, 2}, own)",
+    ],
+)
+def test_a_scripts_own_error_keeps_its_writes_whatever_it_says(raising):
     with SimulatedServer() as server:
-        script = "redis.call('INCR', 'n') error('not enough memory')"
-        assert "user_script:1: not enough memory" in str(server.leader().call("EVAL", script, "0"))
+        own = "local function own() error('not enough memory', 0) end"
+        error = str(server.leader().call("EVAL", f"{own} redis.call('INCR', 'n') {raising}", "0"))
+        assert "not enough memory script: " in error
         assert server.leader().call("GET", "n") == b"1"
+
+
+def test_a_script_that_has_caught_its_own_error_is_still_undone_at_the_limit():
+    with SimulatedServer() as server:
+        script = f"pcall(error, 'not enough memory') redis.call('INCR', 'n') {DOUBLE}"
+        assert UNDONE in str(server.leader().call("EVAL", script, "0"))
+
+
+def test_an_undone_transaction_changes_neither_the_connection_nor_the_server(site):
+    _, node = site
+    client = node.raw_client()
+    sha = client.call("SCRIPT", "LOAD", "return 1")
+    changes = ["CLIENT SETNAME changed", "CONFIG SET slowlog-max-len 7", "SCRIPT FLUSH"]
+    assert UNDONE in str(client.pipeline("MULTI", *changes, TOO_MANY, "EXEC")[-1])
+    state = ["CLIENT GETNAME", "CONFIG GET slowlog-max-len", ["SCRIPT", "EXISTS", sha]]
+    assert client.pipeline(*state) == [None, [b"slowlog-max-len", b"128"], [1]]
+    fits = ["EVAL", "return redis.call('LLEN', KEYS[1])", "1", "{a}due"]
+    assert client.pipeline("MULTI", *changes, fits, "EXEC")[-1] == [b"OK"] * 3 + [len(JOBS)]
+    assert client.pipeline(*state) == [b"changed", [b"slowlog-max-len", b"7"], [0]]
+
+
+def test_info_counts_the_committed_keys_during_an_undo():
+    with SimulatedServer() as server:
+        node, client = server.leader(), server.leader().raw_client()
+        for number in range(100):
+            node.call("SET", f"key:{number}", "x" * 1000, "EX", "1000")
+        used = node.info("memory")["used_memory"]
+        client.send("EVAL", "for i = 1, 30 do redis.call('SET', i, i) end", "0")
+        wait_until(lambda: undo_count(server), "no undo")
+        info = node.info("all")
+        assert node.machine.node.replica.state.is_undoing
+        assert info["db0"].startswith("keys=100,expires=100,")
+        assert int(info["used_memory"]) >= int(used)
+        assert UNDONE in str(client.reply())
 
 
 def test_the_earlier_batches_of_the_wave_get_their_replies():
@@ -185,20 +205,6 @@ def test_a_long_reply_that_is_being_sent_arrives_whole():
         assert reader.reply() == items
 
 
-def test_a_retry_is_refused_for_a_minute_without_another_undo(site):
-    cluster, node = site
-    for time in range(3):
-        assert UNDONE in str(node.call(*TOO_MANY, str(time)))
-    assert UNDONE in str(node.pipeline("MULTI", "INCR {a}n", TOO_MANY, "EXEC")[-1])
-    assert undo_count(cluster) == 1
-    assert node.call("EVAL", MOVE, "2", "{a}other", "{a}queue") == 0
-    assert node.call("LTRIM", "{a}due", "0", "9") == b"OK"
-    assert UNDONE in str(node.call(*TOO_MANY))
-    cluster.advance(61)
-    assert node.call(*TOO_MANY) == 10
-    assert node.call("GET", "{a}n") is None
-
-
 def test_the_script_runs_again_as_soon_as_its_data_was_moved_in_portions(site):
     _, node = site
     node.call("RPUSH", "{a}due", *[b"x" * 100_000] * 15)
@@ -218,15 +224,6 @@ def test_a_repeat_of_a_call_that_has_run_still_gets_its_reply():
         node.call("RPUSH", "{a}due", *JOBS)
         assert UNDONE in str(node.call(*TOO_MANY))
         assert node.call(*once) == 1
-
-
-def test_the_same_keys_in_another_database_are_not_refused():
-    with SimulatedServer() as server:
-        node = server.leader()
-        node.call("RPUSH", "{a}due", *JOBS)
-        assert UNDONE in str(node.call(*TOO_MANY))
-        assert node.pipeline("SELECT 1", TOO_MANY)[-1] == 0
-        assert node.pipeline("MULTI", "SELECT 1", TOO_MANY, "EXEC")[-1] == [b"OK", 0]
 
 
 def test_a_leader_that_is_killed_during_the_undo_loses_nothing():

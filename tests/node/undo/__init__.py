@@ -1,0 +1,1 @@
+"""Tests of scripts that reach a limit, and of the calls beside them."""
