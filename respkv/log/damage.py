@@ -33,7 +33,8 @@ class MemberDamaged(LogDamaged):
             damage.offset,
             damage.why,
             "This node has lost its Raft state and cannot rejoin unless the file is restored. If "
-            "the other nodes have a quorum, move the directory away, restart the node, and run "
+            "the other nodes have a quorum, first add --cluster-join HOST:PORT of one of them to this "
+            "node's options, then move the directory away, restart the node, and run "
             f"this against a live node: respkv cluster replace {node_id}. If they can never have "
             f"one again, {LOST_QUORUM_ADVICE}",
         )

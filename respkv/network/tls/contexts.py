@@ -130,7 +130,7 @@ def load_key_pair(context: ssl.SSLContext, key_pair: KeyPair) -> None:
     validities_of(certificate)  # its errors are clearer than those of OpenSSL
     pem = read_pem(key)
     if "PRIVATE KEY-----" not in pem:
-        raise OSError(f"{key}: the file contains no PEM private key")
+        raise OSError(f"{key}: the file contains no PEM private key, or is not UTF-8")
     if "ENCRYPTED" in pem and not password.value:
         raise OSError(f"{key}: the key is encrypted; set its password with {password.option}")
     try:
@@ -182,7 +182,7 @@ def validities_of(file: OptionValue) -> list[tuple[float, float]]:
     except ValueError:
         raise OSError(f"{file}: the file contains a corrupt certificate; regenerate it") from None
     if not validities:
-        raise OSError(f"{file}: the file contains no PEM certificate")
+        raise OSError(f"{file}: the file contains no PEM certificate, or is not UTF-8")
     return validities
 
 
