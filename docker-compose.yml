@@ -19,9 +19,6 @@ x-one: &one
   command: ["server", "--bind", "0.0.0.0", "--protected-mode", "no", "--dir", "/data", "--servers-per-host", "3", "--cluster-peers", "one-1:6379 one-2:6379 one-3:6379"]
   environment:
     RESPKV_CLUSTER_SECRET: "${RESPKV_CLUSTER_SECRET:-respkv}"
-    # Each node looks like a plain Redis server. Existing volumes keep their settings.
-    RESPKV_INITIAL_REPORT_CLUSTER: "no"
-    RESPKV_INITIAL_REPORT_ROLE: "master"
 
 services:
   # Builds the image for all other services, and exits. Concurrent builds of one tag would fail.

@@ -29,7 +29,6 @@ STOP_SECONDS = 10.0
 _HINT_SECONDS = 10.0
 _REQUEST_SECONDS = 2.0
 _POLL_SECONDS = 0.01
-_PLAIN_OPTIONS = ("--initial-report-cluster", "no", "--initial-report-role", "master")
 
 
 class DevNode:
@@ -43,7 +42,6 @@ class DevNode:
         directory: str,
         replicated: bool,
         certificates: DevCertificates | None,
-        is_plain: bool,
     ) -> None:
         self.number = number
         self.port = port
@@ -61,7 +59,6 @@ class DevNode:
             "--cluster-enabled", "no" if replicated else "yes", "--cluster-peers", peers,
             "--processes", "0",  # overrides RESPKV_PROCESSES
             "--servers-per-host", str(len(peers.split(","))),
-            *(_PLAIN_OPTIONS if is_plain else ()),
         ]  # fmt: skip
 
     def start(self) -> None:
@@ -190,7 +187,6 @@ class Supervisor:
         http_port: int = 0,
         replicated: bool = False,
         has_tls: bool = False,
-        is_plain: bool = False,
     ) -> None:
         """Prepare the nodes, in replicated mode if `replicated` and otherwise in cluster mode.
 
@@ -205,7 +201,7 @@ class Supervisor:
         certificates = DevCertificates(directory) if has_tls else None
         self._ca_file = certificates.ca_file if certificates else ""
         self._nodes = [
-            DevNode(number, node_port, peers, self._directory, replicated, certificates, is_plain)
+            DevNode(number, node_port, peers, self._directory, replicated, certificates)
             for number, node_port in enumerate(ports, 1)
         ]
         self._replicated = replicated

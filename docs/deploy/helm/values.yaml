@@ -14,10 +14,6 @@ config:
   # fit in memory: see docs/sizing.md.
   maxmemory: 768mb
   maxmemory-policy: noeviction
-  # Set these for a new deployment in replicated mode, so that each node looks like a plain Redis
-  # server. Cluster and Sentinel clients need other values.
-  # initial-report-cluster: "no"
-  # initial-report-role: master
 
 # A CPU limit would pause the node, which can cause elections. Unless config sets cache-memory, the
 # cache gets three eighths of the memory limit. Below 512Mi, the server chooses the cache's size.

@@ -34,6 +34,8 @@ from respkv.wire.run import Argv
 
 _QUERY: Final = CONNECTION | STALE
 _ADMIN: Final = CONNECTION | STALE | ADMIN
+# Libraries look for other words in this error: JuiceFS takes "cluster mode" for a cluster.
+_FOR_CLUSTER_CLIENTS: Final = b"; for a cluster client, run CONFIG SET report-cluster %b"
 _CHANGES: Final = _ADMIN | NO_ASYNC_LOADING
 
 
@@ -74,6 +76,12 @@ container("CLUSTER", flags=CONNECTION, group="cluster")
 
 def _map_for(session: ClientSession, argv: Argv) -> ClusterService:
     """Return the cluster service, and record that the client is fetching the slot map."""
+    node, needed = session.node, b"nodes" if argv[1].upper() == b"NODES" else b"slots"
+    if node.cluster is not None and not node.in_cluster_mode:
+        # Some plain clients tell the mode by CLUSTER NODES, so `slots` does not answer it.
+        is_shown = needed == b"slots" or node.config["report-cluster"] == "nodes"
+        if not (is_shown and node.cluster.serves_cluster_clients):
+            raise ClusterDisabled(ClusterDisabled.default_text + _FOR_CLUSTER_CLIENTS % needed)
     cluster = _reported_cluster(session)
     router = session.node.router
     if isinstance(router, ClusterRouter) and isinstance(session, ClientSession):  # not a script
@@ -108,8 +116,6 @@ def cluster_shards(session: ClientSession, argv: Argv) -> Reply:
 @command(name="CLUSTER|NODES", arity=2, flags=_QUERY, group="cluster", tips=VARIES)
 def cluster_nodes(session: ClientSession, argv: Argv) -> Reply:
     """Describe each node in one line."""
-    if session.node.config["report-cluster"] != "nodes":
-        cluster_of(session)  # some plain clients tell the mode by this
     cluster = _map_for(session, argv)
     text = replies.nodes_text(cluster, session.endpoint, _only_master(session, cluster))
     return Verbatim(text.encode())

@@ -28,6 +28,7 @@ def restart_at(cluster, began_with: int, semantics: int) -> None:
         node.kill()
         fields = json.loads(node.membership_file())
         initial = json.loads(fields["genesis"]) | {"semantics": began_with}
+        del initial["defaults"]
         fields |= {"genesis": json.dumps(initial), "semantics": semantics}
         del fields["used_6"]
         replace_file(node.machine.disk, DIRECTORY, "cluster", json.dumps(fields).encode())
@@ -72,22 +73,39 @@ def add_node(cluster) -> None:
 
 
 @pytest.mark.slow
-def test_initial_options_become_the_defaults_of_a_new_deployment() -> None:
-    options = "--initial-report-cluster", "no", "--initial-report-role", "master"
-    with SimulatedReplicatedCluster(*options) as cluster:
-        assert reported(cluster) == {(False, b"master")}
-        restart_with(cluster, {"initial-report-cluster": "auto", "initial-report-role": "actual"})
+def test_a_new_deployment_looks_like_one_server_and_names_the_option_for_cluster_clients() -> None:
+    with SimulatedReplicatedCluster() as cluster:
         add_node(cluster)
         assert reported(cluster) == {(False, b"master")}
-        cluster.nodes[0].call("CONFIG", "SET", "report-cluster", "slots")
-        restart_with(cluster, {"report-role": "actual"})
-        assert reported(cluster) == {(True, b"master"), (True, b"slave")}
+        node = cluster.followers()[0]
+        assert str(node.call("CLUSTER", "INFO")) == "ERR This instance has cluster support disabled"
+        for question, value in ("SLOTS", "slots"), ("NODES", "nodes"):
+            advice = f"CONFIG SET report-cluster {value}"
+            assert str(node.call("CLUSTER", question)).endswith(advice)
+            assert node.call(*advice.split()) == b"OK"
+            assert not isinstance(node.call("CLUSTER", question), Exception)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_set", [False, True])
+def test_a_later_sentinel_port_shows_the_actual_roles_unless_the_role_was_set(is_set) -> None:
+    with SimulatedReplicatedCluster() as cluster:
+        if is_set:
+            cluster.leader().call("CONFIG", "SET", "report-role", "master")
+        node = cluster.followers()[0]
+        node.kill()
+        node.machine.options = node.machine.options | {"sentinel-port": "26379"}
+        cluster.start(node)
+        cluster.advance(1)
+        roles = sorted(each.call("ROLE")[0] for each in cluster.nodes)
+        assert roles == ([b"master"] * 3 if is_set else [b"master", b"slave", b"slave"])
 
 
 @pytest.mark.slow
 def test_initial_options_change_neither_an_existing_deployment_nor_its_new_node() -> None:
-    with SimulatedReplicatedCluster() as cluster:
-        restart_with(cluster, {"initial-report-cluster": "no", "initial-report-role": "master"})
+    options = "--initial-report-cluster", "auto", "--initial-report-role", "actual"
+    with SimulatedReplicatedCluster(*options) as cluster:
+        restart_with(cluster, {"initial-report-cluster": "no", "initial-report-role": "auto"})
         add_node(cluster)
         assert reported(cluster) == {(True, b"master"), (True, b"slave")}
         assert cluster.nodes[-1].call("ROLE")[0] == b"slave"
@@ -103,6 +121,7 @@ def test_a_grown_server_answers_as_a_plain_one_until_the_option_is_set(tmp_path)
         server.start()
         assert not is_taken_for_a_cluster(server)
         advice = "CONFIG SET report-cluster slots"
+        assert server.ask(b"CONFIG GET report-role").endswith(b"auto\r\n")
         assert advice in respkv("cluster", "shard", "--dry-run", *port).stdout
         assert server.ask(advice.encode()) == b"+OK\r\n"
         assert is_taken_for_a_cluster(server)

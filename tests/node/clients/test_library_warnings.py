@@ -31,7 +31,7 @@ def warnings_of(cluster) -> list[dict[str, str]]:
     ("library", "question", "value"), [("rueidis", "SLOTS", "no"), ("valkey", "SHARDS", "slots")]
 )
 def test_a_go_client_with_a_slot_map_is_reported_after_it_has_crashed(library, question, value):
-    with SimulatedReplicatedCluster() as cluster:
+    with SimulatedReplicatedCluster("--report-cluster", "auto") as cluster:
         node = cluster.nodes[0]
         single, other = connect(node, library), connect(node, "valkey-py")
         other.execute_command("CLUSTER", question)
@@ -54,7 +54,7 @@ def test_a_go_client_with_a_slot_map_is_reported_after_it_has_crashed(library, q
 @pytest.mark.slow
 def test_dotnet_is_reported_only_if_it_lacks_a_node(monkeypatch) -> None:
     monkeypatch.setattr(library_warnings, "KEEP_MS", 8_000)
-    with SimulatedReplicatedCluster() as cluster:
+    with SimulatedReplicatedCluster("--report-role", "actual") as cluster:
         leader, advice = cluster.leader(), "CONFIG SET report-role master"
         clients = [connect(node, "SE.Redis", "all") for node in cluster.nodes]
         assert warnings_of(cluster) == []

@@ -5,7 +5,7 @@ from tests.harness.simulated import SimulatedReplicatedCluster
 
 
 def test_every_node_can_present_itself_as_a_lone_master() -> None:
-    with SimulatedReplicatedCluster() as cluster:
+    with SimulatedReplicatedCluster("--report-role", "actual") as cluster:
         nodes = [cluster.leader(), *cluster.followers()]
 
         def reported() -> list[tuple[object, ...]]:

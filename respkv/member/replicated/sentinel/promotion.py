@@ -38,7 +38,7 @@ class PromotionNotice:
                 self._begin()
             if self._ticks % INTERVAL_TICKS == 0:
                 self._notify_subscribers()
-            if self._ticks == CLOSE_TICKS and self._node.config["report-role"] == "actual":
+            if self._ticks == CLOSE_TICKS and not self._node.hides_role():
                 self._close_uninformed()
             self._ticks += 1
 
