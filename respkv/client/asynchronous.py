@@ -3,6 +3,7 @@
 # mypy: allow-untyped-calls
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from functools import partial
@@ -14,7 +15,8 @@ from redis.asyncio.connection import parse_url
 
 from respkv.client.connections import Address, Rotation, connection_class, retries_of
 from respkv.client.namespaces import with_retried_pipelines
-from respkv.client.queued import Queued, grouped, is_part_of_request, ungrouped
+from respkv.client.pools import AsyncConnectionPool, Permits
+from respkv.client.queued import Queued, grouped, is_part_of_request, is_watching, ungrouped
 from respkv.client.request import (
     RETRY_SECONDS,
     Name,
@@ -26,7 +28,7 @@ from respkv.client.request import (
 )
 from respkv.client.transactions import AsyncStrategy, corrected
 from respkv.client.url import CONNECT_SECONDS, probe_settings, shows_cluster_mode, split_url
-from respkv.client.versions import check_redis_py
+from respkv.client.versions import VERSION, check_redis_py
 
 
 @overload
@@ -49,7 +51,7 @@ async def connect_async(
     if cluster is None:
         async with _plain(url, Retries(False, retry_seconds), probe_settings(settings)) as probe:
             cluster = shows_cluster_mode(await probe.execute_command("HELLO"))
-    retries = Retries(cluster, retry_seconds)
+    retries = Retries(cluster, retry_seconds, [*parse_url(split_url(url)[0]), *settings])
     settings = {"socket_connect_timeout": CONNECT_SECONDS, **settings}
     if not cluster:
         return _plain(url, retries, settings)
@@ -60,6 +62,8 @@ async def connect_async(
     manager = client.nodes_manager
     kind = connection_class(manager.connection_kwargs["connection_class"], retries, Rotation([]))
     manager.connection_kwargs["connection_class"] = kind
+    count = manager.connection_kwargs["max_connections"]
+    client.permits = defaultdict(partial(Permits, count, retry_seconds))
     manager.startup_nodes.clear()
     initialized: RedisCluster = await _run(Request(retries), client.initialize)
     return initialized
@@ -71,7 +75,7 @@ def _plain(url: str, retries: Retries, settings: dict[str, Any]) -> redis.asynci
     base = settings.get("connection_class", redis.asyncio.Connection)
     settings["connection_class"] = connection_class(base, retries, Rotation(addresses))
     is_single = settings.pop("single_connection_client", False)
-    pool = redis.asyncio.ConnectionPool(**settings)
+    pool = AsyncConnectionPool(**settings)
     client = Redis(connection_pool=pool, single_connection_client=is_single)
     client.auto_close_connection_pool = True
     return client
@@ -136,9 +140,27 @@ class Pipeline(redis.asyncio.client.Pipeline):
 class ClusterPipeline(redis.asyncio.cluster.ClusterPipeline):
     """A cluster pipeline or transaction that is one request."""
 
+    retries: Retries
+    permits: Permits
+
     async def execute(self, *args: Any, **options: Any) -> Any:
         """Run the queued commands."""
-        return await _execute(self, super().execute, *args, **options)
+        # A watching transaction has its connection, and the part of a command is awaited by others.
+        if is_watching(self) or is_part_of_request(self):
+            return await _execute(self, super().execute, *args, **options)
+        async with self.permits:
+            return await _execute(self, super().execute, *args, **options)
+
+    async def watch(self, *names: Any) -> Any:  # type: ignore[override]
+        """Watch keys, once their node has a free connection."""
+        waiting = Request(self.retries)
+        while True:
+            try:
+                return await super().watch(*names)
+            except redis.exceptions.MaxConnectionsError as error:
+                if (seconds := waiting.pause_after(error)) is None:
+                    raise
+            await asyncio.sleep(seconds)
 
 
 class Redis(redis.asyncio.Redis):
@@ -171,6 +193,20 @@ class RedisCluster(redis.asyncio.cluster.RedisCluster):
 
     retries: Retries | None = None  # unless `connect_async` has made it
     addresses: Sequence[Address] = ()
+    # Its nodes have no pool that could wait. So commands wait here, by node, and pipelines under
+    # None. Whatever still finds a node's connections in use is retried like any transient error.
+    permits: dict[str | None, Permits]
+
+    async def _execute_command(self, target_node: Any, *args: Any, **options: Any) -> Any:
+        if self.retries is None:
+            return await super()._execute_command(target_node, *args, **options)
+        async with self.permits[target_node.name]:
+            return await super()._execute_command(target_node, *args, **options)
+
+    def get_default_node(self) -> Any:
+        """Before 8.0, redis-py drops it after an error, while other tasks' pipelines need one."""
+        node = super().get_default_node()
+        return next(iter(self.get_nodes()), None) if node is None and VERSION < (8, 0) else node
 
     async def scan_iter(self, *args: Any, **options: Any) -> Any:
         """Reload the slot map first: after a MOVED, redis-py may take a master for a replica."""
@@ -199,6 +235,8 @@ class RedisCluster(redis.asyncio.cluster.RedisCluster):
     def pipeline(self, *args: Any, **options: Any) -> Any:
         """Return a pipeline."""
         pipeline = corrected(super().pipeline(*args, **options), AsyncStrategy)
+        if self.retries is not None:
+            pipeline.permits = self.permits[None]
         return adopt(pipeline, ClusterPipeline, self.retries)
 
     def _split_multi_shard_command(self, *args: Any) -> Any:

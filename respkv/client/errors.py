@@ -27,12 +27,22 @@ _TRANSIENT: Final = (
     *(exceptions.ConnectionError, exceptions.TimeoutError, exceptions.ClusterError),
     *(exceptions.SlotNotCoveredError, exceptions.AskError),
 )
-_PERMANENT: Final = (exceptions.AuthenticationError, exceptions.MaxConnectionsError)
 _NO_SLOT_MAP: Final = ("All slots are not covered", "Redis Cluster cannot be connected")
 
 
 class ExpiredError(exceptions.ResponseError):
     """The server's own ONCEEXPIRED."""
+
+
+class PoolTimeoutError(exceptions.MaxConnectionsError):
+    """A caller has waited for a connection in vain."""
+
+
+class InDoubtError(exceptions.ConnectionError):
+    """A blocking call has lost its connection, and may have taken an element."""
+
+
+_PERMANENT: Final = (exceptions.AuthenticationError, PoolTimeoutError, InDoubtError)
 
 
 def as_result(line: str, parse: Callable[[str], Any], is_cluster: bool) -> Any:

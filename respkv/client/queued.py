@@ -29,6 +29,12 @@ def is_part_of_request(pipeline: Any) -> bool:
     return bool(queue) and not isinstance(queue[0], tuple) and isinstance(queue[0].args[0], Name)
 
 
+def is_watching(pipeline: Any) -> bool:
+    """Return whether a pipeline has sent WATCH."""
+    strategy = getattr(pipeline, "_execution_strategy", None)
+    return bool(getattr(pipeline, "watching", False) or getattr(strategy, "_watching", False))
+
+
 def _can_be_grouped(commands: list[Any]) -> bool:
     """The size is an estimate. If it is too low, the server refuses the group."""
     if len(commands) < GROUPED_COMMANDS_MIN or any(
@@ -73,10 +79,9 @@ class Queued:
         self._calls: list[tuple[Any, dict[str, Any]]] = []
         self._is_spent = False
         strategy = getattr(pipeline, "_execution_strategy", None)
-        is_watching = getattr(pipeline, "watching", False) or getattr(strategy, "_watching", False)
         flag = vars(pipeline).get("transaction") or vars(pipeline).get("is_transaction")
         is_transaction = bool(flag or self._is_explicit or hasattr(strategy, "_watching"))
-        request.is_watching = is_watching
+        request.is_watching = is_watching(pipeline)
         queue = _queue_of(pipeline)
         for position, command in enumerate(queue):
             if isinstance(command, tuple):
@@ -99,7 +104,7 @@ class Queued:
     def _wrap_overwritten_reads(self) -> None:
         writes = LaterWrites()
         for args, _ in reversed(self._calls):
-            if args[0].kind is Kind.WRITE:
+            if args[0].kind in (Kind.WRITE, Kind.BLOCKING):
                 writes.unexamined.append(args)
             elif args[0].kind is Kind.READ and writes.affect(args):
                 args[0].kind = Kind.WRITE

@@ -3,13 +3,14 @@
 import os
 import time
 from base64 import b64encode
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Any, Final, Self
 
 from redis import exceptions
 
+from respkv.client.blocking import BlockingCall
 from respkv.client.commands import SCRIPTS, Kind, kind_of
 from respkv.client.errors import MARKED_ID_SUFFIX, is_transient
 from respkv.client.real_time import real_seconds
@@ -17,6 +18,8 @@ from respkv.client.real_time import real_seconds
 RETRY_SECONDS: Final = 30.0  # from the first failure
 PAUSE_SECONDS_MAX: Final = 0.5
 CLOCK_MARGIN_US: Final = 60_000_000
+SERVED_SECONDS: Final = 1.0  # a node that keeps a call blocked for this long has ended an outage
+_RETRY_SETTINGS: Final = ("retry", "cluster_error_retry_attempts")
 
 _current: Final[ContextVar["Request | None"]] = ContextVar("request", default=None)
 
@@ -32,6 +35,7 @@ class Name(str):
 
     kind = Kind.OTHER
     is_script = False
+    call: BlockingCall | None = None
     step = -1  # assigned when it is first sent
     _parts: dict[int, "Name"] | None = None
 
@@ -62,14 +66,22 @@ class Identity:
 class Retries:
     """What the requests of one client share. It is safe in threads, tasks and forks."""
 
-    def __init__(self, is_cluster: bool, seconds: float = RETRY_SECONDS) -> None:
+    def __init__(
+        self, is_cluster: bool, seconds: float = RETRY_SECONDS, settings: Iterable[str] = ()
+    ) -> None:
+        """`settings`: the names of those that the user has given to redis-py."""
+        self._settings = frozenset(settings)
+        self.has_own_timeout = "socket_timeout" in self._settings
+        # Only its cluster clients resend commands without being asked to.
+        self.restrains_redis_py = is_cluster and self._settings.isdisjoint(_RETRY_SETTINGS)
         self.is_cluster = is_cluster
         self.seconds = seconds
         self.idle: list[Identity] = []
         self._offset_us = 0  # added to a clock that is far behind the servers'
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return Retries, (self.is_cluster, self.seconds)  # a copy must not share the identities
+        # A copy must not share the identities.
+        return Retries, (self.is_cluster, self.seconds, self._settings)
 
     def take_identity(self) -> Identity:
         """Return an identity that no other request uses, with a new sequence."""
@@ -103,6 +115,7 @@ class Request:
         self.is_watching = False  # it is a transaction with watched keys
         self.is_in_doubt = False  # a connection was lost after a write had been sent
         self.retries = retries
+        self.blocking_calls: list[BlockingCall] = []
         self._identity: Identity | None = None
         self._steps = 0
         self._writes = False
@@ -132,7 +145,14 @@ class Request:
         name.kind = kind_of(args, self.retries.is_cluster)
         name.is_script = name.kind is not Kind.WRITE and name.upper().startswith(SCRIPTS)
         self._writes |= name.kind is Kind.WRITE
+        if name.kind is Kind.BLOCKING:
+            name.call = BlockingCall((name, *args[1:]))
+            self.blocking_calls.append(name.call)
         return name, *args[1:]
+
+    def blocking_call(self, name: object) -> BlockingCall | None:
+        """Return the call of a command that is being sent, if it may block."""
+        return name.call if isinstance(name, Name) and not self._is_queueing else None
 
     def wrapped(self, args: tuple[Any, ...], has_watched: bool) -> tuple[Any, ...]:
         """Return the arguments to send for a command, which may be one of redis-py's own.
@@ -154,7 +174,8 @@ class Request:
                 return *self._ticket(step), "DISCARD" if is_settling else "EXEC"
         elif isinstance(name, Name):
             if self._is_queueing:
-                self._writes |= name.kind is Kind.UNREPEATABLE  # nothing blocks in a transaction
+                # Nothing blocks in a transaction.
+                self._writes |= name.kind in (Kind.BLOCKING, Kind.UNREPEATABLE)
                 self._writes |= name.upper().endswith("PUBLISH")
             elif name.kind is Kind.WRITE or (
                 name.is_script and name.kind is Kind.READ and (self._writes or self._was_refused)
@@ -169,6 +190,11 @@ class Request:
     def note_disconnect(self) -> None:
         """Record that a connection has closed."""
         self.is_in_doubt = self._identity is not None
+
+    def note_blocked(self, seconds: float) -> None:
+        """Record how long a call was blocked at a working node."""
+        if seconds >= SERVED_SECONDS:
+            self._deadline = 0.0  # one call may outlast many restarts
 
     def note_refusal(self) -> bool:
         """Record an error that asks for another attempt; return False if it is a script's result.
@@ -197,13 +223,16 @@ class Request:
     def pause_after(self, error: Exception) -> float | None:
         """Return the seconds to wait before another attempt, or None to give up."""
         has_all_expired = self._steps <= 1 or self._expired_steps == self._sent_steps
-        if self._is_repeatable and has_all_expired and self.renew_identity():
+        is_repeatable = self._is_repeatable and all(
+            call.is_repeatable for call in self.blocking_calls
+        )
+        if is_repeatable and has_all_expired and self.renew_identity():
             self._failures += 1
             return 0.0  # none of its writes has run
         if isinstance(error, exceptions.WatchError):
             if self._failures or not self.is_in_doubt:
                 return None
-        elif not (self._is_repeatable and is_transient(error)):
+        elif not (is_repeatable and is_transient(error)):
             return None
         if self._is_overdue():
             return None

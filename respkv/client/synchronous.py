@@ -15,6 +15,7 @@ from redis.connection import parse_url
 from respkv.client import typed
 from respkv.client.connections import Rotation, connection_class, retries_of
 from respkv.client.namespaces import with_retried_pipelines
+from respkv.client.pools import ConnectionPool
 from respkv.client.queued import Queued, grouped, is_part_of_request, ungrouped
 from respkv.client.request import (
     RETRY_SECONDS,
@@ -27,7 +28,7 @@ from respkv.client.request import (
 )
 from respkv.client.transactions import Strategy, corrected
 from respkv.client.url import CONNECT_SECONDS, probe_settings, shows_cluster_mode, split_url
-from respkv.client.versions import check_redis_py
+from respkv.client.versions import VERSION, check_redis_py
 
 
 @overload
@@ -50,7 +51,7 @@ def connect(
     Args:
         url: as for `redis.from_url`, but it may name several nodes: `redis://one:6379,two:6379`.
         cluster: whether to return a cluster client. By default, a node is asked for its mode.
-        retry_seconds: how long a call is retried after its first failure.
+        retry_seconds: how long a call is retried after its first failure, or waits for a connection.
         settings: passed to redis-py.
 
     Raises:
@@ -63,25 +64,47 @@ def connect(
         with connect(url, cluster=False, retry_seconds=retry_seconds, **probing) as probe:
             cluster = shows_cluster_mode(probe.execute_command("HELLO"))
     url, addresses = split_url(url)
-    retries = Retries(cluster, retry_seconds)
     settings = {"socket_connect_timeout": CONNECT_SECONDS, **parse_url(url), **settings}
+    retries = Retries(cluster, retry_seconds, settings)
     base = settings.get("connection_class", redis.Connection)
     settings["connection_class"] = connection_class(
         base, retries, Rotation([] if cluster else addresses)
     )
     if not cluster:
-        return cast(typed.Redis, Redis.from_url(url, **settings))
+        is_single = settings.pop("single_connection_client", False)
+        pool = ConnectionPool.from_url(url, **settings)
+        plain = Redis(connection_pool=pool, single_connection_client=is_single)
+        plain.auto_close_connection_pool = True
+        return cast(typed.Redis, plain)
     # redis-py 5 honours `connection_class` only with a URL, and only if that does not ask for TLS.
     url = url.replace("rediss://", "redis://", 1)
     for name in ("host", "port", *([] if settings.get("db") else ["db"])):
         settings.pop(name, None)
     nodes = [redis.cluster.ClusterNode(*address) for address in addresses[1:]]
     settings.setdefault("dynamic_startup_nodes", False)
+    settings.setdefault("connection_pool_class", ConnectionPool)
     client: RedisCluster = _run(
         Request(retries), partial(RedisCluster, url=url, startup_nodes=nodes, **settings)
     )
     client.retries = retries
+    if VERSION < (8, 0):
+        manager = client.nodes_manager
+        manager.startup_nodes = _StartupNodes(manager, manager.startup_nodes)
     return cast(typed.RedisCluster, client)
+
+
+class _StartupNodes(dict[str, Any]):
+    """redis-py removes each node that fails, and would have none left after a rolling restart."""
+
+    def __init__(self, manager: Any, nodes: dict[str, Any]) -> None:
+        super().__init__(nodes)
+        self._manager = manager
+
+    def pop(self, name: str, default: Any = None) -> Any:
+        """Move a node to the end instead. That takes a copy, as other threads may be iterating."""
+        in_order = sorted(self.items(), key=lambda item: item[0] == name)
+        self._manager.startup_nodes = _StartupNodes(self._manager, dict(in_order))
+        return self.get(name, default)
 
 
 def _run(request: Request, attempt: Callable[[], Any]) -> Any:

@@ -25,8 +25,10 @@ _REINSTALL: Final = "pip install 'redis>=5.3,<8.3' --force-reinstall"
 _PIPELINE: Final = "_execute_pipeline command_stack explicit_transaction scripts watching"
 # The first version, a class, and names that its methods must use
 _MEMBERS: Final = (
-    ((5, 3), "connection:Connection", "_connect _parser set_parser"),
+    ((5, 3), "connection:Connection", "_connect _parser _sock set_parser send_packed_command"),
     ((5, 3), "asyncio.connection:Connection", "_connect _parser set_parser pack_command"),
+    ((5, 3), "connection:ConnectionPool", "_checkpid reset"),
+    ((5, 3), "asyncio.cluster:ClusterNode", "send_packed_command"),
     ((5, 3), "connection:DefaultParser", "parse_error"),
     ((5, 3), "asyncio.connection:DefaultParser", "parse_error"),
     ((5, 3), "client:Pipeline", f"{_PIPELINE} transaction pack_commands send_command"),

@@ -3,6 +3,9 @@
 Clients resend what was not answered. A socket that is closed while input arrives sends a reset,
 which discards replies on their way. So the node first closes only its sending side, and discards
 input until the client has closed too (a lingering close).
+
+A client cannot tell this close from a crash. After CLIENT CAPA STOP-NOTICE, it gets `STOP_NOTICE`
+before the close, even if it seems idle: its next command may be on its way.
 """
 
 import logging
@@ -23,6 +26,9 @@ REPLIES_MS: Final = 5_000  # for the commands in flight, and for clients to take
 OPEN_ENDED_MS: Final = 1_000  # for what may never end, such as WAIT or a script
 LINGER_MS: Final = 1_000  # for a busy client to close, after its last reply
 PAUSE_MS: Final = 3_600_000  # longer than any shutdown
+STOP_NOTICE: Final = (
+    b"-STOPPING the node is stopping, and no unanswered command has had an effect\r\n"
+)
 
 
 def take_no_commands(node: Node) -> None:
@@ -68,9 +74,14 @@ class ClosingClients:
 
     def _end_answered(self) -> None:
         node = self._node
-        are_suspended = [each.is_sole_voter or each.suspend_blocked() for each in node.replicas()]
-        may_serve_blocked = not all(are_suspended) or self._in_flight.poll() != DONE
         clients = [each for each in self._open if each.id in node.clients]
+        # A sole voter gets no further pushes, but an expiry or an idle entry can still serve a call.
+        must_be_sure = any([each.library.wants_stop_notice for each in clients])
+        are_suspended = [
+            (each.is_sole_voter and not must_be_sure) or each.suspend_blocked()
+            for each in node.replicas()
+        ]
+        may_serve_blocked = not all(are_suspended) or self._in_flight.poll() != DONE
         waiting = {each for each in clients if self._awaits_reply(each, may_serve_blocked)}
         self._open = []
         for client in clients:
@@ -84,7 +95,15 @@ class ClosingClients:
                 or client.inbox.unparsed_bytes() > 0
             )
             self._lingering[client] = self._now_ms() + (LINGER_MS if is_busy else 0)
+            if client.library.wants_stop_notice and self._has_no_open_outcome(client):
+                client.push(STOP_NOTICE)
             client.end_output()
+
+    def _has_no_open_outcome(self, client: Session) -> bool:
+        """Return whether a client that awaits no reply has got one for all that took effect."""
+        if client.closing or _listens(client) or client.awaited_report:
+            return False
+        return client.blocked is not None or not client.is_waiting or self._is_paused(client)
 
     def _awaits_reply(self, client: Session, may_serve_blocked: bool) -> bool:
         if client.blocked is not None:

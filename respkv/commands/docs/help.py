@@ -38,7 +38,7 @@ WHOAMI
 CACHING (YES|NO)
     Opt the next command's keys in to tracking (OPTIN) or out of it (OPTOUT).
 CAPA <option> [options...]
-    Record capabilities for CLIENT LIST. Only REDIRECT is known.
+    Declare capabilities. REDIRECT and STOP-NOTICE are known.
 GETREDIR
     Return the ID of the client that receives this connection's invalidations: 0 without
     a redirect, -1 without tracking.

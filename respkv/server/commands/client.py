@@ -113,8 +113,11 @@ def client_no_touch(session: ClientSession, argv: Argv) -> Reply:
          since=NEWER_COMMANDS_SEMANTICS)  # fmt: skip
 def client_capa(session: ClientSession, argv: Argv) -> Reply:
     """Record the client's capabilities; unknown ones are ignored."""
-    if b"redirect" in [word.lower() for word in argv[2:]]:
+    names = [word.lower() for word in argv[2:]]
+    if b"redirect" in names:
         session.library.capabilities = "r"
+    if b"stop-notice" in names:
+        session.library.wants_stop_notice = True
     return OK
 
 
