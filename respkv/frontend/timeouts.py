@@ -2,7 +2,7 @@
 
 import logging
 
-from respkv.frontend.client_session import sessions_of
+from respkv.frontend.client_session import ClientSession, sessions_of
 from respkv.node.clients.session import Session
 from respkv.node.node import Node
 
@@ -21,11 +21,7 @@ def close_due(node: Node) -> None:
             < idle_seconds
             < node.turn_time - max(client.activity.last_input, client.activity.last_waited)
         ):
-            node.log_limit(client.label, f"the idle timeout ({idle_seconds} s)", logging.INFO)
-            if client.output_bytes():  # a close would wait for the client to read them
-                client.abort()
-            else:
-                client.close_now()
+            _time_out(node, client)
             continue
         if checks_output and client.output.limit_of(client).soft:
             client.output.check_limits(client)
@@ -35,10 +31,22 @@ def close_due(node: Node) -> None:
     node.client_memory.tick()
 
 
+def _time_out(node: Node, client: ClientSession) -> None:
+    """Close an idle client. Its received requests run, because Redis would have run them already."""
+    if client.output.end_pacing(client):
+        client.activity.last_waited = node.turn_time  # as in Redis, it has that long to read
+        return
+    node.log_limit(client.label, f"the idle timeout ({node.config['timeout']} s)", logging.INFO)
+    if client.output_bytes():  # a close would wait for the client to read them
+        client.socket.reset()
+    else:
+        client.close_now()
+
+
 def _waits(client: Session) -> bool:
     """Return whether a client waits for the server, and not the server for it to read."""
     if client.blocked is not None or client.subscriptions is not None or client.monitors:
         return True
-    is_busy = client.is_waiting or not client.is_answered
+    is_busy = client.is_waiting or client.inbox.has_requests or not client.is_answered
     is_withheld = client.awaited_message != 0 or client.awaited_report != 0
     return is_withheld or (is_busy and not client.output_bytes())

@@ -59,6 +59,11 @@ class ClientSocket:
         self.is_lost = True
         self.advance(PEER_CLOSED)
 
+    def reset(self) -> None:
+        """End the connection as if the client had reset it, so the requests in the inbox still run."""
+        self.mark_lost()
+        self.transport.abort()
+
     def fd(self) -> int:
         """Return the file descriptor, or -1 if it is closed."""
         connected = None if self.is_lost else self.transport.get_extra_info("socket")
