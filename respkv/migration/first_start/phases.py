@@ -47,7 +47,7 @@ def preparation(config: Config) -> Callable[[LoadingProgress], None] | None:
             return partial(_prepare, config)
     elif FINISHED in names or RECORD in names:
         return partial(_prepare, config)
-    elif ignored := redis_files(config):
+    elif ignored := redis_files(config, are_needed=False):
         logger.warning(
             "%s is not loaded, because respkv has its own data there. To start on Redis' data "
             "instead, move Redis' files to an empty directory, and pass that as --dir. Saves "

@@ -8,6 +8,7 @@ from respkv.log.spares import is_disk_full
 from respkv.migration.errors import MigrationError
 from respkv.server.rdb_file.record import (
     SAVED,
+    UNREADABLE,
     changed_files,
     fingerprints,
     read_record,
@@ -41,6 +42,12 @@ def refuse_second_history(config: Config) -> None:
         names = sorted({os.path.join(directory, name.partition("/")[0]) for name in now})
         move = f"mkdir {shlex.quote(other)} && {shlex.join(['mv', *names, other])}"
         verb = "saved" if changed[0] + SAVED in before else "imported"
+        if now[changed[0]][2].startswith(UNREADABLE):
+            raise MigrationError(
+                f"{os.path.join(directory, changed[0])} has another size or time than respkv "
+                "has recorded, and this user may not read it, so it is unknown whether Redis has "
+                f"written to it. Make it readable. If its data is not needed, run: {move}"
+            )
         raise MigrationError(
             f"{os.path.join(directory, changed[0])} has changed since respkv {verb} it, so Redis "
             "and respkv may each have writes that the other lacks. Move Redis' files with: "

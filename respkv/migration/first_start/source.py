@@ -29,7 +29,7 @@ def choose_source(config: Config) -> Source | None:
     Raises:
         MigrationError: Redis would pass over newer data, or a manifest is malformed.
     """
-    directory, files = Path(config["dir"]), redis_files(config)
+    directory, files = Path(config["dir"]), redis_files(config, are_needed=True)
     dump, single = directory / config["dbfilename"], directory / config["appendfilename"]
     manifest = directory / config["appenddirname"] / (config["appendfilename"] + _MANIFEST)
     written = {
@@ -41,7 +41,7 @@ def choose_source(config: Config) -> Source | None:
             f"{manifest.parent} has no manifest, so its files cannot be read: restore "
             f"{manifest.name}, or move that directory away if its data is not needed"
         )
-    has_later_dump = dump in files and (newest is None or written[newest] < _saved_at(dump))
+    has_later_dump = dump in files and (newest is None or _is_saved_after(dump, written[newest]))
     if not ("appendonly" in config.given and config["appendonly"]):  # Redis' default is no
         if newest is None or has_later_dump:
             return Source(dump) if has_later_dump else None
@@ -79,9 +79,10 @@ def _last_write(aof: Path) -> float:
         ) from None
 
 
-def _saved_at(dump: Path) -> float:
-    """Return a time after which no write is in an RDB file. A copy may have a later file time."""
+def _is_saved_after(dump: Path, moment: float) -> bool:
+    """Return whether an RDB file may have a later write. A copy may have a later file time."""
+    if dump.stat().st_mtime <= moment:
+        return False
     with dump.open("rb") as file:
         found = _CREATION_TIME.search(file.read(_HEADER_BYTES))
-    modified = dump.stat().st_mtime
-    return min(modified, int.from_bytes(found[1], "little") + 1) if found else modified
+    return found is None or moment < int.from_bytes(found[1], "little") + 1

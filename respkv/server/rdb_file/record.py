@@ -8,6 +8,7 @@ import hashlib
 import json
 import os
 from collections.abc import Iterable
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final, TypeAlias
 
@@ -21,48 +22,66 @@ SAVED: Final = "/saved"  # after a name: the last file that respkv has put there
 NEXT: Final = "/next"  # after a name: the file that respkv is about to put there
 FROM_VALKEY: Final = f"{RECORD}/valkey"  # in a record of 0.6.0, which has no RELEASE
 RELEASE: Final = f"{RECORD}/release"  # has a name such as redis-7.4 in place of the SHA-256
+UNREADABLE: Final = "unreadable"  # begins what a fingerprint has in place of the SHA-256
 
 Fingerprint: TypeAlias = list[Any]  # the size, the modification time in ns, and the SHA-256
 Fingerprints: TypeAlias = dict[str, Fingerprint]
 
 
-def redis_files(config: Config) -> list[Path]:
-    """Return the files in the data directory that have the names of Redis' data."""
+def redis_files(config: Config, *, are_needed: bool) -> list[Path]:
+    """Return the files in the data directory that have the names of Redis' data.
+
+    Raises:
+        PermissionError: they `are_needed`, and some are in a folder that is closed to this user.
+    """
+    is_file = Path.is_file if are_needed else os.path.isfile
     directory = Path(config["dir"])
     parts = directory / config["appenddirname"]
     paths = [directory / config["dbfilename"], directory / config["appendfilename"]]
-    paths += sorted(parts.iterdir()) if parts.is_dir() else []
-    return [path for path in paths if path.is_file() and not path.name.startswith("temp-")]
+    if are_needed or os.access(parts, os.R_OK):
+        paths += sorted(parts.iterdir()) if parts.is_dir() else []
+    return [path for path in paths if is_file(path) and not path.name.startswith("temp-")]
 
 
 def fingerprint(path: Path, *known: Fingerprint | None) -> Fingerprint:
-    """Describe a file. It is read only if no known description has its size and its time."""
+    """Describe a file. It is read only if no known description has its size and its time.
+
+    If this user may not read it, its size and its time stand for its contents.
+    """
     status = path.stat()
     found: Fingerprint = [status.st_size, status.st_mtime_ns]
     for each in known:
         if each is not None and each[:2] == found:
             return each
-    with path.open("rb") as file:
-        return [*found, hashlib.file_digest(file, "sha256").hexdigest()]
+    try:
+        with path.open("rb") as file:
+            return [*found, hashlib.file_digest(file, "sha256").hexdigest()]
+    except PermissionError:
+        return [*found, f"{UNREADABLE} {status.st_size} {status.st_mtime_ns}"]
 
 
 def fingerprints(config: Config, known: Fingerprints) -> Fingerprints:
     """Describe Redis' files, and those of the known ones that exist."""
     directory = Path(config["dir"])
     found: Fingerprints = {}
-    for path in {*redis_files(config), *filter(Path.is_file, map(directory.joinpath, known))}:
+    recorded = filter(os.path.isfile, map(directory.joinpath, known))
+    for path in {*redis_files(config, are_needed=False), *recorded}:
         name = path.relative_to(directory).as_posix()
         found[name] = fingerprint(path, known.get(name), known.get(name + NEXT))
     return found
 
 
 def sync_files(directory: str, names: Iterable[str]) -> None:
-    """Make the files of a record durable: an empty one after a power loss would count as changed."""
+    """Make the files of a record durable: an empty one after a power loss would count as changed.
+
+    What this user may not open is left as it is.
+    """
     paths = [os.path.join(directory, name) for name in names]
     for path in paths:
-        system.sync_file(path)
+        with suppress(PermissionError):
+            system.sync_file(path)
     for folder in set(map(os.path.dirname, paths)):
-        if os.access(folder, os.W_OK):
+        if os.access(folder, os.R_OK | os.W_OK):
             system.sync_directory(folder)
 
 

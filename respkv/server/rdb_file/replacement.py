@@ -134,7 +134,7 @@ class Replacement:
         """Record the newest server that the original files name. Those of respkv name none."""
         names = [*record, self.name + ORIGINAL_SUFFIX]
         writers: list[tuple[str, int, int]] = []
-        for path in filter(Path.is_file, map(Path(self._directory).joinpath, names)):
+        for path in filter(os.path.isfile, map(Path(self._directory).joinpath, names)):
             with suppress(OSError):
                 if version_in((head := _head(path))[:HEADER_BYTES]):
                     for server, major, minor in _WRITER.findall(head):
