@@ -2,7 +2,7 @@
 
 from typing import Any, Final
 
-from respkv.errors import CommandError, Refused, quoted
+from respkv.errors import CommandError, Refused, RelayedError, quoted
 from respkv.keyspace.cluster_wide.functions import Code, Function, Libraries
 from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts import preemption, shebang
@@ -107,6 +107,10 @@ class Engine:
                 reply = result if state.resp == 3 else 1 if result else None
             elif kind is tuple:
                 reply = _reply_of(program, state, result)
+                if isinstance(reply, CommandError) and not (
+                    state.refusal and reply.text.startswith(state.refusal)
+                ):
+                    reply = RelayedError(reply.text)
             else:
                 reply = integer(result)
             if state.memory.was_measured:

@@ -22,7 +22,7 @@ from respkv.commands.table import (
     lookup,
     resolve_logged,
 )
-from respkv.errors import CommandError, InvariantViolation, NoScript, Refused
+from respkv.errors import CommandError, InvariantViolation, NoScript, Refused, RelayedError
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.requests import ONCE_WORDS, Kept, deserialize, serialize, size_of
 from respkv.semantics import PARTS_SEMANTICS
@@ -72,6 +72,7 @@ def once(keyspace: Keyspace, argv: Argv) -> Reply:
             spread_loss(keyspace, call)
         reply = lost_error(loss)
     if is_error(reply):
+        error_type = RelayedError if isinstance(reply, RelayedError) else CommandError
         is_marked = called.flags & SCRIPT != 0 and argv[1].endswith(MARKED_ID_SUFFIX)
         if isinstance(reply, NoScript):
             # Once it is stored, a delayed attempt cannot run after the client has loaded the script.
@@ -79,10 +80,10 @@ def once(keyspace: Keyspace, argv: Argv) -> Reply:
         else:
             is_refusal = keyspace.context.position == position and _is_refusal(keyspace, reply)
             if is_marked and not is_refusal:
-                reply = CommandError(reply.text + SCRIPT_MARK)
+                reply = error_type(reply.text + SCRIPT_MARK)
         if is_logged or not is_refusal:
             remember(keyspace, argv, checksum, bounded(kept(reply)), is_logged)
-        raise CommandError(reply.text)
+        raise error_type(reply.text)
     if is_logged or reply is not None or call[0] != NOTE_COMMAND:
         remember(keyspace, argv, checksum, bounded(kept(reply)), is_logged)
     return reply
@@ -189,5 +190,5 @@ def revived(reply: Kept) -> Reply:
     if not isinstance(reply, tuple):
         return reply
     if reply[0].startswith(b"-"):
-        return CommandError(reply[0][1:-2])
+        return RelayedError(reply[0][1:-2])
     return EncodedReply(reply[0], reply[1])
