@@ -202,6 +202,15 @@ def test_aliases_in_a_parent_chart_share_no_object_and_no_pod(
         assert endpoint["relabelings"][0]["replacement"] == name
 
 
+def test_the_metrics_can_be_given_labels(render: Render) -> None:
+    objects = render(podMonitor={"enabled": True, "targetLabels": {"backup": "none", "a": "$1"}})
+    (endpoint,) = objects["PodMonitor/respkv"]["spec"]["podMetricsEndpoints"]
+    labels = {each["targetLabel"]: each["replacement"] for each in endpoint["relabelings"]}
+    assert labels == {"deployment": "respkv", "backup": "none", "a": "$$1"}
+    with pytest.raises(Refused, match="no-label"):
+        render(podMonitor={"targetLabels": {"no-label": "x"}})
+
+
 @pytest.mark.parametrize(
     ("api", "user", "expected"),
     [

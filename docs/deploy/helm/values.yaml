@@ -50,6 +50,7 @@ backup:
 podMonitor:
   enabled: false
   labels: {} # those by which your Prometheus selects PodMonitors
+  targetLabels: {} # for all metrics; {backup: none} tells the alerts that no backup is needed
 
 # required: at most one pod on a Kubernetes node. preferred: for test clusters with fewer nodes.
 antiAffinity: required

@@ -16,6 +16,9 @@ spec:
       # Keeps the alerts of two deployments in one namespace apart.
       relabelings:
         - {action: replace, targetLabel: deployment, replacement: {{ toJson $name }}}
+        {{- range $label, $value := .Values.podMonitor.targetLabels }}
+        - {action: replace, targetLabel: {{ toJson $label }}, replacement: {{ replace "$" "$$" $value | toJson }}}
+        {{- end }}
       authorization:
         credentials: {name: {{ include "respkv.secret" . | toJson }}, key: password}
       {{- with .Values.tls.existingSecret }}
