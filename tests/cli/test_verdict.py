@@ -74,11 +74,21 @@ def test_writes_that_are_refused_at_maxmemory(deployment: Deployment) -> None:
     deployment.assert_verdict("degraded", "refused 1 command with OOM", "maxmemory")
 
 
-def test_evictions(deployment: Deployment) -> None:
+def test_a_full_cache_is_ok_and_its_evictions_are_shown(deployment: Deployment) -> None:
     deployment.client.config_set("maxmemory", "2mb", "maxmemory-policy", "allkeys-lru")
     for number in range(30):
         deployment.client.set(number, "x" * 100_000)
-    deployment.assert_verdict("degraded", "keys were evicted", "CONFIG SET maxmemory")
+    deployment.assert_verdict("ok", "keys were evicted", "CONFIG SET maxmemory")
+
+
+def test_a_scripts_own_errors_are_no_refusals(deployment: Deployment) -> None:
+    for code in "OOM", "MISCONF", "BUSY":
+        with pytest.raises(redis.ResponseError):
+            deployment.client.eval("return redis.error_reply(ARGV[1])", 0, f"{code} of mine")
+    assert json.loads(tool(deployment.asked, "cluster check --json").stdout)["state"] == "ok"
+    metrics = deployment.http.text("/metrics")
+    assert 'redis_errors_total{err="BUSY"} 1' in metrics
+    assert 'respkv_refusals_total{err="BUSY"} 0' in metrics
 
 
 def test_connections_that_run_out(deployment: Deployment) -> None:

@@ -37,7 +37,6 @@ SERIES = {  # the first value and the step: in a failing deployment, and in a he
     "respkv_internal_errors_total": ("0+1", "0+0"),
     "respkv_refusals_total": ("0+1", "5+0"),
     "redis_rejected_connections_total": ("0+1", "5+0"),
-    "redis_evicted_keys_total": ("0+1", "5+0"),
     "redis_connected_clients": ("95+0", "50+0"),
     "redis_max_clients": ("100+0", "100+0"),
     "respkv_slow_subscribers": ("1+0", "0+0"),
@@ -94,6 +93,16 @@ def test_a_deployment_without_a_backup_alerts_unless_it_needs_none(tmp_path: Pat
     }
     firing = 'count(ALERTS{alertname="RespkvNoBackup",alertstate="firing",deployment="rebuilt"})'
     assert_results(tmp_path, inputs, {firing: 1, "count(ALERTS)": 1})
+
+
+def test_a_full_cache_fires_no_alert(tmp_path: Path) -> None:
+    inputs = {}
+    for policy in "noeviction", "allkeys-lru", "volatile-ttl":
+        inputs[series("redis_instance_info", policy, maxmemory_policy=policy)] = "1+0"
+        inputs[series("redis_memory_used_bytes", policy)] = "100+0"
+        inputs[series("redis_memory_max_bytes", policy)] = "100+0"
+    inputs[series("redis_evicted_keys_total", "allkeys-lru")] = "0+9"
+    assert_results(tmp_path, inputs, {'count(ALERTS{pod="noeviction"})': 1, "count(ALERTS)": 1})
 
 
 def test_no_panel_merges_deployments(tmp_path: Path) -> None:

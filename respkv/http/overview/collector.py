@@ -406,6 +406,7 @@ def _node_row(
         keys=known.keys,
         memory_bytes=known.number("used_memory"),
         memory_limit_bytes=known.number("maxmemory"),
+        evicts=known.fields.get("maxmemory_policy", "noeviction") != "noeviction",
         process_memory_bytes=known.number("used_memory_rss"),
         feed_enabled=bool(known.number("feed_enabled")),
         feed_events=known.number("feed_events"),

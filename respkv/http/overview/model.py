@@ -39,6 +39,7 @@ class NodeRow(TypedDict):
     keys: int
     memory_bytes: int
     memory_limit_bytes: int  # `maxmemory`; 0 without a limit
+    evicts: bool  # at that limit, instead of refusing writes
     process_memory_bytes: int
     feed_enabled: bool
     feed_events: int

@@ -3,7 +3,7 @@
 from collections.abc import Collection
 from typing import Final
 
-from respkv.errors import CommandError
+from respkv.errors import REFUSAL_PREFIXES, CommandError, RelayedError
 from respkv.node.stats.samples import Samples
 
 ERROR_NAMES_MAX: Final = 1_000
@@ -28,6 +28,7 @@ class NodeStats:
         self.evicted_clients = 0  # by maxmemory-clients
         self.errors: dict[str, int] = {}
         self.error_replies = 0
+        self.refusals = {error_name(prefix, ()): 0 for prefix in REFUSAL_PREFIXES}
         self.samples = Samples()
         self._requests_until_ms = self._requests = self._longest_request_ms = 0
 
@@ -42,10 +43,12 @@ class NodeStats:
         return True
 
     def count_error(self, error: CommandError) -> None:
-        """Count an error reply for INFO errorstats."""
+        """Count an error reply for INFO errorstats, and as a refusal if it is one."""
         name = error_name(error.text, self.errors)
         self.errors[name] = self.errors.get(name, 0) + 1
         self.error_replies += 1
+        if error.text.startswith(REFUSAL_PREFIXES) and not isinstance(error, RelayedError):
+            self.refusals[error_name(error.text, ())] += 1
 
 
 def error_name(message: bytes, known: Collection[str]) -> str:

@@ -34,7 +34,7 @@ def _harm(node: Node) -> dict[str, int]:
     """Return the counters of what hurts clients although the node is healthy."""
     stats = node.stats
     return {
-        **{code: stats.errors.get(code, 0) for code in ("OOM", "MISCONF", "BUSY", "READONLY")},
+        **stats.refusals,
         "rejected_connections": stats.connections_rejected,
         "closed_clients": stats.input_limit_closes
         + stats.output_limit_closes
@@ -48,6 +48,10 @@ def _totals(node: Node) -> Totals:
     received, sent = (0, 0) if peers is None else (peers.bytes_received, peers.bytes_sent)
     commands = node.command_stats.total_calls
     return Totals(commands, node.stats.input_bytes, node.stats.output_bytes, received, sent)
+
+
+def _joined(counts: dict[str, int]) -> str:
+    return ",".join([f"{name}={count}" for name, count in counts.items()])
 
 
 def stats_fields(node: Node) -> dict[str, object]:
@@ -116,7 +120,8 @@ def stats_fields(node: Node) -> dict[str, object]:
         "acl_access_denied_key": denials[denial.KEY],
         "acl_access_denied_channel": denials[denial.CHANNEL],
         **dict.fromkeys(_ALWAYS_ZERO, 0),
-        "respkv_recent": ",".join([f"{name}={count}" for name, count in recent.items()]),
+        "respkv_recent": _joined(recent),
+        "respkv_refusals": _joined(node.stats.refusals),
         "respkv_unknown_outcomes": node.stats.unknown_outcomes,
         "respkv_internal_errors": transaction.internal_errors,
         "respkv_pending_bytes": sum([replica.pending_bytes for replica in node.replicas()]),

@@ -50,13 +50,6 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of maxclients"
           description: "Run respkv top to find the application that holds the connections, or raise maxclients."
-      # Delete this alert for a cache.
-      - alert: RespkvKeysEvicted
-        expr: max without (instance, pod, node, host, zone) (increase(redis_evicted_keys_total{job=~".*respkv.*"}[5m])) > 0
-        labels: {severity: warning}
-        annotations:
-          summary: "Keys are being evicted at maxmemory"
-          description: "Raise maxmemory, or run respkv top to find keys to delete. respkv cluster check tells if the nodes' limits differ."
       - alert: RespkvSlowSubscribers
         expr: respkv_slow_subscribers > 0
         for: 30s
@@ -113,12 +106,12 @@ groups:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of a core"
           description: "A node runs commands on one core, so requests may have to wait. Run respkv top to find the busiest clients and keys."
       - alert: RespkvMemoryNearLimit
-        expr: redis_memory_used_bytes{job=~".*respkv.*"} / (redis_memory_max_bytes{job=~".*respkv.*"} > 0) > 0.9
+        expr: redis_memory_used_bytes{job=~".*respkv.*"} / (redis_memory_max_bytes{job=~".*respkv.*"} > 0) > 0.9 unless on (job, instance) redis_instance_info{maxmemory_policy=~"(allkeys|volatile)-.*"} # a cache is meant to be full
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of maxmemory"
-          description: "At the limit the node evicts keys or refuses writes, depending on maxmemory-policy."
+          description: "At the limit the node refuses writes. Raise maxmemory, or run respkv top to find keys to delete."
       - alert: RespkvCertificateExpires
         expr: respkv_tls_server_certificate_seconds < 14 * 86400
         labels: {severity: warning}

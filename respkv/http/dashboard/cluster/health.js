@@ -104,7 +104,8 @@ function memory(overview) {
   const share = (node) => (node.memory_limit_bytes ? node.memory_bytes / node.memory_limit_bytes : -1);
   const fullest = Math.max(...reachable().map(share));
   const limit = fullest < 0 ? "no maxmemory" : `up to ${Math.round(100 * fullest)}% of maxmemory`;
-  return [bytes(overview.memory_bytes), fullest >= LIMIT_WARNING ? "degraded" : "", `${coverage()}; ${limit}`];
+  const isRunningOut = reachable().some((node) => !node.evicts && share(node) >= LIMIT_WARNING);
+  return [bytes(overview.memory_bytes), isRunningOut ? "degraded" : "", `${coverage()}; ${limit}`];
 }
 
 function clients(overview) {
