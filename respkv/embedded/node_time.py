@@ -11,7 +11,6 @@ from typing import Any, Final, cast
 
 from respkv.commands.streams.idle_claims import claimable_keys
 from respkv.embedded.time_shift import TimeShift
-from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.node.clients.session import Session
 from respkv.node.node import Node
 from respkv.replica.core.base import internal_command
@@ -83,10 +82,10 @@ class NodeTime:
 
     def _track_idle_times(self) -> None:
         """Start what the first OBJECT IDLETIME would start too late to see the advance."""
+        self._node.track_idle_times()
         for replica in self._node.replicas():
-            if replica.keyspace.local.accesses is None and replica.log_clock.is_set:
-                since_ms = replica.log_clock.now_ms()
-                replica.keyspace.track_accesses(AccessTracker(False, 0, 0, since_ms))
+            if replica.log_clock.is_set:
+                replica.keyspace.begin_idle_times(replica.log_clock.now_ms())
 
     def settle(self) -> dict[str, Any]:
         """Work on what the last step has made due, and return the progress."""

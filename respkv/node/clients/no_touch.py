@@ -15,10 +15,10 @@ def without_touch(command: Command) -> Command:
         return command
 
     def read(keyspace: Keyspace, argv: Argv) -> Reply:
-        accesses, keyspace.local.accesses = keyspace.local.accesses, None
+        keyspace.local.accesses = None
         try:
             return command.handler(keyspace, argv)
         finally:
-            keyspace.local.accesses = accesses
+            keyspace.local.accesses = keyspace.node.access_tracker
 
     return command.with_handler(read)

@@ -9,6 +9,8 @@ from respkv.semantics import SEMANTICS
 from respkv.simulation.machine import DIRECTORY
 from tests.harness.client import InlineClient
 from tests.harness.dev_cluster import respkv
+from tests.harness.local_replicated import LocalReplicated
+from tests.harness.ports import listening_port
 from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
@@ -86,19 +88,20 @@ def test_a_new_deployment_looks_like_one_server_and_names_the_option_for_cluster
             assert not isinstance(node.call("CLUSTER", question), Exception)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("is_set", [False, True])
-def test_a_later_sentinel_port_shows_the_actual_roles_unless_the_role_was_set(is_set) -> None:
-    with SimulatedReplicatedCluster() as cluster:
-        if is_set:
-            cluster.leader().call("CONFIG", "SET", "report-role", "master")
+@pytest.mark.system
+def test_a_later_sentinel_port_shows_the_actual_roles_unless_the_role_was_set(tmp_path) -> None:
+    def roles() -> list[bytes]:
+        return sorted(node.call("ROLE")[0] for node in cluster.nodes)
+
+    with LocalReplicated(tmp_path) as cluster:
+        assert roles() == [b"master"] * 3
         node = cluster.followers()[0]
-        node.kill()
-        node.machine.options = node.machine.options | {"sentinel-port": "26379"}
+        node.stop()
+        node.options += ("--sentinel-port", str(listening_port()))
         cluster.start(node)
-        cluster.advance(1)
-        roles = sorted(each.call("ROLE")[0] for each in cluster.nodes)
-        assert roles == ([b"master"] * 3 if is_set else [b"master", b"slave", b"slave"])
+        assert roles() == [b"master", b"slave", b"slave"]
+        node.call("CONFIG", "SET", "report-role", "master")
+        assert roles() == [b"master"] * 3
 
 
 @pytest.mark.slow
