@@ -36,8 +36,14 @@ def server(tmp_path):
 @pytest.mark.system
 @pytest.mark.parametrize(
     "requests",
-    [[TAKE] * 800, ["GET job", "INCR done"] * 800, ["GET job"] * 800, ["GET huge"] * 40],
-    ids=["scripts", "mixed", "reads", "streamed"],
+    [
+        [TAKE] * 800,
+        ["GET job", "INCR done"] * 800,
+        ["GET job"] * 800,
+        ["GET huge"] * 40,
+        [["EVAL", "return redis.call('GETRANGE', 'huge', 0, 200000)", "0"]] * 200,
+    ],
+    ids=["scripts", "mixed", "reads", "streamed", "streamed scripts"],
 )
 def test_the_received_requests_of_a_client_that_reads_nothing_run(server, requests):
     with Client(server.port) as producer:
@@ -56,3 +62,11 @@ def test_a_worker_whose_progress_only_the_kernel_sees_gets_every_job(server):
             assert worker.reply() == JOB
             time.sleep(0.05)  # its work
         assert worker.replies(700) == [JOB] * 700
+
+
+@pytest.mark.system
+def test_replies_that_exceed_the_clients_budget_drop_no_request(server):
+    server.ask(b"CONFIG SET maxmemory-clients 32mb")
+    with Client(server.port) as producer:
+        producer.send_all(*[TAKE] * 3000)
+        wait_until(lambda: server.ask(b"INCRBY done 0") == b":3000\r\n")
