@@ -2,7 +2,7 @@
 
 from functools import partial
 from itertools import compress
-from typing import Final, cast
+from typing import cast
 
 from respkv.commands.algebra import long_sets
 from respkv.commands.algebra.results import store
@@ -17,7 +17,6 @@ from respkv.commands.common.operands import (
 )
 from respkv.commands.common.random_picks import parse_picks, pick, pick_one, picks_from
 from respkv.commands.common.scan_options import SCANNED, scan_options
-from respkv.commands.common.semantics import semantics_in_use
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.long_reads import having, is_long_read, reply_of
 from respkv.commands.sizes.rules import ADDS_UP, COUNTED, LITTLE, LOWER_COUNT, Keys, SizeRule
@@ -49,11 +48,9 @@ from respkv.errors import BadSyntax, CommandError, WrongType
 from respkv.keyspace.event_classes import GENERIC, SET
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.set import MemorySet, PackedSet, Set, all_integers, new_packed_set
-from respkv.semantics import BULK_REMOVAL_SEMANTICS, SMALL_SET_PAGE_SEMANTICS
+from respkv.semantics import BULK_REMOVAL_SEMANTICS
 from respkv.wire.reply import LARGE_BYTES, Reply, SetReply, stepped_if_large
 from respkv.wire.streamed_reply import LONG_ITEMS
-
-ONE_PAGE_MAX: Final = 128  # members for SSCAN; since 7.2 Redis keeps this many in a listpack
 
 
 @command(arity=-3, flags=WRITE | DENYOOM | FAST, group="set", keys=(1, 1, 1), access="RW insert",
@@ -73,7 +70,7 @@ def sadd(keyspace: Keyspace, argv: Argv) -> int:
         set_ = cast(Set, keyspace.unpack(key, set_))
     added = int(set_.add(members[0])) if len(members) == 1 else set_.add_all(members)
     if added:
-        keyspace.modified(key)
+        keyspace.grown(key, set_, added, members)
         keyspace.notify(SET, b"sadd", key)
     return added
 
@@ -88,7 +85,7 @@ def srem(keyspace: Keyspace, argv: Argv) -> int:
         if set_.remove(member):
             removed += 1
     if removed:
-        keyspace.shrunk(argv[1], set_, SET, b"srem")
+        keyspace.shrunk(argv[1], set_, SET, b"srem", argv[2:])
     return removed
 
 
@@ -105,7 +102,7 @@ def smove(keyspace: Keyspace, argv: Argv) -> int:
         return int(source.contains(member))
     if not source.remove(member):
         return 0
-    keyspace.shrunk(key, source, SET, b"srem")
+    keyspace.shrunk(key, source, SET, b"srem", [member])
     sadd(keyspace, [argv[0], new_key, member])
     return 1
 
@@ -335,13 +332,12 @@ def spop(keyspace: Keyspace, argv: Argv) -> Reply:
         return None if count < 0 else SetReply([])
     if count < 0:
         member = set_.pop(keyspace.rng().below(len(set_)))
-        keyspace.shrunk(key, set_, SET, b"spop")
+        keyspace.shrunk(key, set_, SET, b"spop", [member])
         return member
     left = len(set_) - count
-    if count:
-        keyspace.notify(SET, b"spop", key)
     if left <= 0:
         popped = set_.all()
+        keyspace.notify(SET, b"spop", key)
         keyspace.delete(key)
         keyspace.notify(GENERIC, b"del", key)
     elif left < count and keyspace.context.semantics >= BULK_REMOVAL_SEMANTICS:
@@ -350,6 +346,7 @@ def spop(keyspace: Keyspace, argv: Argv) -> Reply:
         is_popped = bytearray(b"\1") * len(set_)
         for position in remaining:
             is_popped[position] = 0
+        keyspace.notify(SET, b"spop", key)
         members = set_.all()
         popped = list(compress(members, is_popped))
         keyspace.set(key, set_.of_remaining([members[at] for at in remaining]), keeps_deadline=True)
@@ -357,7 +354,7 @@ def spop(keyspace: Keyspace, argv: Argv) -> Reply:
         rng = keyspace.rng()
         popped = [set_.pop(rng.below(len(set_))) for _ in range(count)]
         if popped:
-            keyspace.modified(key)
+            keyspace.shrunk(key, set_, SET, b"spop", popped)
     return SetReply(popped)
 
 
@@ -385,6 +382,5 @@ def sscan(keyspace: Keyspace, argv: Argv) -> Reply:
     options.parse(argv, 3)
     if set_.encoding(keyspace.node.limits) == b"intset":
         return options.page_reply(0, set_.in_order(keyspace.node.limits))
-    if len(set_) <= ONE_PAGE_MAX and semantics_in_use(keyspace) >= SMALL_SET_PAGE_SEMANTICS:
-        options.count = ONE_PAGE_MAX
+    options.resume_in(keyspace, argv[1], len(set_))
     return options.reply(set_)

@@ -344,13 +344,17 @@ class Database:
         if self.origins is not None:
             self.origins.key_removed(cached.position, self.size())
 
-    def keep_origin(self, cached: CachedKey) -> None:
-        """Remember the origin of a key that is about to be removed, until `use_origins`."""
-        origins = self.origins
+    def keep_origin(self, cached: CachedKey) -> bool:
+        """Remember the origin of a key that is about to be removed, until `use_origins`.
+
+        Return False if the earlier ones had to be forgotten for that.
+        """
+        origins = earlier = self.origins
         if origins is None or len(origins.removed) >= REMOVED_MAX:
             origins = Origins(self.size())
             self.use_origins(origins)
         origins.removed[cached.key] = origins.at(cached.position)
+        return earlier is None or origins is earlier
 
     def origins_after_flush(self) -> Origins:
         """Return the origins for an empty database that replaces this one."""

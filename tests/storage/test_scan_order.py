@@ -180,4 +180,4 @@ def test_a_scan_survives_the_replacement_of_its_database(
                     change = ["SWAPDB 0 1"] if how == "swap" else ["FLUSHDB", *writes]
                     client.pipeline("MULTI", *change, "EXEC")
             assert cursor == b"0"
-            assert found == set(STABLE) or len(replaced_after) > 1
+            assert found == set(STABLE)

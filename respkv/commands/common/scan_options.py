@@ -3,19 +3,25 @@
 import re
 from collections.abc import Callable
 from functools import partial
+from itertools import compress
 from typing import Any, Final
+from zlib import crc32
 
 from respkv.commands.arguments import parse_int64
 from respkv.commands.common.glob import matcher
-from respkv.commands.long_reads import reply_of
+from respkv.commands.common.semantics import semantics_in_use
+from respkv.commands.long_reads import Read, by_position, reply_of
 from respkv.commands.sizes.rules import COUNTED, LOWER_COUNT, MEASURED, Keys, SizeRule
 from respkv.commands.sizes.selections import extrapolated, row_bytes, sampled
 from respkv.commands.sizes.values import STRING_BYTES, Size, Sizes
 from respkv.commands.table import Argv
 from respkv.errors import BadSyntax, InvalidCursor
 from respkv.keyspace.cache.subtables import Subtable
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.scan_generations import GENERATIONS, ONE_PAGE_MAX
 from respkv.keyspace.slots import slot_of
-from respkv.keyspace.types.collection import IndexedContainer
+from respkv.keyspace.types.collection import IndexedContainer, Rows
+from respkv.semantics import SCAN_SEMANTICS, SMALL_SET_PAGE_SEMANTICS
 from respkv.steps import Steps, finish
 from respkv.wire.reply import Reply, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS
@@ -24,6 +30,11 @@ _CURSOR: Final = re.compile(rb"[+-]?[0-9]{1,40}|")  # as strtoul, which also acc
 _TAGGED_PATTERN: Final = re.compile(rb"[^*?[\\{]*\{[^*?[\\}]+\}")
 _CURSOR_END: Final = 1 << 64
 STEP_MEMBERS: Final = 1_000
+RESTARTS_MAX: Final = 2  # of one scan, which then goes on by the hashes of the names
+SHARES: Final = 16  # of those hashes; each page reads everything, and returns some shares
+SHARE_ITEMS_MIN: Final = 10_000  # such a page takes enough shares for this many
+_MARKS: Final = GENERATIONS * (RESTARTS_MAX + 2)
+_MARKED: Final = 1 << 30  # the first cursor with a mark; up to 260,000 positions fit in 31 bits
 _OMISSIONS: Final = (b"NOVALUES", b"NOSCORES")
 
 
@@ -51,6 +62,8 @@ class ScanOptions:
         self.matches: Callable[[bytes], object] | None = None
         self.type_name: str | None = None
         self.omits_values = False
+        self._mark = -1  # of the next cursor: the restarts and the generation; -1: it has none
+        self.shares = range(0)  # of this page, if the scan goes by hashes
 
     def parse(
         self, argv: Argv, position: int, accepts_type: bool = False, omission: bytes = b""
@@ -87,24 +100,64 @@ class ScanOptions:
         """Return the slot of all keys that match, if the pattern begins with a fixed hash tag."""
         return slot_of(self._pattern) if _TAGGED_PATTERN.match(self._pattern) else None
 
-    def page(self, size: int) -> tuple[int, int]:
-        """Return the start, which is the next cursor, and the end of the positions to visit.
+    def resume(self, generation: int, size: int) -> None:
+        """Make `cursor` a position. One of another generation is void, so the scan starts over.
 
-        A cursor is the number of positions still to visit (0 at the start: all). So an item that
+        A scan that keeps starting over would never end. It goes on in the order of the names'
+        hashes instead, which no change disturbs, and `cursor` then counts the shares that are left.
+        """
+        cursor = self.cursor
+        position, mark = (cursor, 0) if cursor < _MARKED else divmod(cursor - _MARKED, _MARKS)
+        restarts, earlier = divmod(mark, GENERATIONS)
+        if position and earlier != generation and restarts <= RESTARTS_MAX:
+            position, restarts = 0, restarts + 1
+        self.cursor, self._mark = position, restarts * GENERATIONS + generation
+        if restarts > RESTARTS_MAX:
+            left = position if 0 < position < SHARES else SHARES
+            taken = max(SHARES * max(self.count, SHARE_ITEMS_MIN) // max(size, 1), 1)
+            self.shares = range(max(left - taken, 0), left)
+            self.matches = partial(_is_in_shares, self.shares, self.matches)
+
+    def resume_in(self, keyspace: Keyspace, key: bytes, size: int) -> None:
+        """Like `resume`, for the elements of a key."""
+        semantics = semantics_in_use(keyspace)
+        if size <= ONE_PAGE_MAX and semantics >= SMALL_SET_PAGE_SEMANTICS:
+            self.cursor, self.count = 0, ONE_PAGE_MAX
+        elif semantics >= SCAN_SEMANTICS:
+            self.resume(keyspace.scans.of_key(keyspace.db_index, key), size)
+
+    def next_cursor(self, start: int) -> int:
+        """Return the cursor that follows a page with this first position."""
+        start = self.shares.start if self.shares else start
+        is_marked = (start > 0 and self._mark > 0) or (start >= _MARKED and self._mark == 0)
+        return _MARKED + start * _MARKS + self._mark if is_marked else start
+
+    def page(self, size: int) -> tuple[int, int, int]:
+        """Return the start and the end of the positions to visit, and the next cursor.
+
+        A cursor has the number of positions still to visit (0 at the start: all). So an item that
         fills the gap of a removed one never moves from an unvisited position to a visited one.
         """
+        if self.shares:
+            return 0, size, self.next_cursor(0)
         end = self.cursor if 0 < self.cursor < size else size
-        return max(end - self.count, 0), end
+        start = max(end - self.count, 0)
+        return start, end, self.next_cursor(start)
 
     def reply(self, value: IndexedContainer) -> Reply:
         """Scan the next page of a set, and return the reply with the next cursor."""
-        start, end = self.page(len(value))
-        return reply_of(value, start, end, lambda visited, _: self.page_reply(start, visited))
+        start, end, cursor = self.page(len(value))
+        return reply_of(
+            value, start, end, lambda visited, _: self.page_reply(cursor, visited), self._reader()
+        )
 
     def reply_with_values(self, value: IndexedContainer, render: Callable[[Any], bytes]) -> Reply:
         """Scan the next page of members with their values, which `render` formats."""
-        start, end = self.page(len(value))
-        return reply_of(value, start, end, partial(self._backwards, start, render))
+        start, end, cursor = self.page(len(value))
+        return reply_of(value, start, end, partial(self._backwards, cursor, render), self._reader())
+
+    def _reader(self) -> Read:
+        return partial(_rows_in_shares, self.shares) if self.shares else by_position
 
     def _backwards(
         self, cursor: int, render: Callable[[Any], bytes], visited: list[bytes], values: Any
@@ -127,6 +180,17 @@ class ScanOptions:
             return self.page_reply(cursor, visited)
         steps = _with_values(cursor, visited, values, self.matches, render)
         return _stepped_if_long(steps, visited, values)
+
+
+def _is_in_shares(shares: range, matches: Callable[[bytes], object] | None, name: bytes) -> object:
+    return crc32(name) % SHARES in shares and (matches is None or matches(name))
+
+
+def _rows_in_shares(shares: range, value: IndexedContainer, start: int, end: int) -> Rows:
+    """Read rows, and keep only those of the page, since all of them may not fit into memory."""
+    names, values = value.rows(start, end)
+    are_kept = [_is_in_shares(shares, None, name) for name in names]
+    return list(compress(names, are_kept)), list(compress(values or (), are_kept))
 
 
 def _stepped_if_long(steps: Steps[Reply], *visited: list[Any]) -> Reply:
@@ -176,7 +240,10 @@ def _page(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
     value = size.value
     if not isinstance(value, IndexedContainer):
         return size
-    start, end = options.page(size.count)
+    options.resume_in(sizes.keyspace, keys[0], size.count)
+    if options.shares:
+        return size.part(size.count * len(options.shares) // SHARES)
+    start, end, _ = options.page(size.count)
     if value.encoding(sizes.keyspace.node.limits) not in (b"hashtable", b"skiplist"):
         start, end = 0, size.count
     page, matches = size.part(end - start), options.matches

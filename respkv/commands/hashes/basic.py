@@ -88,7 +88,7 @@ def hdel(keyspace: Keyspace, argv: Argv) -> int:
         if hash_.remove(field):
             removed += 1
     if removed:
-        keyspace.shrunk(argv[1], hash_, HASH, b"hdel")
+        keyspace.shrunk(argv[1], hash_, HASH, b"hdel", fields)
     return removed
 
 
@@ -246,7 +246,7 @@ def set_fields(
         added = 1 if hash_.set(items[0], items[1]) else 0
     else:
         added = hash_.set_all(items)
-    keyspace.modified(key)
+    keyspace.grown(key, hash_, added, items)
     keyspace.notify(HASH, event, key)
     return added
 
@@ -298,9 +298,13 @@ def hscan(keyspace: Keyspace, argv: Argv) -> Reply:
         raise BadSyntax
     # A small hash is one page, with deadlines too.
     encoding = hash_encoding(hash_.peak_entries, hash_.peak_item_bytes, keyspace.node.limits)
+    if encoding != b"listpack":
+        options.resume_in(keyspace, argv[1], len(hash_))
     if hash_.count_expired(keyspace.now_ms):
-        start, end = (0, len(hash_)) if encoding == b"listpack" else options.page(len(hash_))
-        page = partial(options.page_reply_with_values, start, render=bytes)
+        start, end, cursor = (
+            (0, len(hash_), 0) if encoding == b"listpack" else options.page(len(hash_))
+        )
+        page = partial(options.page_reply_with_values, cursor, render=bytes)
         return live_reply(hash_, keyspace.now_ms, page, start, end)
     if encoding == b"listpack":
         return options.page_reply_with_values(0, hash_.all_fields(), hash_.all_values(), bytes)

@@ -23,6 +23,7 @@ from respkv.commands.table import DENYOOM, FAST, READONLY, WRITE, Argv, command
 from respkv.errors import BadSyntax
 from respkv.keyspace.event_classes import HASH
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.scan_generations import ONE_PAGE_MAX
 from respkv.keyspace.types.field_deadlines import NEVER
 from respkv.keyspace.types.hash import Hash, MemoryHash
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
@@ -109,7 +110,9 @@ def hsetex(keyspace: Keyspace, argv: Argv) -> int:
     if hash_ is None:
         hash_ = MemoryHash()
         keyspace.set(key, hash_)
-    hash_.set_all(items)
+    added = hash_.set_all(items)
+    if added and len(hash_) > ONE_PAGE_MAX:  # `_set_deadlines` records the change
+        keyspace.scans.elements_added(key, len(hash_) - added, fields)
     keyspace.notify(HASH, b"hset", key)
     if deadline_ms <= keyspace.now_ms:
         keyspace.notify(HASH, b"hexpire", key)
@@ -153,7 +156,7 @@ def hgetdel(keyspace: Keyspace, argv: Argv) -> list[bytes | None]:
         values.append(hash_.get(field))
         hash_.remove(field)
     if values.count(None) < len(values):
-        keyspace.shrunk(argv[1], hash_, HASH, b"hdel")
+        keyspace.shrunk(argv[1], hash_, HASH, b"hdel", fields)
     return values
 
 
@@ -192,7 +195,7 @@ def _set_deadlines(
         keyspace.notify(HASH, b"hexpire", key)
     elif DELETED in results:
         keyspace.local.stats.expired_fields += results.count(DELETED)
-        keyspace.shrunk(key, hash_, HASH, b"hexpired")
+        keyspace.shrunk(key, hash_, HASH, b"hexpired", fields)
     return results
 
 

@@ -57,7 +57,7 @@ def zrem(keyspace: Keyspace, argv: Argv) -> int:
         if zset.remove(member):
             removed += 1
     if removed:
-        keyspace.shrunk(argv[1], zset, SORTED_SET, b"zrem")
+        keyspace.shrunk(argv[1], zset, SORTED_SET, b"zrem", argv[2:])
     return removed
 
 
@@ -166,8 +166,8 @@ def remove_ranks(
     """Remove the members with start <= rank < stop; the range must not be empty."""
     removed = stop - start
     left = len(zset) - removed
-    keyspace.notify(SORTED_SET, event, key)
     if left == 0:
+        keyspace.notify(SORTED_SET, event, key)
         keyspace.delete(key)
         keyspace.notify(GENERIC, b"del", key)
     elif (
@@ -176,10 +176,11 @@ def remove_ranks(
         and keyspace.context.semantics >= BULK_REMOVAL_SEMANTICS
     ):
         # Copy the remaining members, and free the old sorted set lazily.
+        keyspace.notify(SORTED_SET, event, key)
         keyspace.set(key, zset.without(start, stop), keeps_deadline=True)
     else:
         zset.remove_slice(start, stop)
-        keyspace.modified(key)
+        keyspace.shrunk(key, zset, SORTED_SET, event)
 
 
 def _add_one(keyspace: Keyspace, key: bytes, score: float, member: bytes) -> int:
@@ -193,10 +194,10 @@ def _add_one(keyspace: Keyspace, key: bytes, score: float, member: bytes) -> int
         zset = cast(ZSet, keyspace.unpack(key, zset))
     if zset.score(member) == score:
         return 0
-    added = zset.set(member, score)
-    keyspace.modified(key)
+    added = 1 if zset.set(member, score) else 0
+    keyspace.grown(key, zset, added, [member])
     keyspace.notify(SORTED_SET, b"zadd", key)
-    return 1 if added else 0
+    return added
 
 
 def _zset_of_one(member: bytes, score: float) -> ZSet | PackedZSet:
@@ -237,7 +238,7 @@ def _add(keyspace: Keyspace, argv: Argv, flags: int) -> float | int | None:
     if isinstance(zset, ZSet) and not flags & XX and len(scores) >= BULK:
         are_added = zset.add_new(members, scores)
     if are_added:
-        keyspace.modified(key)
+        keyspace.grown(key, zset, len(members), members)
         keyspace.notify(SORTED_SET, b"zadd", key)
         return len(members)
     added = updated = 0
@@ -251,7 +252,7 @@ def _add(keyspace: Keyspace, argv: Argv, flags: int) -> float | int | None:
             zset.set(member, score)
             updated += 1
     if added + updated:
-        keyspace.modified(key)
+        keyspace.grown(key, zset, added, members)
         keyspace.notify(SORTED_SET, b"zadd", key)
     return added + updated if flags & CH else added
 
@@ -296,10 +297,11 @@ def _increment(
         if score == old:
             return score
     if zset is None:
-        keyspace.set(key, _zset_of_one(member, score))
+        zset = _zset_of_one(member, score)
+        keyspace.set(key, zset)
     else:
         zset.set(member, score)
-    keyspace.modified(key)
+    keyspace.grown(key, zset, int(old is None), [member])
     keyspace.notify(SORTED_SET, b"zincr", key)
     return score
 
@@ -346,6 +348,7 @@ def zscan(keyspace: Keyspace, argv: Argv) -> Reply:
     if zset.encoding(keyspace.node.limits) == b"listpack":
         members, scores = zset.order.members(0, len(zset)), zset.order.scores(0, len(zset))
         return options.page_reply_with_values(0, members, list(scores), listpack_score)
+    options.resume_in(keyspace, argv[1], len(zset))
     return options.reply_with_values(zset, format_double)
 
 

@@ -85,7 +85,7 @@ def _serve_pop(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
         return NOT_SERVED
     lowest = argv[0].upper() == b"BZPOPMIN"
     score, member = zset.pop_some(1, lowest)[0]
-    keyspace.shrunk(key, zset, SORTED_SET, _event(lowest))
+    keyspace.shrunk(key, zset, SORTED_SET, _event(lowest), [member])
     return [key, member, score]
 
 
@@ -138,9 +138,8 @@ def _pop_in_parts(
         return None
     parts = _Parts(zset, taken, lowest)
     if count <= REMOVED_SINGLY:
-        for _ in range(taken):
-            zset.pop_some(1, lowest)
-        keyspace.shrunk(key, zset, SORTED_SET, _event(lowest))
+        members = [zset.pop_some(1, lowest)[0][1] for _ in range(taken)]
+        keyspace.shrunk(key, zset, SORTED_SET, _event(lowest), members)
     else:
         start = 0 if lowest else len(zset) - taken
         remove_ranks(keyspace, key, zset, start, start + taken, _event(lowest))
@@ -168,8 +167,9 @@ def _pop_some(keyspace: Keyspace, key: bytes, zset: ZSet, count: int, lowest: bo
     """Pop at most `count` members from one end; return them with their scores, in pop order."""
     if count <= REMOVED_SINGLY or keyspace.context.semantics < BULK_REMOVAL_SEMANTICS:
         popped = zset.pop_some(count, lowest)
-        keyspace.shrunk(key, zset, SORTED_SET, _event(lowest))
-        return Pairs([member for _, member in popped], [score for score, _ in popped])
+        members = [member for _, member in popped]
+        keyspace.shrunk(key, zset, SORTED_SET, _event(lowest), members)
+        return Pairs(members, [score for score, _ in popped])
     end = min(count, len(zset)) if lowest else len(zset)
     start = 0 if lowest else max(end - count, 0)
     order = zset.order
@@ -192,5 +192,5 @@ def _pop(keyspace: Keyspace, argv: Argv, lowest: bool) -> Reply:
             return stepped_if_large(PerProtocol(parts.array), LARGE_BYTES)
         return _pop_some(keyspace, argv[1], zset, count, lowest)
     score, member = zset.pop_some(1, lowest)[0]
-    keyspace.shrunk(argv[1], zset, SORTED_SET, _event(lowest))
+    keyspace.shrunk(argv[1], zset, SORTED_SET, _event(lowest), [member])
     return [member, score]

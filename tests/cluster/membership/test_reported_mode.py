@@ -75,7 +75,7 @@ def add_node(cluster) -> None:
 
 
 @pytest.mark.slow
-def test_a_new_deployment_looks_like_one_server_and_names_the_option_for_cluster_clients() -> None:
+def test_a_new_deployment_looks_standalone_and_names_the_option_for_cluster_clients() -> None:
     with SimulatedReplicatedCluster() as cluster:
         add_node(cluster)
         assert reported(cluster) == {(False, b"master")}
