@@ -2,7 +2,8 @@
 
 At +switch-master, Sentinel clients close their connections to the old leader, and resend their
 unanswered commands. So none of those may take effect through the old leader. No node can announce
-a successor before Raft sends TIMEOUT_NOW, which therefore waits for the writes in flight.
+a successor before Raft sends TIMEOUT_NOW, which therefore waits for the writes in flight. The
+scripts of followers are then held too, and their nodes send them to the successor.
 """
 
 import logging
@@ -10,6 +11,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
+from respkv.member.multiraft.leadership_transfer import awaits_scripts
 from respkv.node.clients.session import Session
 from respkv.node.node import Node
 from respkv.node.waiting.drain import DONE, Drain
@@ -44,6 +46,7 @@ class WriteHold:
     def stop(self) -> None:
         """Release everything, as the node leaves replicated mode."""
         self._replica.raft.prepare_transfer = None
+        self._replica.state.wave.hold(0)
         if self._term:
             self._term = 0
             self._replica.resume_blocked()
@@ -81,6 +84,10 @@ class WriteHold:
                     "transferring the leadership although some replies are still outstanding: "
                     "a client that resends its commands may apply them twice"
                 )
+        replica.state.wave.hold(term)
+        yield from self._waiting(HOLD_MS_MAX, lambda: not awaits_scripts(replica))
+        yield from self._waiting(DRAIN_MS, lambda: not (replica.is_ahead and replica.leads))
+        if node.clients:
             yield READING_MS / 1000
         # A client that has closed by now does not react to the successor, and resends nothing.
         self._closed_before = {each.id for each in node.clients.values() if each.poll_closed()}
@@ -97,10 +104,21 @@ class WriteHold:
 
     def _is_answered(self, drain: Drain, clients: list[Session]) -> bool:
         """Return whether all replies are sent, and no blocked call can be served any more."""
-        if not self._replica.suspend_blocked() or drain.poll() != DONE:
+        if not self._replica.suspend_blocked():
+            return False
+        # The drain also awaits the batches of followers, which the successor can run.
+        if drain.poll() != DONE and any(map(self._has_command_in_flight, clients)):
             return False
         clients[:] = filter(_has_unsent_replies, clients)  # the others may go on reading
         return not clients
+
+    def _has_command_in_flight(self, client: Session) -> bool:
+        wait = client.inbox.wait
+        return (
+            client.first_read is not None
+            or client.batch_serial > self._replica.proposals.done_serial
+            or (wait is not None and wait.is_pending and wait.reason.writes)
+        )
 
     def _dropping_closed(self) -> Waits:
         yield POLL_MS / 1000  # after a stall, timers run before the sockets are read
@@ -138,6 +156,8 @@ class WriteHold:
 
     def _release(self) -> None:
         self._term = 0
+        self._replica.state.wave.hold(0)
+        self._replica.log_writer.touch(self._replica)
         if not self._node.pauses.stop.active:
             self._replica.resume_blocked()
         self._node.pauses.transfer.end()

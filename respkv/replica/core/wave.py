@@ -25,6 +25,8 @@ class Wave:
         self.is_growing = False  # batches may join the wave in this turn
         self.batches_left = 0  # of those that were waiting when it began
         self.announced: set[Batch] = set()  # BEGUN was sent for these, and ENDED not yet
+        self.held_term = 0  # no batch runs in this term, as its leader is about to step down
+        self.confirmed_ms = 0  # when the last committed wave was proposed
         self._runtime = runtime
         self._grows_until_us = 0
         self._proposed_us = 0
@@ -83,9 +85,13 @@ class Wave:
         The clients that the wave answers can then send their next commands in time for the next
         wave. Otherwise they would just miss it, and each command would take two commits.
         """
-        now_us = self._runtime.monotonic_us()
+        now_us, self.confirmed_ms = self._runtime.monotonic_us(), self._proposed_us // 1000
         pause_us = min((now_us - self._proposed_us) // PAUSE_DIVISOR, PAUSE_US_MAX)
         self._paused_until_us = now_us + pause_us if has_others and pause_us >= PAUSE_US_MIN else 0
+
+    def hold(self, term: int) -> None:
+        """Let no further batch run in this term; 0 lifts that."""
+        self.held_term = term
 
     def is_paused(self) -> bool:
         """Return whether the pause after the last wave still lasts."""
