@@ -3,9 +3,11 @@
 A pipelined SET takes 122 ns in the compiled build. Interpreted, it takes 340 ns if the commands
 have the same shape, and 690 otherwise. hiredis takes 126 ns, but it returns no offsets, so
 re-encoding each command for the log would take 300 ns more. It also has no limits and accepts reply
-types as requests. Error messages and limits are those of redis-server 7.0 (networking.c).
+types as requests. Error messages and limits are those of redis-server 7.0 (networking.c), but each
+CRLF is checked, as in valkey-server 9.1.
 """
 
+from collections.abc import Callable
 from typing import Final
 
 from respkv.buffers import COMPILED
@@ -23,6 +25,7 @@ LARGE_BYTES: Final = 16 << 10  # above this size, copying twice takes longer tha
 COLLECT_FROM_BYTES: Final = 512 << 10
 COLLECTED_BYTES_MAX: Final = 8 << 20
 COLLECTED_CHUNKS_MAX: Final = 8192
+INVALID_CRLF: Final = b"ERR Protocol error: invalid CRLF in request"
 
 
 class RequestParser:
@@ -39,6 +42,9 @@ class RequestParser:
         self.authenticated = True  # False: no more than ten arguments of 16 KiB are accepted
         self.held = False  # True: a command waits for `feed(b"")`, since the one before may be AUTH
         self.bulk_bytes_max = bulk_bytes_max
+        self.checks_crlf = True  # False: any two bytes may follow an argument, and any byte a CR
+        # Splits the inline commands that have more than unquoted words of printable ASCII.
+        self.split_line: Callable[[bytes], Argv] = split_inline
         # An incomplete command, and how far it has been read. No byte is read twice: otherwise a
         # command in a thousand chunks would cost a thousand times as much.
         self._rest = bytearray()
@@ -96,7 +102,11 @@ class RequestParser:
         return runs
 
     def feed_logged(self, payload: bytes) -> list[Run]:
-        """Like `feed`, for a log entry's whole payload, which an older version may have written."""
+        """Like `feed`, for the whole payload of an entry or a forwarded request.
+
+        Older versions accepted more from their clients, and passed those bytes on unchanged.
+        """
+        self.checks_crlf = False
         runs = self.feed(payload)
         if self.error is not None:
             lenient: list[Run] = []
@@ -154,7 +164,7 @@ class RequestParser:
                     if newline < 0:
                         self._searched = len(rest)
                         break
-                    argv = split_inline(bytes(rest[start:newline]).removesuffix(b"\r"))
+                    argv = self.split_line(bytes(rest[start:newline]).removesuffix(b"\r"))
                     if argv:
                         runs.append(([argv], encode_command(argv)))
                     start = newline + 1
@@ -172,6 +182,8 @@ class RequestParser:
         end = self._line_end(start, b"ERR Protocol error: too big mbulk count string")
         if end < 0:
             return False
+        if self._rest[end + 1] != 0x0A and self.checks_crlf:
+            raise ProtocolError(INVALID_CRLF)
         count = _strict_int(self._rest[start + 1 : end])
         if count is None or count > 0x7FFFFFFF:
             raise ProtocolError(b"ERR Protocol error: invalid multibulk length")
@@ -200,10 +212,13 @@ class RequestParser:
                     break
                 length = self._bulk_length(at, line_end)
                 at = line_end + 2
-            if at + length + 2 > end:
+            stop = at + length
+            if stop + 2 > end:
                 break
-            argv.append(_copy(rest, at, at + length))
-            at += length + 2
+            if (rest[stop] != 0x0D or rest[stop + 1] != 0x0A) and self.checks_crlf:
+                raise ProtocolError(INVALID_CRLF)
+            argv.append(_copy(rest, at, stop))
+            at = stop + 2
             length = -1
             missing -= 1
         self._at = at
@@ -238,6 +253,8 @@ class RequestParser:
             raise ProtocolError(
                 b"ERR Protocol error: expected '$', got '%c'" % bytes((rest[start],))
             )
+        if rest[end + 1] != 0x0A and self.checks_crlf:
+            raise ProtocolError(INVALID_CRLF)
         length = _strict_int(rest[start + 1 : end])
         if length is None or length < 0 or length > self.bulk_bytes_max:
             self.is_over_limit = length is not None and length > 0
@@ -248,21 +265,24 @@ class RequestParser:
 
     def _line_end(self, start: int, too_long: bytes) -> int:
         """Return where the line's CRLF begins, -1 while it is incomplete."""
-        rest = self._rest
-        end = rest.find(b"\r", max(start, self._searched))
+        rest, searched = self._rest, self._searched
+        end = rest.find(b"\r", searched if searched > start else start)  # faster than `max`
         if (end if end >= 0 else len(rest)) - start > INLINE_BYTES_MAX:
             raise ProtocolError(too_long)
         self._searched = end if end >= 0 else len(rest)
         return end if end + 1 < len(rest) else -1
 
 
-def parse_batch(commands: bytes) -> list[Run]:
+def parse_batch(commands: bytes, checks_crlf: bool = False) -> list[Run]:
     """Parse the commands that one argument of another command holds.
+
+    A logged command must not ask for `checks_crlf`, which would change the effect of old entries.
 
     Raises:
         BadSyntax: one is malformed, or the last one is incomplete.
     """
     parser = RequestParser(len(commands))
+    parser.checks_crlf = checks_crlf
     runs = parser.feed(commands)
     if parser.error is not None or parser.buffered_bytes:
         raise BadSyntax

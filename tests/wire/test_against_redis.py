@@ -12,7 +12,7 @@ from respkv.errors import ProtocolError
 from respkv.wire.inline import split_inline
 from respkv.wire.reply import encode
 from respkv.wire.request import RequestParser
-from tests.commands.reference import Reference
+from tests.commands.reference import VALKEY, Reference
 
 NO_AUTH = b"-NOAUTH Authentication required.\r\n"
 
@@ -39,8 +39,8 @@ class RedisServer(Reference):
             return received
 
 
-def serve(directory: Path, *options: str) -> Iterator[RedisServer]:
-    server = RedisServer(directory, *options)
+def serve(directory: Path, *options: str, **kind: str) -> Iterator[RedisServer]:
+    server = RedisServer(directory, *options, **kind)
     try:
         yield server
     finally:
@@ -108,9 +108,6 @@ STREAMS = [
     b"*1\r\n$536870912\r\n",
     b"*1\r\n$536870913\r\n",
     b"*1\r\n$9223372036854775808\r\n",
-    b"*2\r\n$4\r\nECHO\r\n$1\r\nabc" + ECHO,
-    b"*2\r$4\r\nECHO",
-    b"*2\rx$4\rxECHOxx$1\rxaxx" + ECHO,
     b"ECHO a\n",
     b"ECHO a\r\n",
     b"\r\n\r\n \t \r\nECHO a\r\n",
@@ -130,6 +127,32 @@ def test_malformed_stream_gets_the_replies_of_redis(
     """The stream sits between two valid commands, which both servers must answer or drop alike."""
     stream = ECHO + stream + ECHO
     assert our_answers(stream) == redis_server.answers(stream)
+
+
+@pytest.fixture(scope="module")
+def valkey_server(tmp_path_factory, redis_programs):
+    yield from serve(tmp_path_factory.mktemp("valkey"), kind=VALKEY)
+
+
+@pytest.mark.parametrize(
+    "stream",
+    [
+        b"*2\r\n$4\r\nECHO\r\n$1\r\nabc",
+        b"*2\r\n$4\r\nECHO\r\n$1\r\na\rx",
+        b"*2\r\n$4\r\nECHO\r\n$1\r\na\n\n",
+        b"*2\r\n$4\r\nECHO\r\n$100000\r\n" + b"a" * 100_002 + b"\r\n",
+        b"*2\r$4\r\nECHO",
+        b"*0\rx",
+        b"*x\rx",
+        b"*2\r\n$4\rxECHO\r\n$1\r\na\r\n",
+        b"*2\r\n$x\rx",
+        b"*2\r\nx4\rx",
+    ],
+    ids=lambda stream: repr(stream[:30]),
+)
+def test_a_missing_crlf_gets_the_replies_of_valkey(valkey_server, stream):
+    stream = ECHO + stream + ECHO
+    assert our_answers(stream) == valkey_server.answers(stream)
 
 
 @pytest.mark.parametrize("arguments", [1, 20])

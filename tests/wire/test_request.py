@@ -93,6 +93,18 @@ def test_a_malformed_length_that_an_older_version_logged_still_parses() -> None:
     assert parser.error is not None
 
 
+@pytest.mark.parametrize("size", [0, 5, 2_000, 600_000])
+@pytest.mark.parametrize("before", [0, 100])
+@pytest.mark.parametrize("end", [b"xx\r\n", b"x\r\n", b"\rx", b"\n\n"])
+def test_only_a_logged_argument_may_lack_its_crlf(size, before, end):
+    argv = [b"DEL", *[b"key"] * before, b"v" * size]
+    data = encode_command([b"PING"]) + encode_command(argv)[:-2] + end
+    for step in (len(data), len(data) - 1, len(data) - 3, 1 + size // 7):
+        parsed = Parsed([data[at : at + step] for at in range(0, len(data), step)])
+        assert (parsed.commands, parsed.error) == ([[b"PING"]], request.INVALID_CRLF)
+    assert [argvs for argvs, _ in RequestParser().feed_logged(data)] == [[[b"PING"]], [argv]]
+
+
 def test_scanning_gives_up_on_numbers_that_no_chunk_can_hold() -> None:
     for data in (
         b"*%d\r\n" % scan.LENGTH_MAX,

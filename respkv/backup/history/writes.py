@@ -206,7 +206,8 @@ def _database(words: Argv) -> int:
 
 def _batch_of(argv: Argv) -> list[Argv]:
     batch = b"".join(argv[_BATCH_AT:])
-    return [call for calls, _ in RequestParser(len(batch)).feed(batch) for call in calls if call]
+    runs = RequestParser(len(batch)).feed_logged(batch)
+    return [call for calls, _ in runs for call in calls if call]
 
 
 def entry_before(entry: Entry, position: int, step: int = 0) -> Entry:
