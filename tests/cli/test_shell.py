@@ -2,6 +2,7 @@
 
 import os
 import select
+import socket
 import subprocess
 import sys
 from contextlib import closing
@@ -128,6 +129,41 @@ def test_a_pipe_fails_unless_all_its_input_has_run(port, end, message):
         )
         assert (status, message in errors) == (1, True), errors
         assert client.mget("whole", "cut") == [b"1", None]
+
+
+@pytest.mark.system
+@pytest.mark.parametrize(
+    ("words", "end", "problem", "ran"),
+    [
+        ([], b'SET cut 12" record\n', "line 4: Invalid argument(s): unbalanced quotes", (2, 4)),
+        ([], b"MULTI\nSET cut 1\nSET 'a\nEXEC\n", "line 6: Invalid", (2, 4)),
+        ([], b"MULTI\nSET cut 1\n", "line 4: the input ends without EXEC", (2, 4)),
+        ([], b"SELECT 99\n", "line 4: the command has failed", (2, 4)),
+        ([], b"SHUTDOWN x\nSYNC\n", "line 5: not sent", (3, 5)),
+        ([], b"*3\r\n", "line 4: RESP needs --pipe", (2, 4)),
+        (["--pipe"], "*3\r\n$3\r\nSET\r\n$3\r\ncut\r\n$3\r\nZoë\r\n".encode(), "line 10: ", (2, 4)),
+        (["--pipe"], b"MULTI\nSET cut 1\nSET 'a\nEXEC\n", "line 6: Invalid", (2, 4)),
+    ],
+)
+def test_input_that_stops_says_where_and_how_much_has_run(port, words, end, problem, ran):
+    with redis.Redis(port=port) as client:
+        client.delete("whole")
+        text = b"INCR whole\r\n\r\nINCR whole\r\n" + end + b"SET cut 1\n"
+        status, _, errors = cli(port, *words, text=text)
+        assert (status, f"respkv cli: {problem}" in errors) == (1, True), errors
+        assert "{} commands before line {} have run".format(*ran) in errors
+        assert client.mget("whole", "cut") == [b"2", None]
+
+
+def test_the_server_refuses_a_length_that_counts_characters(port):
+    command = "*3\r\n$3\r\nSET\r\n$3\r\ncut\r\n$3\r\nZoë\r\n".encode()
+    with socket.create_connection(("127.0.0.1", port), WAIT_TIMEOUT_SECONDS) as connection:
+        connection.sendall(b"PING\r\n" + command + b"PING\r\n")
+        with connection.makefile("rb") as replies:
+            assert replies.read() == b"+PONG\r\n-ERR Protocol error: invalid CRLF in request\r\n"
+    with redis.Redis(port=port) as client:
+        assert not client.execute_command("RESPKV.ONCE", "id", 1, "RESPKV.PIPELINE", command)
+        assert not client.exists("cut")
 
 
 @pytest.mark.system

@@ -1,7 +1,6 @@
 """`respkv cli`: runs commands from its arguments, its input or a prompt."""
 
 import argparse
-import codecs
 import os
 import re
 import sys
@@ -10,11 +9,12 @@ from typing import Final
 
 from respkv.cli.connection_options import add_options, tls_context, with_next_step
 from respkv.cli.environment import drop_service_variables
+from respkv.cli.shell.input import NO_EXEC, progress, split_line
 from respkv.cli.shell.replies import Reply, format_raw, format_typed
 from respkv.cli.shell.session import STREAMING, Argv, Session
 from respkv.config.file import utf8_text
 from respkv.config.option import ConfigError
-from respkv.config.tokenizer import split_words, to_bytes, to_text
+from respkv.config.tokenizer import to_bytes, to_text
 from respkv.remote.client import Refused, Unreachable
 from respkv.remote.refusals import is_login_refused
 from respkv.remote.target import Target
@@ -138,17 +138,28 @@ def cli(arguments: list[str]) -> int:
 
 
 def _run_input(session: Session, is_raw: bool) -> int:
-    status = 0
-    for argv in filter(None, map(_split, sys.stdin.buffer)):
-        if argv[0].upper() in (b"QUIT", b"EXIT"):
-            break
-        has_failed = _run(session, argv, is_raw)
-        if has_failed and argv[0].upper() in (b"SELECT", b"MULTI"):
-            raise Refused("the rest of the input depends on that command, and has not run")
-        status |= has_failed
+    commands = errors = 0
+    done = commands, 1, errors  # before the current command, or before its transaction
+    try:
+        for number, line in enumerate(sys.stdin.buffer, 1):
+            if session.queued is None:
+                done = commands, number, errors
+            if not (argv := split_line(line)):
+                continue
+            if argv[0].upper() in (b"QUIT", b"EXIT"):
+                break
+            has_failed = _run(session, argv, is_raw)
+            if has_failed and argv[0].upper() in (b"SELECT", b"MULTI"):
+                raise Refused("the command has failed, and the rest of the input depends on it")
+            commands, errors = commands + 1, errors + has_failed
+    except Refused as error:
+        raise Refused(f"line {number}: {error}. {progress(*done)}") from None
+    except Unreachable as error:
+        rest = f"none after line {number}"
+        raise Unreachable(f"line {number}: {error}. {progress(*done, rest)}") from None
     if session.queued is not None:
-        raise Refused("the input ends without EXEC, so its transaction has not run")
-    return status
+        raise Refused(f"line {done[1]}: {NO_EXEC}. {progress(*done)}")
+    return int(errors > 0)
 
 
 def _scan(session: Session, pattern: bytes, count: int, is_raw: bool) -> int:
@@ -164,19 +175,6 @@ def _scan(session: Session, pattern: bytes, count: int, is_raw: bool) -> int:
         sys.stdout.buffer.write(b"".join([format_key(key) + b"\n" for key in reply.items[1].items]))
         sys.stdout.buffer.flush()
     return 0
-
-
-def _split(line: bytes) -> Argv:
-    if b"\0" in line:
-        raise Refused('the input has a NUL byte; save it as UTF-8, and write that byte as "\\x00"')
-    line = line.removeprefix(codecs.BOM_UTF8).strip(b" \t\r\n")
-    argv = split_words(line)
-    if argv is None:
-        raise Refused("Invalid argument(s): unbalanced quotes")
-    # Outside quotes, it would make the next command into arguments, as of a DEL.
-    if b"\r" in line and len(split_words(line.replace(b"\r", b" x ")) or ()) != len(argv):
-        raise Refused("the input has a carriage return within a line; save it with line feeds")
-    return argv
 
 
 def _run(session: Session, argv: Argv, is_raw: bool) -> int:
@@ -207,7 +205,7 @@ def _interact(session: Session, is_raw: bool) -> int:
                 commands.load(session.run([b"COMMAND", b"DOCS"], lambda _: None))
             state = f"[{session.db}]" * bool(session.db) + "(TX)" * (session.queued is not None)
             lines = to_bytes(prompt.prompt(f"{session.name}{state}> ")).splitlines()
-            for argv in filter(None, map(_split, lines)):
+            for argv in filter(None, map(split_line, lines)):
                 name = argv[0].upper()
                 if name in (b"QUIT", b"EXIT"):
                     return 0

@@ -7,13 +7,15 @@ import ssl
 import sys
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import Final
+from io import BufferedReader
+from typing import Final, cast
 
 from hiredis import ReplyError
 
+from respkv.admin.formatting import plural
+from respkv.cli.shell.input import PipeInput
 from respkv.network.reply_reader import CHUNK_BYTES, UNFINISHED, ReplyReader
-from respkv.remote.client import Refused, Unreachable, pack_command
-from respkv.wire.request import RequestParser
+from respkv.remote.client import Unreachable, pack_command
 
 _NOT_READY: Final = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 
@@ -24,11 +26,10 @@ class Pipe:
     def __init__(self, connection: socket.socket, timeout: float) -> None:
         self._connection = connection
         self._timeout = timeout or None  # in seconds; it applies once all input is sent
-        self._parser = RequestParser(sys.maxsize)
+        self._input = PipeInput(cast(BufferedReader, sys.stdin.buffer))
         self._reader = ReplyReader(0)
         self._marker = os.urandom(20).hex().encode()
         self._replies = self._errors = 0
-        self._is_in_transaction = False
         self._is_finished = False
 
     def run(self) -> int:
@@ -51,35 +52,20 @@ class Pipe:
         except (OSError, EOFError, ValueError) as error:
             reason = "the server closed the connection" if type(error) is EOFError else str(error)
             raise Unreachable(
-                f"the transfer has ended early: {reason}; commands without a reply may or may not "
-                "have run"
+                f"the transfer has ended early: {reason}; the server has answered "
+                f"{plural(self._replies, 'command')}, and the later ones may or may not have run"
             ) from None
         finally:
             print(f"errors: {self._errors}, replies: {self._replies}")
-        if self._parser.error is not None:
-            reason = self._parser.error.text.decode(errors="replace")
-            raise Refused(f"the rest of the input has not run: {reason}")
-        if self._parser.buffered_bytes:
-            raise Refused("the input ends within a command, which has not run")
-        if self._is_in_transaction:
-            raise Refused("the input ends without EXEC, so its transaction has not run")
+        self._input.check_complete(self._errors)
         return int(self._errors > 0)
 
     def _requests(self) -> Iterator[bytes]:
         """Yield only whole commands: the marker would otherwise complete a truncated value."""
-        while self._parser.error is None and (data := os.read(sys.stdin.fileno(), CHUNK_BYTES)):
-            yield self._whole_commands(data)
-        yield self._whole_commands(b"\r\n")
+        yield from self._input
+        discard = [(b"DISCARD",)] * self._input.is_in_transaction
         # QUIT ends the wait if the server refuses ECHO, as it does without a password.
-        end = [(b"DISCARD",)] * self._is_in_transaction + [(b"ECHO", self._marker), (b"QUIT",)]
-        yield b"".join(map(pack_command, end))
-
-    def _whole_commands(self, data: bytes) -> bytes:
-        runs = self._parser.feed(data)
-        for commands, _ in runs:
-            if (name := commands[0][0].upper()) in (b"MULTI", b"EXEC", b"DISCARD", b"RESET"):
-                self._is_in_transaction = name == b"MULTI"
-        return b"".join([encoded for _, encoded in runs])
+        yield b"".join(map(pack_command, [*discard, (b"ECHO", self._marker), (b"QUIT",)]))
 
     def _send(self, requests: bytes) -> None:
         rest = memoryview(requests)
