@@ -46,6 +46,12 @@ def address_of(host: str, port: int = 6379) -> str:
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
+def sandbox_obstacle(path: str) -> str:
+    """Return why the backup's unit cannot store anything at a path; empty if it may."""
+    hidden = re.match(r"/(home|root|tmp|var/tmp|var/lib/respkv)(/|$)", path)
+    return f"the service's sandbox hides {hidden[0]}; use /mnt or /srv" if hidden else ""
+
+
 def create_secrets(folder: Folder, state: State, renews: bool) -> None:
     """Only the first run creates the shared secrets: new ones would not match running nodes."""
     directory = folder.path / "secrets"
@@ -66,23 +72,7 @@ def create_secrets(folder: Folder, state: State, renews: bool) -> None:
 
 def generate(private: Path, state: State) -> dict[str, bytes]:
     """Return the generated files by relative path, with the defaults of the `SHARED_FILES`."""
-    is_on_local_path = state.backup[0] == "/"
-    is_pair = state.is_cluster and len(state.hosts) == 2  # a third replica would be missing forever
-    values = {
-        "FUNCTIONS": render("functions.sh", {"IDENTITY": state.identity}),
-        "IS_CLUSTER": "yes" if state.is_cluster else "no",
-        "PEERS": peers_directive(state.hosts),
-        "FACTOR_LINE": "\ncluster-replication-factor 2" * is_pair,
-        "BACKUP_URL": state.backup,
-        "BACKUP_PATH": state.backup * is_on_local_path,
-        "OTHER_BACKUP_PATH": state.backup * (is_on_local_path and state.backup != LOCAL_BACKUP),
-        "PROXY_PORT": str(state.proxy_port),
-        "SERVERS": "\n".join(f"    server {host} {host}:6379" for host in state.hosts),
-        "TARGETS": json.dumps([address_of(host, 8080) for host in state.hosts]),
-        "NAME": json.dumps(state.name or "production"),
-        "JOB": f"respkv-{state.name}".removesuffix("-"),
-        "CREDENTIALS": f"/etc/prometheus/respkv/{state.name}".removesuffix("/"),
-    }
+    values = common_values(state)
     shared = {name: _read_private(private / name) for name in ("ca.crt", *_SECRETS)}
     files = {name: render(name, values) for name in SHARED_FILES}
     files["applications/setup.sh"] = render("applications.sh", values)
@@ -104,6 +94,27 @@ def generate(private: Path, state: State) -> dict[str, bytes]:
 def peers_directive(hosts: list[str]) -> str:
     """Return the line of peers.conf."""
     return " ".join(["cluster-peers", *map(address_of, hosts)])
+
+
+def common_values(state: State) -> dict[str, str]:
+    """Return the values of the templates that are the same for all hosts."""
+    is_on_local_path = state.backup[0] == "/"
+    is_pair = state.is_cluster and len(state.hosts) == 2  # a third replica would be missing forever
+    return {
+        "FUNCTIONS": render("functions.sh", {"IDENTITY": state.identity}),
+        "IS_CLUSTER": "yes" if state.is_cluster else "no",
+        "PEERS": peers_directive(state.hosts),
+        "FACTOR_LINE": "\ncluster-replication-factor 2" * is_pair,
+        "BACKUP_URL": state.backup,
+        "BACKUP_PATH": state.backup * is_on_local_path,
+        "OTHER_BACKUP_PATH": state.backup * (is_on_local_path and state.backup != LOCAL_BACKUP),
+        "PROXY_PORT": str(state.proxy_port),
+        "SERVERS": "\n".join(f"    server {host} {host}:6379" for host in state.hosts),
+        "TARGETS": json.dumps([address_of(host, 8080) for host in state.hosts]),
+        "NAME": json.dumps(state.name or "production"),
+        "JOB": f"respkv-{state.name}".removesuffix("-"),
+        "CREDENTIALS": f"/etc/prometheus/respkv/{state.name}".removesuffix("/"),
+    }
 
 
 def own_values(host: str, zone: str = "") -> dict[str, str]:

@@ -2,7 +2,6 @@
 
 import codecs
 import hashlib
-from collections.abc import Iterable
 from pathlib import Path
 
 from respkv.config.file import utf8_text
@@ -66,16 +65,20 @@ class Folder:
         temporary.replace(path)
         self._folders.add(path.parent)
 
-    def share(self, name: str, default: bytes, hosts: Iterable[str]) -> bytes:
+    def source_of(self, name: str, hosts: list[str]) -> str | None:
+        """Return the file whose content `share` takes; None if it takes the default."""
+        names = _with_copies(name, hosts)
+        return next(filter(self.is_edited, names), None) or next(filter(self.has, names), None)
+
+    def share(self, name: str, default: bytes, hosts: list[str]) -> bytes:
         """Return the content of a file that exists once, and of which each host has a copy.
 
         An edit of a copy counts as an edit of the file. Of several different edits the first wins,
         and the others are set aside, so that no two hosts differ.
         """
-        names = [name, *[f"{host}/{name}" for host in hosts]]
-        edited = list(filter(self.is_edited, names))
-        sources = edited or list(filter(self.has, names))
-        content = self.read(sources[0]) if sources else default
+        edited = list(filter(self.is_edited, _with_copies(name, hosts)))
+        source = self.source_of(name, hosts)
+        content = self.read(source) if source else default
         if edited and name not in edited:
             print(f"moved your edit of {self.path / edited[0]} into {self.path / name}")
         self.replace(name, content)
@@ -95,6 +98,10 @@ class Folder:
         for folder in {private, *self._folders}:
             system.sync_directory(str(folder))
         RealFileSystem().sync_parents(str(self.path))
+
+
+def _with_copies(name: str, hosts: list[str]) -> list[str]:
+    return [name, *[f"{host}/{name}" for host in hosts]]
 
 
 def _digest(content: bytes) -> str:

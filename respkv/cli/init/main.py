@@ -11,6 +11,7 @@ from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Final
 
+from respkv.cli.init.backup_env import check_backup_env
 from respkv.cli.init.certificates import is_ip_address
 from respkv.cli.init.deployment import (
     LOCAL_BACKUP,
@@ -19,9 +20,11 @@ from respkv.cli.init.deployment import (
     address_of,
     create_secrets,
     generate,
+    sandbox_obstacle,
 )
 from respkv.cli.init.files import Folder
 from respkv.cli.init.old_layout import convert_old_layout
+from respkv.cli.init.settings import check_settings
 from respkv.cli.suggestions import parse_options
 from respkv.config.file import utf8_text
 from respkv.config.option import ConfigError
@@ -66,10 +69,8 @@ def _backup_url(text: str) -> str:
         raise argparse.ArgumentTypeError(
             "give s3://BUCKET/PREFIX or an absolute path, of letters, digits and ./=+-_"
         )
-    if hidden := re.match(r"/(home|root|tmp|var/tmp|var/lib/respkv)(/|$)", url):
-        raise argparse.ArgumentTypeError(
-            f"the service's sandbox hides {hidden[0]}; use /mnt or /srv"
-        )
+    if obstacle := sandbox_obstacle(url):
+        raise argparse.ArgumentTypeError(obstacle)
     return url
 
 
@@ -174,13 +175,16 @@ def _changed(before: State, options: argparse.Namespace, parser: argparse.Argume
 
 
 def _write_folders(folder: Folder, state: State, before: State, renews: bool) -> None:
+    # The host that has run the backup comes first, because its backup.env has been in effect.
+    hosts = sorted(before.hosts, key=lambda host: host != before.backup_host)
+    check_settings(folder, state, folder.source_of("settings.conf", hosts))
+    if source := folder.source_of("backup.env", hosts):
+        check_backup_env(folder, state, source)
     create_secrets(folder, state, renews)
     files = generate(folder.path / "secrets", state)
     try:
         if state.initial_hosts:
             convert_old_layout(folder, state, before.hosts, files["settings.conf"])
-        # The host that has run the backup comes first, because its backup.env has been in effect.
-        hosts = sorted(before.hosts, key=lambda host: host != before.backup_host)
         for name in SHARED_FILES:
             content = folder.share(name, files.pop(name), hosts)
             files |= {f"{host}/{name}": content for host in state.hosts}
