@@ -1,8 +1,12 @@
-"""A node beside those of a release before 0.8.0."""
+"""A node beside those of older releases."""
+
+import json
 
 import pytest
 
 from tests.cluster.membership.admin import wait_for_log
+from tests.harness.dev_cluster import respkv
+from tests.harness.local_cluster import replies_of
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.releases import unpack
 
@@ -38,3 +42,33 @@ def test_a_new_node_founds_no_cluster_with_older_peers(tmp_path):
         wait_for_log(first, ADVICE)
     finally:
         cluster.__exit__()
+
+
+def test_requests_and_counts_of_0_8_0_are_understood(tmp_path):
+    def dry_run(node):
+        result = respkv("cluster", "shard", "--dry-run", "--json", "--port", str(node.port))
+        return json.loads(result.stdout)
+
+    with LocalReplicated(tmp_path, source=unpack("0.8.0", tmp_path / "last")) as cluster:
+        new, old, other = cluster.nodes
+
+        def send_without_crlf():
+            with old.connect() as connection:
+                connection.sendall(b"*3\r\n$6\r\nAPPEND\r\n$1\r\nk\r\n$1\r\nabc")
+                return replies_of(connection, 1)
+
+        assert send_without_crlf() == [1]
+        for node in cluster.nodes:
+            node.kill()
+        new.source = other.source = None
+        new.launch()
+        other.launch()
+        assert respkv("wait-ready", "--port", str(new.port)).returncode == 0
+        old.launch()
+        cluster.wait_ready()
+        assert cluster.leader() is not old
+        assert send_without_crlf() == [2]
+        assert new.call("GET", "k") == b"aa"
+        for report in map(dry_run, (new, old)):
+            assert (report["cross_slot"], report["watched_seconds"]) == ({}, None)
+            assert "unknown for how long" in report["warnings"][-1]

@@ -6,13 +6,18 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Any, Final
 
+from respkv.member.multiraft.node_rpc import Answered
 from respkv.member.multiraft.partitions import Partitions
 from respkv.node.clients.session import Session
 from respkv.node.node import Node
 from respkv.pubsub.broker import CHANNEL, PATTERN
 from respkv.wire.reply import Reply
+from respkv.wire.run import Argv
 
 REQUEST: Final = b"CROSS-SLOT"
+# An argument of the request, and a field of its reply. Release 0.8.0 ignores the argument, and would
+# take the field for a command's count.
+WATCHED: Final = "watched-ms"
 HOUR_MS: Final = 3_600_000
 HOURS: Final = 24
 _NOTIFICATIONS: Final = b"__key"  # begins the names of their channels
@@ -24,9 +29,10 @@ class CrossSlotCounts:
     def __init__(self, node: Node, partitions: Partitions) -> None:
         self._node = node
         self._partitions = partitions
-        self._hour_began_ms = node.runtime.monotonic_ms()
+        self._hour_began_ms = self._complete_since_ms = node.runtime.monotonic_ms()
+        self._members: set[int] = set()
         node.environment.cross_slot = [] if node.in_cluster_mode else [{}]
-        partitions.node_calls.handlers[REQUEST] = lambda _, __, answered: answered(self._own())
+        partitions.node_calls.handlers[REQUEST] = self._report
 
     def tick(self) -> None:
         """Begin the next hour when it is due, and drop the oldest."""
@@ -34,6 +40,10 @@ class CrossSlotCounts:
         if now_ms >= self._hour_began_ms + HOUR_MS:
             self._hour_began_ms = now_ms
             environment.cross_slot = [*environment.cross_slot[-HOURS:], {}]
+        members = set(self._partitions.view.nodes)
+        if self._members - members:  # a removed node takes its counts with it
+            self._complete_since_ms = now_ms
+        self._members = members
 
     def collect(self, done: Callable[[dict[str, Any]], None]) -> None:
         """Call `done` with the sums over the nodes, as fields of the report."""
@@ -41,6 +51,7 @@ class CrossSlotCounts:
 
         def merge(replies: dict[int, Reply]) -> None:
             reports = [json.loads(each) for each in replies.values() if isinstance(each, bytes)]
+            watched = [each.pop(WATCHED) // 1000 for each in reports if WATCHED in each]
             counts = sum(map(Counter[str], reports), Counter[str]())
             done(
                 {
@@ -49,19 +60,23 @@ class CrossSlotCounts:
                     "keyspace_subscribers": counts.pop("psubscribe", 0),
                     "cross_slot": dict(counts.most_common()),
                     "nodes_not_counted": len(view.nodes) - len(reports),
+                    "watched_seconds": min(watched) if len(watched) == len(reports) else None,
                 }
             )
 
         nodes = [view.own_number, *view.reachable_peers()]
-        self._partitions.node_calls.call(nodes, [REQUEST], merge)
+        self._partitions.node_calls.call(nodes, [REQUEST, WATCHED.encode()], merge)
 
-    def _own(self) -> bytes:
+    def _report(self, _: int, argv: Argv, answered: Answered) -> None:
         counts = Counter(select=sum([each.db != 0 for each in self._node.clients.values()]))
         if self._node.config["notify-keyspace-events"]:
             counts["psubscribe"] = sum(map(_gets_notifications, self._node.clients.values()))
         for hour in self._node.environment.cross_slot:
             counts.update(hour)
-        return json.dumps(counts).encode()
+        if WATCHED.encode() in argv:
+            since_ms = max(self._complete_since_ms, self._node.stats_reset_ms)
+            counts[WATCHED] = min(self._node.runtime.monotonic_ms() - since_ms, HOURS * HOUR_MS)
+        answered(json.dumps(counts).encode())
 
 
 def _gets_notifications(client: Session) -> bool:

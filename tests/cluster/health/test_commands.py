@@ -62,7 +62,9 @@ class Operator:
 def operate(monkeypatch, capsys):
     def start(count=4, replicated=False):
         kind = SimulatedReplicatedCluster if replicated else SimulatedCluster
-        options = () if replicated else ("--cluster-partitions", "1")
+        options = (
+            ("--initial-report-cluster", "slots") if replicated else ("--cluster-partitions", "1")
+        )
         cluster = stack.enter_context(kind(*options, count=count))
 
         def connect(where, seconds):
