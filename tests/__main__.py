@@ -28,6 +28,7 @@ GROUPS = {
         "listings": "tests.cluster.routing.listings",
         "waves": "tests.latency.waves",
         "pipelines": "tests.simulation.whole_pipelines",
+        "undos": "tests.simulation.undos",
         "data": "tests.simulation.data",
         "upgrades": "tests.simulation.upgrades",
         "takeovers": "tests.simulation.sites.seeds",

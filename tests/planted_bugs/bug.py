@@ -8,6 +8,7 @@ ROOT = Path(__file__).resolve().parents[2]
 GROWTH = "tests growth"
 GRAY = "tests.simulation.gray"
 PIPELINES = "tests pipelines"
+UNDOS = "tests undos --cpu-seconds 30"
 REVOKING = "tests.simulation --with users"
 
 # Exceptions that point to a replacement text that no longer fits the source around it.

@@ -1,6 +1,7 @@
 """Runs the seeds of a simulation in worker processes, and sums their counters."""
 
 import argparse
+import faulthandler
 import gc
 import logging
 import os
@@ -29,6 +30,7 @@ from tests.simulation.model.faults import profile_of
 from tests.simulation.report import Totals
 
 IGNORE_INTERRUPT = (signal.SIGINT, signal.SIG_IGN)  # in the worker processes
+CPU_SECONDS = 300  # for one seed; one that takes longer counts as hung
 
 
 class Simulation(Protocol):
@@ -68,14 +70,16 @@ def run_seed(simulation: Callable[[int], Simulation], seed: int, seconds: int) -
         logging.disable(logging.NOTSET)  # other tests may run in this process next
 
 
-def _run_in_worker(simulation: Callable[[int], Simulation], seed: int, seconds: int) -> Result:
-    """Run one seed in a fork, whose exit frees its objects faster than the garbage collector."""
-    if not gc.get_freeze_count():  # the first seed fills the caches that the forks inherit
-        return run_seed(simulation, seed, seconds)
+def run_in_fork(
+    simulation: Callable[[int], Simulation], seed: int, seconds: int, cpu_seconds: float
+) -> Result:
+    """Run one seed in a fork, which the kernel ends at the CPU bound, also inside compiled code."""
     read_end, write_end = os.pipe()
     child = os.fork()
     if child == 0:
         try:
+            faulthandler.register(signal.SIGPROF, 2, chain=True)  # prints where it was
+            signal.setitimer(signal.ITIMER_PROF, cpu_seconds)
             gc.disable()
             logging.disable(logging.CRITICAL)
             with open(write_end, "wb") as pipe:
@@ -88,6 +92,8 @@ def _run_in_worker(simulation: Callable[[int], Simulation], seed: int, seconds: 
     with open(read_end, "rb") as pipe:
         pickled = pipe.read()
     code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+    if code == -signal.SIGPROF:
+        return Result(seed, {}, 0, f"the seed has not ended after {cpu_seconds:g} s of CPU time")
     return Result(seed, {}, 0, f"the process exited with {code}") if code else pickle.loads(pickled)
 
 
@@ -120,6 +126,7 @@ def parser_of(name: str, seconds: int) -> argparse.ArgumentParser:
     parser.add_argument("--seed", type=int)
     parser.add_argument("--seeds", default="1..20", help="A..B, both included")
     parser.add_argument("--seconds", type=_run_length, default=seconds, help="virtual, per seed")
+    parser.add_argument("--cpu-seconds", type=float, default=CPU_SECONDS, help="bound, per seed")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1)
     parser.add_argument("--minutes", type=float, default=0, help="time limit; 0: run all seeds")
     parser.add_argument("--failures", type=int, default=0, help="stop after this many; 0: no limit")
@@ -159,7 +166,9 @@ def add_up(
 ) -> Totals:
     """Run seeds until all are done, --minutes or --failures is reached, or Ctrl-C is pressed."""
     totals = Totals()
-    run = partial(_run_in_worker, simulation, seconds=arguments.seconds)
+    run = partial(
+        run_in_fork, simulation, seconds=arguments.seconds, cpu_seconds=arguments.cpu_seconds
+    )
     started = time.monotonic()
     with suppress(KeyboardInterrupt), closing(_results(run, seeds, arguments.jobs)) as results:
         for result in results:

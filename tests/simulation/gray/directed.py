@@ -13,7 +13,7 @@ from tests.simulation.gray.cluster import GrayCluster, expect
 from tests.simulation.model.cluster import Cluster
 from tests.simulation.model.faults import PROFILES, SHARES
 from tests.simulation.report import Totals
-from tests.simulation.runs import add_up, run_seeds
+from tests.simulation.runs import CPU_SECONDS, add_up, run_seeds
 
 NAME = "tests directed"
 SECONDS = 40
@@ -119,7 +119,12 @@ def build(seed: int) -> Cluster:
 def add_rare_events(totals: Totals, jobs: int) -> None:
     """Run every scenario once, and again while one of its events is missing from the totals."""
     options = argparse.Namespace(
-        command=f"python -m {NAME}", seconds=SECONDS, jobs=jobs, minutes=0, failures=0
+        cpu_seconds=CPU_SECONDS,
+        command=f"python -m {NAME}",
+        seconds=SECONDS,
+        jobs=jobs,
+        minutes=0,
+        failures=0,
     )
     for round_ in range(ROUNDS_MAX):
         seeds = [

@@ -10,7 +10,7 @@ import respkv.server.commands  # noqa: F401 - declares them
 from respkv.errors import CommandError
 from respkv.frontend.client_session import ClientSession
 from respkv.frontend.connection import Connection
-from respkv.replica.client import BlockedCallHandle
+from respkv.replica.client import BlockedCallHandle, Item
 from respkv.simulation.world import MILLISECOND
 from respkv.wire.reply import NULL_ARRAY
 from respkv.wire.run import encode_command
@@ -46,11 +46,18 @@ class ObservedSession(ClientSession):
     def __init__(self, node: "SimulatedNode", on_block: Callable[[bool], None]) -> None:
         super().__init__(node.node)
         self._on_block = on_block
+        self._world = node.world
 
     def block(self, wait: BlockedCallHandle) -> None:
         """Report that the blocked call is now part of the replicated state."""
         super().block(wait)
         self._on_block(True)
+
+    def take_back(self, item: Item) -> bool:
+        """Count the calls that return to the inbox after an undo."""
+        is_taken = super().take_back(item)
+        self._world.count("calls taken back", is_taken)
+        return is_taken
 
     def lose_queue_position(self) -> None:
         """Report that a new leader dropped the call, which must block again behind others."""

@@ -38,6 +38,7 @@ TRANSACTIONS = 200  # per mille of steps
 OVER_LIMIT = 40  # per mille of commands, in a run with a low limit
 SLOW = 250  # per mille of scripts
 SLOW_ROUNDS = b"150000"
+UNDONE = "The script was undone"
 PASSING = ("TRYAGAIN", "MASTERDOWN")
 PASSING_IN_CLUSTER = (LATE, "another command of this pipeline")  # clients retry the others singly
 
@@ -87,14 +88,13 @@ class MixedPipelines:
         parts[0].after_ms = HEALED_PAUSE_MS if self._cluster.faults.over else PAUSE_MS
         return parts
 
-    def _part(self, pipeline: Pipeline) -> Call:
+    def _part(self, pipeline: Pipeline, steps_max: int = STEPS_MAX) -> Call:
         world = self._world
         commands: list[Argv] = []
         steps: list[list[int]] = []  # the positions of a command, or of a transaction's commands
-        for _ in range(world.between(1, STEPS_MAX)):
+        for _ in range(world.between(1, steps_max)):
             step = [self._add(pipeline) for _ in range(2 if world.happens(TRANSACTIONS) else 1)]
-            argvs = [pipeline.commands[position] for position in step]
-            commands += [[b"MULTI"], *argvs, [b"EXEC"]] if len(step) > 1 else argvs
+            commands += self._commands_of(pipeline, step)
             steps.append(step)
 
         def submit(connection: SimulatedConnection) -> None:
@@ -105,6 +105,10 @@ class MixedPipelines:
         call = Call("pipeline", pipeline.key, None, submit, partial(self._done, pipeline, steps))
         call.is_pipeline = True
         return call
+
+    def _commands_of(self, pipeline: Pipeline, step: list[int]) -> list[Argv]:
+        argvs = [pipeline.commands[position] for position in step]
+        return [[b"MULTI"], *argvs, [b"EXEC"]] if len(step) > 1 else argvs
 
     def _add(self, pipeline: Pipeline) -> int:
         """Add a random command to a pipeline; return its position."""
@@ -152,6 +156,12 @@ class MixedPipelines:
                 results = [next(filter(_error_of, results))] * len(step)
             for position, reply in zip(step, results, strict=True):
                 self._record(pipeline, position, reply)
+            is_undone = any([UNDONE in _error_of(reply) for reply in results])
+            if is_undone and not any([self._may_be_oversized(pipeline, at) for at in step]):
+                raise Violation(f"a call that fits was undone: {pipeline.attempts[step[0]]}")
+
+    def _may_be_oversized(self, pipeline: Pipeline, position: int) -> bool:
+        return pipeline.commands[position][1] == sources.OVER_LIMIT
 
     def _record(self, pipeline: Pipeline, position: int, reply: Any) -> None:
         attempt, argv = pipeline.attempts[position], pipeline.commands[position]
@@ -169,7 +179,7 @@ class MixedPipelines:
             raise Violation(f"a script has passed the limit: {attempt}")
         elif argv[0] == b"LRANGE":
             pipeline.reads[position] = pipeline.positions_in(reply)
-        else:
+        elif pipeline.key in argv:
             attempt.is_acknowledged = True
 
     # --- final checks --------------------------------------------------------------------------

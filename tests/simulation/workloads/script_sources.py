@@ -105,7 +105,7 @@ SOURCES = (
     *(PUSH, TAKE, MARK),
 )
 
-CALLS_MAX = 30  # the lowered limit on a script's writes; only the next script exceeds it
+CALLS_MAX = 30  # the lowered limit on a script's writes; only the next two scripts exceed it
 OVER_LIMIT = b"""
 redis.call('RPUSH', KEYS[1], ARGV[1])
 for at = 2, #KEYS do
@@ -114,6 +114,13 @@ for at = 2, #KEYS do
 end
 %bfor _ = 1, %d do redis.pcall('LSET', KEYS[1], -1, ARGV[1]) end
 """ % (BUSY_LOOP, CALLS_MAX)
+# It writes once, and then as often as ARGV[2] says, or else once for each element of KEYS[2].
+SIZED = b"""
+local count = tonumber(ARGV[2]) or redis.call('LLEN', KEYS[2])
+redis.call('RPUSH', KEYS[1], ARGV[1])
+%bfor _ = 1, count do redis.pcall('LSET', KEYS[1], -1, ARGV[1]) end
+return {ARGV[1], count}
+""" % (BUSY_LOOP,)
 ECHO = BUSY_LOOP + b"return redis.call('ECHO', ARGV[1])"
 CALL = BUSY_LOOP + b"return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2, #ARGV - 1))"
 
