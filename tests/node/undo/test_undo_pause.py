@@ -53,6 +53,27 @@ def test_workers_that_share_a_batch_let_other_clients_go_first(site, way):
     assert sorted(moved) == [0] * 17 + [10]
 
 
+@pytest.mark.parametrize("way", WAYS)
+def test_the_calls_of_clients_that_have_closed_wait_too(site, way):
+    cluster, node = site
+    calls = [WAYS[way]([*TOO_MANY, str(number)], number) for number in range(8)]
+    node.call("CONFIG", "SET", "late-write-ms", "0")
+    *workers, operator = [node.raw_client() for _ in range(len(calls) + 1)]
+    assert {client.call("PING") for client in [*workers, operator]} == {b"PONG"}
+    node.pause()
+    for worker, call in zip(workers, calls, strict=True):
+        worker.send_all(*call)
+        worker.close()
+        cluster.advance(0.02)
+    operator.send("LTRIM", "{a}due", "0", "9")
+    cluster.advance(0.02)
+    node.resume()
+    assert operator.reply() == b"OK"
+    cluster.advance(3)
+    assert (undo_count(cluster), node.call("LLEN", "{a}queue")) == (2, 10)
+    assert b"cmd=e" not in node.call("CLIENT", "LIST")
+
+
 def test_a_user_who_may_only_send_evalsha_gets_no_other_error(site):
     cluster, node = site
     sha = node.call("SCRIPT", "LOAD", MOVE)
