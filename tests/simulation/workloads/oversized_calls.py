@@ -57,6 +57,7 @@ class OversizedCalls(MixedPipelines):
         element, roll, due = b"%b%d" % (pipeline.name, position), world.rng.below(100), key + b"due"
         if roll < 70:
             size = b"%d" % sources.CALLS_MAX if roll < 15 else BY_LENGTH if roll < 45 else b"1"
+            size = b"1" if self._is_near_end(world.now) else size  # so that the queue can drain
             name = f"a script of the size {size.decode()}"
             argv = sources.eval_of(sources.SIZED, [key, due], element, size, rounds(world))
         elif roll < 80:
@@ -99,12 +100,15 @@ class OversizedCalls(MixedPipelines):
         fills = [each for each in self._sent.get((b"RPUSH", argv[4]), []) if each.sent]
         return any([not 0 < each.ended < trimmed for each in fills])
 
+    def _is_near_end(self, time: int) -> bool:
+        return time > self._cluster.end - HEALTHY_SECONDS * SECOND
+
     def _undo_count(self) -> int:
         return self._world.counts.get("scripts undone", 0)
 
     def _lost(self, pipeline: Pipeline, undos_before: int, operation: Operation) -> None:
         """Only the undos of other calls justify a long wait."""
-        is_healthy = operation.invoked > self._cluster.end - HEALTHY_SECONDS * SECOND
+        is_healthy = self._is_near_end(operation.invoked)
         is_long = self._world.now - operation.invoked >= PATIENCE_SECONDS * SECOND
         if is_healthy and is_long and self._undo_count() == undos_before:
             raise Violation(f"after healing a client waits in vain: {pipeline.attempts[0]}")
