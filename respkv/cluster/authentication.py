@@ -17,6 +17,11 @@ OPEN_BY_FILE: Final = b"open-by-file"  # open, and the node's ACL file is about 
 _OPENING: Final = ((REQUIREPASS, OPEN), (REQUIREPASS, OPEN_BY_FILE), (SHARED, OPEN_BY_FILE))
 
 
+def asks_password(answer: bytes) -> bool:
+    """Return whether a node that has given this answer requires a login."""
+    return answer in (REQUIREPASS, SHARED, ACL)
+
+
 def join_refusal(own: bytes, members: dict[str, bytes]) -> str:
     """Return why a node must not join; empty if it may. `members` has each answer by address."""
     for address, theirs in members.items():

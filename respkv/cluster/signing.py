@@ -9,6 +9,18 @@ from respkv.config import Config
 from respkv.errors import CommandError
 
 WRONG_SECRET: Final = b"ERR cluster-secret does not match"
+MAKE_SECRET: Final = (
+    "Make a secret with `(umask 077; openssl rand -hex 32 > cluster-secret)`, and start every node "
+    "with --cluster-secret-file cluster-secret"
+)
+FIRST_SECRET: Final = (
+    "To avoid downtime, also set cluster-secret-optional yes until all nodes have it; see "
+    "docs/security.md#add-a-secret-to-a-running-deployment"
+)
+NEEDS_SECRET: Final = (
+    "clients need a password, but cluster-secret is empty, so anyone could pose as a node and get "
+    f"all data. {MAKE_SECRET}"
+)
 
 Sign = Callable[[bytes, bytes, bytes], bytes]  # of a request's kind, digest and data
 
@@ -25,6 +37,11 @@ def accepted_secrets(config: Config) -> list[bytes]:
     if config["cluster-secret-optional"]:
         secrets.append("")
     return [secret.encode() for secret in dict.fromkeys(secrets)]
+
+
+def lacks_secret(config: Config) -> bool:
+    """Return whether peers would prove nothing, although the operator has not allowed that."""
+    return not (config["cluster-secret"] or config["cluster-secret-optional"])
 
 
 class Signer:

@@ -16,6 +16,10 @@ class MembershipStore(Protocol):
     topology: str  # the newest known version, encoded; empty without a metadata group
     semantics: int  # the version in use
 
+    @property
+    def is_shared(self) -> bool:
+        """Whether other nodes hold replicas of this node's data."""
+
     def current_topology(self) -> str:
         """Return `topology` with the addresses that members have moved to since it was decided."""
 

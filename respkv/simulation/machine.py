@@ -127,6 +127,7 @@ class Machine(Host):
         super().__init__(others.world, number)
         self.options = {
             "snapshot-log-bytes": f"{self.log_bytes_between_snapshots}",
+            "cluster-secret": "simulated",  # nodes with a password need one
             **options,
             "port": f"{PORT_BASE + number}",
         }

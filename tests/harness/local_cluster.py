@@ -19,6 +19,7 @@ from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 # Longer than the stalls of a busy machine, so leaders stay where they are. A killed leader is still
 # replaced at once, since its port refuses connections.
 LONG_ELECTION_TIMEOUT = ("--cluster-election-timeout-ms", "5000")
+SECRET = ("--cluster-secret", "of the tests")  # nodes with a password need one
 
 
 class LocalNode(ServerProcess, Node):
@@ -110,6 +111,8 @@ class LocalCluster(Cluster[LocalNode]):
         default_timeout: bool = False,
     ) -> None:
         self.proxy = proxy
+        if {"--requirepass", "--requirepass-file", "--aclfile", "--user"}.intersection(options):
+            options = (*SECRET, *options)
         self.nodes = [
             LocalNode(directory / f"node{number}", *options, program=program)
             for number in range(1, count + 1)

@@ -70,6 +70,14 @@ class NodeDirectories:
             if topology is not None and topology.number_of(node_id):
                 self.zone = self.zone or topology.members[topology.number_of(node_id)].member.zone
 
+    @property
+    def has_other_hosts(self) -> bool:
+        """Whether the cluster has a member whose directory is not one of these."""
+        own = {node_id for node_id, _ in self._stored.values()}
+        newest = max(self._topologies, key=lambda each: each.version, default=None)
+        members = [] if newest is None else newest.members.values()
+        return any([each.member.node_id not in own for each in members])
+
     def check(self, count: int) -> None:
         """Check that `count` nodes use all data in the directory.
 

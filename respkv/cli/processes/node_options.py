@@ -4,7 +4,8 @@ import os
 import socket
 from typing import Final
 
-from respkv.cli.processes.directories import directory_of
+from respkv.cli.processes.directories import NodeDirectories, directory_of
+from respkv.cluster.signing import lacks_secret
 from respkv.cluster.view import PORT_MAX, bus_port, has_tls_links
 from respkv.config import Config, ConfigError, InvalidArgument
 from respkv.config.parsers import ClientListeners, shown_address
@@ -50,6 +51,18 @@ def check_processes(config: Config) -> None:
             raise ConfigError(
                 f"{error.name}: {error}; on a single host, set cluster-replication-factor too"
             ) from None
+
+
+def make_secret(config: Config) -> None:
+    """Give nodes without a secret a random one for this start, if they have no other peers.
+
+    Raises:
+        LogDamaged: a cluster file cannot be read.
+    """
+    if lacks_secret(config) and not (
+        _names_other_hosts(config) or NodeDirectories(config["dir"]).has_other_hosts
+    ):
+        config.set("cluster-secret", os.urandom(32).hex(), "processes")
 
 
 def configure_node(config: Config, number: int, zone: str, is_first: bool) -> None:

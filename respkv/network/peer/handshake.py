@@ -112,6 +112,16 @@ class CopiedNode(Refused):
     )
 
 
+class ProtectedMode(Refused):
+    """The dialer has proved no secret, and comes from a host whose clients are refused too."""
+
+    code = 9
+    reason = (
+        "protected mode, which accepts a node of another host only with a secret (give all nodes "
+        "the same cluster-secret, or set protected-mode no; see docs/security.md#the-cluster-secret)"
+    )
+
+
 REASONS: Final[dict[int, str]] = {
     kind.code: kind.reason
     for kind in (
@@ -123,6 +133,7 @@ REASONS: Final[dict[int, str]] = {
         ReplacedNode,
         CopiedNode,
         TakenOverNode,
+        ProtectedMode,
     )
 }
 
@@ -155,6 +166,10 @@ class Identity:
     def secret_count(self) -> int:
         """The number of secrets; they are numbered from 0, the current one."""
         return len(self._secrets)
+
+    def is_empty(self, secret_number: int) -> bool:
+        """Return whether anyone can compute the HMACs of a secret."""
+        return not self._secrets[secret_number]
 
     def prove(
         self,
@@ -311,11 +326,12 @@ class Acceptor:
         except ReplacedNode as removal:
             self._removal = drop_frames(removal)
 
-    def welcome(self, proof: bytes) -> bytes:
+    def welcome(self, proof: bytes, is_protected: bool = False) -> bytes:
         """Verify the dialer's PROOF and return our HMAC.
 
         Raises:
             WrongSecret: the HMAC does not match.
+            ProtectedMode: the secret is empty, and `is_protected` is set.
             ReplacedNode: the dialer is no longer a member.
         """
         self.introduction = proof[_HMAC_BYTES:]
@@ -326,6 +342,8 @@ class Acceptor:
         ]
         if not (self._peer_nonce and matching):
             raise WrongSecret
+        if is_protected and self._identity.is_empty(matching[0]):
+            raise ProtectedMode
         self._check_member(self.peer_id)  # it may have been removed since its HELLO
         if self._removal is not None:
             survivors = self._removal.survivors

@@ -98,7 +98,7 @@ class AcceptedProtocol(PeerProtocol):
             self.peer_id = self._acceptor.peer_id
             self._expected = PROOF
         else:
-            welcome = self._acceptor.welcome(body)
+            welcome = self._acceptor.welcome(body, self._network.is_protected_from(self.address))
             self.introduction = self._acceptor.introduction
             self._network.introduced(self._acceptor.peer_id, self.introduction, self.address)
             if self._acceptor.peer_semantics < LIVE_SEMANTICS_MIN:
@@ -188,6 +188,7 @@ class PeerNetwork:
     or `on_takeover(node_id, survivors)` if a takeover is the cause.
     `on_introduction` gets a node id, its introduction, that of a process with the same id that is
     connected already (empty: none), and the host that it connects from. It may raise `Refused`.
+    `is_protected_from(host)` returns whether a peer there must prove a secret that is not empty.
     """
 
     def __init__(
@@ -213,6 +214,7 @@ class PeerNetwork:
         on_reopened: Callable[[int], None] = lambda _: None,
         on_chunk: Callable[[int], None] = lambda _: None,
         on_takeover: Callable[[str, list[int]], None] = lambda *_: None,
+        is_protected_from: Callable[[str], bool] = lambda _: False,
     ) -> None:
         self.node_number = node_number
         self.identity = Identity(
@@ -220,6 +222,7 @@ class PeerNetwork:
         )
         self._on_removal = on_removal
         self._on_takeover = on_takeover
+        self.is_protected_from = is_protected_from
         self.on_introduction = on_introduction
         self.on_announcement = on_announcement
         self.on_publication = on_publication

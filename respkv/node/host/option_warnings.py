@@ -5,6 +5,7 @@ import os
 from typing import Final
 
 from respkv.cluster.addresses import is_loopback_host
+from respkv.cluster.signing import MAKE_SECRET
 from respkv.config import Config
 
 logger = logging.getLogger("respkv")
@@ -15,8 +16,7 @@ _LOST_AT_POWER_LOSS: Final = {
 }
 NO_SECRET: Final = (
     "cluster-secret is empty: anyone who can reach this node's ports can impersonate a node, and "
-    "read and change all data without a password; set the same secret on all nodes with "
-    "--cluster-secret or RESPKV_CLUSTER_SECRET"
+    f"read and change all data without a password. {MAKE_SECRET}"
 )
 OPTIONAL_SECRET: Final = (
     "cluster-secret-optional is on: anyone who can reach this node's ports can still impersonate a "

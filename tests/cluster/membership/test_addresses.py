@@ -113,8 +113,9 @@ def test_a_node_that_does_not_listen_at_its_listed_address_names_bind(tmp_path: 
 def test_a_grown_server_and_a_joining_node_are_known_by_their_bind_addresses(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    first = ServerProcess(tmp_path / "first", "--bind", "127.0.0.2", "--requirepass", "word")
-    joining = ("--cluster-join", f"127.0.0.2:{first.port}", "--requirepass", "word")
+    closed = ("--requirepass", "word", "--cluster-secret", "secret")
+    first = ServerProcess(tmp_path / "first", "--bind", "127.0.0.2", *closed)
+    joining = ("--cluster-join", f"127.0.0.2:{first.port}", *closed)
     second = ServerProcess(tmp_path / "second", "--bind", "127.0.0.3", *joining)
 
     def succeeds(host: str, node: ServerProcess, *words: str) -> bool:

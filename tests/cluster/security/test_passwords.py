@@ -10,6 +10,7 @@ from respkv.cluster.authentication import ACL, OPEN, OPEN_BY_FILE, REQUIREPASS, 
 from respkv.simulation.faulty_disk import FaultyDisk
 from tests.cluster.membership.admin import address, cluster_cli
 from tests.harness.client import InlineClient
+from tests.harness.local_cluster import SECRET
 from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
@@ -112,10 +113,9 @@ def test_a_password_is_introduced_and_changed_node_by_node_but_not_lost(
 @pytest.mark.system
 def test_a_grown_server_keeps_its_password_until_it_is_removed_on_purpose(tmp_path: Path) -> None:
     login = ("--password", "secret")
-    with ServerProcess(tmp_path / "first", "--requirepass", "secret") as first:
-        assert "warning: cluster-secret is empty" in cluster_cli(first, "grow", *login).stdout
-        assert "cluster-secret is empty" in first.log.read_text()
-        joining = ("--cluster-join", address(first))
+    with ServerProcess(tmp_path / "first", "--requirepass", "secret", *SECRET) as first:
+        assert cluster_cli(first, "grow", *login).returncode == 0
+        joining = ("--cluster-join", address(first), *SECRET)
         second = ServerProcess(tmp_path / "second", *joining)
         with ExitStack() as stack:
             second.launch()

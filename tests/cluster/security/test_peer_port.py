@@ -6,6 +6,7 @@ import random
 import socket
 from collections.abc import Iterator
 from dataclasses import dataclass
+from pathlib import Path
 
 import pytest
 
@@ -77,13 +78,13 @@ def identities(local_cluster: LocalCluster) -> list[Identity]:
     return found
 
 
-def dial(node: LocalNode, identity: Identity, wanted: str) -> list[int]:
+def dial(node: LocalNode, identity: Identity, wanted: str, source: str = "127.0.0.1") -> list[int]:
     """Run the peer handshake to its end, and return the kinds of the frames received."""
     dialer = Dialer(identity, wanted, bytes(NONCE_BYTES))
     splitter = FrameSplitter()
     kinds: list[int] = []
     address = ("127.0.0.1", node.bus_port)
-    with socket.create_connection(address, WAIT_TIMEOUT_SECONDS) as connection:
+    with socket.create_connection(address, WAIT_TIMEOUT_SECONDS, (source, 0)) as connection:
         connection.sendall(pack_frame(HELLO, 0, dialer.hello()))
         while data := connection.recv(65536):
             for kind, _, body in splitter.feed(data):
@@ -118,6 +119,34 @@ def test_a_wrong_peer_is_refused_and_logged_once(
     assert "sesame" not in node.log_text()
     assert "barley" not in node.log_text()
     assert proxied.state() == before
+
+
+def test_protected_mode_refuses_a_peer_of_another_host_unless_it_proves_the_secret(
+    tmp_path: Path,
+) -> None:
+    options = ("--cluster-secret", SECRET, "--cluster-secret-optional", "yes")
+    with LocalCluster(tmp_path, *options) as local_cluster:
+        one, two, _ = identities(local_cluster)
+        stopped, node, _ = local_cluster.nodes
+        stopped.stop()
+        known = json.loads(node.membership_file())["peers"][one.node_id]
+        introduction = json.dumps({**known, "runs": []}).encode()
+
+        def is_accepted(secret: str, source: str = "127.0.0.5") -> bool:
+            identity = replace_fields(
+                one, {"secret": secret.encode(), "introduction": introduction}
+            )
+            return dial(node, identity, two.node_id, source)[-1] == WELCOME
+
+        assert not is_accepted("")
+        assert "127.0.0.5 refused: protected mode" in node.log_text()
+        assert is_accepted(SECRET)
+        assert is_accepted("", "127.0.0.1")
+        assert node.call("CONFIG", "SET", "protected-mode", "no") == b"OK"
+        assert is_accepted("")
+        local = ("RESPKV.CONFIG", "LOCAL", "protected-mode", "yes", "requirepass", "word")
+        assert node.call(*local) == b"OK"
+        assert is_accepted("")
 
 
 def replace_fields(identity: Identity, fields: dict[str, object]) -> Identity:

@@ -98,7 +98,7 @@ def test_a_restarted_node_with_both_secrets_keeps_the_quorum(tmp_path: Path) -> 
 
 
 def test_a_peer_port_that_leaves_loopback_without_a_secret_is_announced() -> None:
-    with SimulatedReplicatedCluster() as cluster:
+    with SimulatedReplicatedCluster("--cluster-secret", "") as cluster:
         node = cluster.nodes[0]
         assert node.call("CONFIG", "SET", "bind", "localhost") == b"OK"
         assert "cluster-secret is empty" not in node.log_text()
