@@ -15,7 +15,7 @@ MAKE_SECRET: Final = (
 )
 FIRST_SECRET: Final = (
     "To avoid downtime, also set cluster-secret-optional yes until all nodes have it; see "
-    "docs/security.md#add-a-secret-to-a-running-deployment"
+    "docs/security.md#change-the-cluster-secret"
 )
 NEEDS_SECRET: Final = (
     "clients need a password, but cluster-secret is empty, so anyone could pose as a node and get "

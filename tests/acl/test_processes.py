@@ -16,7 +16,7 @@ from redis.retry import Retry
 from tests.cluster.membership.admin import address, wait_for_log
 from tests.harness.certificates import Authority
 from tests.harness.client import InlineClient
-from tests.harness.local_cluster import LocalCluster, LocalNode, replies_of
+from tests.harness.local_cluster import SECRET, LocalCluster, LocalNode, replies_of
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 from tests.node.host.test_loading import connect, fill
@@ -114,7 +114,7 @@ def test_empty_user_name_is_refused(tmp_path: Path) -> None:
 
 
 def test_new_node_without_a_replica_enforces_the_acl_of_its_cluster(tmp_path: Path) -> None:
-    small = ("--cluster-partitions", "1", "--cluster-replication-factor", "1")
+    small = ("--cluster-partitions", "1", "--cluster-replication-factor", "1", *SECRET)
     with (
         LocalCluster(tmp_path, *small, count=1) as local_cluster,
         InlineClient(local_cluster.nodes[0]) as admin,

@@ -193,7 +193,7 @@ def test_http_and_config_rewrite_follow_a_shared_password(tmp_path: Path) -> Non
         server.start()
         http_accepts("open-sesame")  # the node knows only the hash now
         assert status_at(port) == 401
-        assert server.log.read_text().count("cluster-secret is empty") == 1  # for the password
+        assert server.log.read_text().count("WARNING cluster-secret is empty") == 1  # at the start
         assert run("open-sesame", "CONFIG GET timeout") == [[b"timeout", b"300"]]
         assert (
             run("open-sesame", "RESPKV.CONFIG RESET timeout", "CONFIG GET timeout")[1][1] == b"200"
