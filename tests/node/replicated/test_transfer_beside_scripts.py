@@ -3,7 +3,7 @@
 import pytest
 
 from respkv.consensus.raft import BY_TRANSFER
-from tests.harness.simulated import SimulatedReplicatedCluster
+from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.slow
@@ -126,3 +126,22 @@ def test_scripts_resume_if_no_follower_takes_over():
         group.advance(20)
         assert "failover was abandoned" in leader.log_text()
         assert_ran_once(leader, client, "a", 120)
+
+
+def test_cluster_failover_beside_a_pipeline():
+    with SimulatedCluster("--cluster-partitions", "1") as cluster:
+        (leader,) = [each for each in cluster.nodes if leads_partition(each)]
+        follower = next(each for each in cluster.nodes if each is not leader)
+        client = leader.raw_client()
+        client.send_all(*scripts("a", 120))
+        cluster.advance(FIRST_PART)
+        assert follower.call("CLUSTER", "FAILOVER") == b"OK"
+        assert seconds_until(cluster, lambda: leads_partition(follower)) < 1
+        replies = client.replies(120)
+        done = follower.call("LLEN", "a")
+        assert replies[:done] == list(range(1, done + 1))
+        assert all("MOVED" in str(reply) for reply in replies[done:])
+
+
+def leads_partition(node):
+    return any(each.leads and each.partition == 0 for each in node.machine.node.replicas())
