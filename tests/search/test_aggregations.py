@@ -182,3 +182,27 @@ def test_an_added_field_finds_old_documents_on_every_node(group):
     for node in group.nodes:
         found = InlineClient(node).until_run("FT.SEARCH idx '@extra:{x} shoe' NOCONTENT")
         assert found == [1, b"doc:a"]
+
+
+def test_json_false_is_false(client):
+    client("FT.CREATE orders ON JSON PREFIX 1 order: SCHEMA $.paid AS paid TAG")
+    for key, paid in ("order:1", "true"), ("order:2", "false"):
+        client.call("JSON.SET", key, "$", f'{{"paid": {paid}}}')
+    for load in "LOAD 2 @__key @paid", "LOAD 4 @__key $.paid AS paid", "LOAD 1 @__key":
+        for condition, row in ("@paid", "order:1 paid 1"), ("!@paid", "order:2 paid 0"):
+            reply = client(f"FT.AGGREGATE orders * {load} FILTER {condition}")
+            assert text_of(reply[1:]) == f"[[__key {row}]]", load
+
+
+def test_sorting_ignores_the_case_of_sortable_fields(client):
+    fields = "s TEXT SORTABLE s AS tag TAG SORTABLE s AS raw TEXT SORTABLE UNF"
+    client(f"FT.CREATE people PREFIX 1 person: SCHEMA {fields}")
+    client.pipeline(*[f"HSET person:{name} s {name}" for name in ("Young", "de", "Abbot")])
+    for stages, expected in {
+        "SORTBY 1 @s": "Abbot de Young",
+        "SORTBY 2 @tag DESC": "Young de Abbot",
+        "GROUPBY 1 @s SORTBY 1 @s": "Abbot de Young",
+        "SORTBY 1 @raw": "Abbot Young de",
+    }.items():
+        rows = client(f"FT.AGGREGATE people * {stages}")[1:]
+        assert b" ".join(row[1] for row in rows).decode() == expected

@@ -213,3 +213,10 @@ def test_both_wait_for_their_upgrade():
         assert UPGRADE in client.call(*hybrid_call("SEARCH shoe VSIM @v $v"))
         assert UPGRADE in client(f"FT.CREATE other SCHEMA {SVS}")
         assert UPGRADE in client(f"FT.ALTER idx SCHEMA ADD w{SVS}")
+
+
+def test_the_number_of_queries_may_follow_the_index(client):
+    name, index, *rest = hybrid_call("SEARCH shoe VSIM @v $v")
+    plain = client.call(name, index, *rest)
+    assert client.call(name, index, "2", *rest)[:4] == plain[:4]
+    assert "only two subqueries" in str(client.call(name, index, "3", *rest))

@@ -42,6 +42,10 @@ class Hybrid(Aggregation):
     _filter: bytes | None = None
 
     def __init__(self, items: list[bytes], schema: Schema, stopwords: frozenset[bytes]) -> None:
+        if items[0].isdigit():
+            if items[0] != b"2":
+                raise invalid("FT.HYBRID currently supports only two subqueries")
+            items = items[1:]
         if items[0].upper() != b"SEARCH":
             raise invalid("FT.HYBRID needs SEARCH and a query after the name of the index")
         self.aliases: dict[str, bytes] = {}  # of the scores, by clause

@@ -42,6 +42,7 @@ class Aggregation(Query):
         self._loaded: dict[bytes, bytes] = {}  # fields or paths, by their name in a row
         self._needed: dict[bytes, None] = {}  # what stages read of a document's row
         self._made: set[bytes] = set()  # by the stages so far
+        self._computed: set[bytes] = set()  # by APPLY and REDUCE, also before a GROUPBY
         self._is_grouped = False
         # PARAMS may come last, so a first pass only collects the stages' arguments.
         self._steps: list[Step] = []
@@ -147,6 +148,7 @@ class Aggregation(Query):
             self.stages.append(Evaluate(parser.parse(), parser.size, name))
             self._read(parser.fields)
             self._made.update(words[1:])
+            self._computed.update(words[1:])
         elif option in ("LIMIT", "MAX"):
             offset, count = [parse_count(word, option) for word in words]
             if count or option == "LIMIT":
@@ -155,8 +157,9 @@ class Aggregation(Query):
                     self.stages[-1].limit = limit
                 self.stages.append(limit)
         elif option == "SORTBY":
-            self.stages.append(Sort(order := _parse_order(Arguments(words))))
-            self._read([name for name, _ in order])
+            order = _parse_order(Arguments(words))
+            self._read(names := [name for name, _ in order])
+            self.stages.append(Sort(order, set(filter(self._ignores_case, names))))
         elif option == "GROUPBY":
             fields = list(dict.fromkeys([word.removeprefix(b"@") for word in words]))
             self._read(fields)
@@ -174,6 +177,14 @@ class Aggregation(Query):
         group.reducers[alias], fields = parse_reducer(name.upper().decode(errors="replace"), items)
         self._read(fields, self._before_group)
         self._made.add(alias)
+        self._computed.add(alias)
+
+    def _ignores_case(self, name: bytes) -> bool:
+        """Return whether a row's field has the value of a schema field that sorts without case."""
+        field = self.schema.fields.get(self._loaded.get(name, name))
+        if field is None or name in self._computed:
+            return False
+        return "SORTABLE" in field.flags and not {"UNF", "CASESENSITIVE"} & set(field.flags)
 
     def _read(self, fields: list[bytes], row: tuple[set[bytes], bool] | None = None) -> None:
         made, is_grouped = row or (self._made, self._is_grouped)

@@ -10,6 +10,7 @@ from respkv.search.aggregation.expressions import Expression
 from respkv.search.aggregation.reducers import NewReducer, Reducer
 from respkv.search.aggregation.rows import CHUNK_ROWS, Chunks, Held, Row
 from respkv.search.aggregation.values import Value, size_of_value, sort_key
+from respkv.search.query.words import lowercase
 
 _STEP_PARTS: Final = 4_000  # of expressions, evaluated in one step
 _RUN_ROWS: Final = 2_048  # sorted in one step
@@ -119,6 +120,7 @@ class Sort(Stage):
     """A stable merge sort. Null comes last in either direction."""
 
     order: list[tuple[bytes, bool]]  # fields, and whether they descend
+    caseless: set[bytes]  # those of them whose case is ignored
     limit: Limit | None = None  # the next stage; rows that cannot pass it are dropped early
 
     def run(self, chunks: Chunks) -> Chunks:
@@ -157,7 +159,8 @@ class Sort(Stage):
             if (value := row.get(name)) is None:
                 key += 9, 0
                 continue
-            kind, rank = sort_key(value)
+            is_caseless = name in self.caseless and type(value) is bytes
+            kind, rank = sort_key(lowercase(value) if is_caseless else value)
             if is_descending:
                 kind, rank = -kind, -rank if kind < 2 else _Reversed(rank)
             key += kind, rank

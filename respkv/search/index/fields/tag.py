@@ -1,7 +1,7 @@
 """TAG fields."""
 
 from array import array
-from typing import Any
+from typing import Any, Final
 
 from respkv.search.index.fields.base import FieldIndex, FirstValues, Loader, as_strings, paced
 from respkv.search.index.fields.terms import HasTerm, SortValues
@@ -16,6 +16,8 @@ from respkv.search.query.words import lowercase
 from respkv.search.schema import Field, Schema
 
 Parsed = tuple[bytes | None, bytes | None, list[bytes]]  # the first value, as sorted, and the tags
+# A stage reads a JSON boolean as a number. These first values stand for them, as no JSON has them.
+_BOOLEANS: Final = b"\xff0", b"\xff1"
 
 
 class TagIndex(FieldIndex[Parsed]):
@@ -31,6 +33,9 @@ class TagIndex(FieldIndex[Parsed]):
         self._lists = ObjectColumn[bytes | None](memory, None)
         self.list_count = 0
         self._originals = ObjectColumn(memory, b"")  # first values that differ from the sort value
+        self._numbers: dict[bytes | None, Any] = {}
+        if schema.is_json:
+            self._numbers = {text: float(value) for value, text in enumerate(_BOOLEANS)}
 
     def parse(self, values: list[Any]) -> Parsed:
         if not values:
@@ -45,7 +50,10 @@ class TagIndex(FieldIndex[Parsed]):
         if "INDEXEMPTY" not in flags:
             tags.pop(b"", None)
         first = strings[0]
-        return first, first if keeps_case or "UNF" in flags else lowercase(first), list(tags)
+        sort_value = first if keeps_case or "UNF" in flags else lowercase(first)
+        if type(values[0]) is bool and "SORTABLE" not in flags:
+            first = _BOOLEANS[values[0]]
+        return first, sort_value, list(tags)
 
     def add(self, document: int, parsed: Parsed) -> None:
         first, sort_value, tags = parsed
@@ -85,12 +93,14 @@ class TagIndex(FieldIndex[Parsed]):
     def first_values(self, ids: Array) -> FirstValues:
         entries = self.sort_values.by_document.values.take(ids)
         strings, originals = self.terms.strings.copy(), self._originals.copy()
+        numbers = self._numbers
 
         def values(places: Array) -> list[Any]:
             pairs = zip(ids[places].tolist(), entries[places].tolist(), strict=True)
-            return [
+            found = [
                 originals.get(at) or strings.get(entry) if entry else None for at, entry in pairs
             ]
+            return list(map(numbers.get, found, found)) if numbers else found
 
         return values
 
