@@ -161,7 +161,7 @@ def main() -> int:
         ]
         # Otherwise malloc keeps the largest buffers of each thread, which takes minutes to level off.
         os.environ.update(MALLOC_ARENA_MAX="1", MALLOC_MMAP_THRESHOLD_="65536")
-        with site.cluster, Process(directory / "backup.log").spawn(follow) as backup:
+        with site.cluster, Process(directory / "backup.log").spawn(follow, cwd=source) as backup:
             is_level = age(site, backup, arguments.only, seconds)
             errors = site.cluster.errors_logged()
     print(*errors, sep="\n")
