@@ -20,7 +20,12 @@ from respkv.config.options import ALIASES, OPTIONS
 from respkv.config.parsers import BufferLimit, shown_address
 from respkv.config.secrets import HIDDEN, SECRETS, read_secret, secret_file, whitespace_warning
 from respkv.config.tokenizer import quoted_word, to_bytes
-from respkv.config.unsupported_directives import REFUSED, ignored_module, module_setting
+from respkv.config.unsupported_directives import (
+    REFUSED,
+    ignored_module,
+    module_directives,
+    module_setting,
+)
 
 __all__ = [
     "BufferLimit",
@@ -276,6 +281,8 @@ class Config:
             return
         if name == "loadmodule" and arguments and (warning := ignored_module(arguments[0])):
             self._warnings.append(f"{where}: {warning}")
+            for words in module_directives(arguments[0], arguments[1:]):
+                self.read(words, where)
             return
         why = REFUSED.get(name) or module_setting(name)
         if why is None:

@@ -17,6 +17,11 @@ _DIRECTIVES: Final = """
     availability-zone ""
     bgsave-cpulist ""
     bio-cpulist ""
+    cf-bucket-size 2
+    cf-expansion-factor 1
+    cf-initial-size 1024
+    cf-max-expansions 32
+    cf-max-iterations 20
     cluster-announce-client-ipv4 ""
     cluster-announce-client-ipv6 ""
     cluster-announce-client-port 0

@@ -9,7 +9,13 @@ _MODULES: Final = (
 )
 # The files of the modules that Redis 8, Redis Stack and Valkey's bundle load by default
 _BUILT_IN: Final = r"(lib)?(rejson|redisjson|json|redisearch|search|valkey.?(json|search))\b"
-_BUNDLED: Final = r"(lib)?(redis(bloom|timeseries|gears|graph|compat)|valkey.?bloom)\b"
+_BLOOM: Final = r"(lib)?(redis|re|valkey.?)bloom\b"
+_BUNDLED: Final = r"(lib)?redis(timeseries|gears|graph|compat)\b"
+_BLOOM_ARGUMENTS: Final = {
+    "error_rate": "bf-error-rate",
+    "initial_size": "bf-initial-size",
+    "expansion": "bf-expansion-factor",
+}
 _COMMANDS: Final = (
     "commands cannot be renamed: restrict access with requirepass and bind, or deny commands with "
     "ACL rules (-flushall), and remove this line"
@@ -33,9 +39,23 @@ def ignored_module(path: str) -> str | None:
     name = path.rpartition("/")[2].lower()
     if re.match(_BUILT_IN, name):
         return f"{name} is not loaded, and its arguments are ignored: JSON and search are built in"
+    if re.match(_BLOOM, name):
+        return f"{name} is not loaded: Bloom filters are built in, and its other types are missing"
     if re.match(_BUNDLED, name):
         return f"{name} is not loaded: its commands are not supported"
     return None
+
+
+def module_directives(path: str, arguments: list[str]) -> list[list[str]]:
+    """Return the directives that the arguments of a module stand for."""
+    if not re.match(_BLOOM, path.rpartition("/")[2].lower()):
+        return []
+    names = [_BLOOM_ARGUMENTS.get(name.lower(), name.lower()) for name in arguments[::2]]
+    return [
+        [name, *arguments[2 * at + 1 : 2 * at + 2]]
+        for at, name in enumerate(names)
+        if not name.startswith(("cf_", "cf-"))
+    ]
 
 
 def module_setting(name: str) -> str | None:

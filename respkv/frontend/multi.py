@@ -169,7 +169,7 @@ class Multi:
         flags = command.flags
         transaction.writes = transaction.writes or flags & WRITE != 0
         transaction.may_grow = transaction.may_grow or flags & DENYOOM != 0
-        transaction.is_speculative = transaction.is_speculative or command.is_speculative(argvs)
+        transaction.is_speculative |= command.is_speculative(self._node.environment, argvs)
         self._reads = self._reads or flags & READONLY != 0
         self._raws.append(raw)
         self.queued_bytes += len(raw)
@@ -222,7 +222,7 @@ class Multi:
             if flags & INDEXED:
                 self._uses_index = True
             else:
-                transaction.is_speculative |= command.is_speculative([argv])
+                transaction.is_speculative |= command.is_speculative(self._node.environment, [argv])
             transaction.commands.append((command.in_transaction or command.handler, argv, local))
             if not local:
                 self._raws.append(encode_command(argv))

@@ -146,7 +146,7 @@ class Segment:
                         has_message |= not is_queued and command.name in PUBLISHES
                         is_queued = is_queued and command.name not in (b"DISCARD", b"RESET")
                     else:
-                        flags |= _note_scripts(pipeline, command, argvs)
+                        flags |= _note_scripts(self._session, pipeline, command, argvs)
                         is_write = _writes(command, argvs)
                         is_read = not is_write
                     if flags & MAY_DIVIDE and not is_queued:
@@ -227,7 +227,9 @@ def _split(runs: list[Run], position: int, at: int) -> Run:
     return runs[position]
 
 
-def _note_scripts(pipeline: Pipeline, command: Command, argvs: list[Argv]) -> int:
+def _note_scripts(
+    session: ClientSession, pipeline: Pipeline, command: Command, argvs: list[Argv]
+) -> int:
     """Record whether a run needs the leader; return the flags of any commands that it wraps."""
     wrapped = 0
     if command is _ONCE:
@@ -237,7 +239,9 @@ def _note_scripts(pipeline: Pipeline, command: Command, argvs: list[Argv]) -> in
             pipeline.has_scripts |= flags & (SPECULATIVE | MAY_STORE | WRITE) != WRITE
         pipeline.scripts_may_publish |= wrapped & SCRIPT != 0
     elif command.flags & SPECULATIVE:
-        pipeline.has_scripts |= not command.accepts(len(argvs[0])) or command.is_speculative(argvs)
+        pipeline.has_scripts |= not command.accepts(len(argvs[0])) or command.is_speculative(
+            session.node.environment, argvs
+        )
         pipeline.scripts_may_publish |= command.flags & (SCRIPT | READONLY) == SCRIPT
     return wrapped
 

@@ -62,3 +62,13 @@ def test_the_writes_of_valkey_are_not_replayed(target, tmp_path):
     start = b"REDIS0011\xfa\x0avalkey-ver\x058.1.0\xfa\x08aof-base\xc0\1\xff" + bytes(8)
     (file := tmp_path / "appendonly.aof").write_bytes(start + commands("BF.ADD f a"))
     assert "of Valkey's module" in fail("import", file, "--port", target.port)
+
+
+def test_replayed_writes_get_the_defaults_of_the_target(target, tmp_path):
+    (file := tmp_path / "appendonly.aof").write_bytes(commands("BF.ADD f a"))
+    target.run("CONFIG SET bf-initial-size 777")
+    try:
+        succeed("import", file, "--port", target.port)
+    finally:
+        target.run("CONFIG SET bf-initial-size 100")
+    assert target.run("BF.INFO f CAPACITY") == [[777]]

@@ -1,7 +1,8 @@
 """What the type of a folder in `respkv/modules` declares."""
 
 from abc import abstractmethod
-from typing import Final
+from collections.abc import Mapping
+from typing import Any, Final
 
 from respkv.keyspace.rdb.modules import module_id
 from respkv.keyspace.rdb.primitives import Reader, pack_length
@@ -47,6 +48,6 @@ class ModuleType(DataType):
     def rdb_memory(self, reader: Reader, kind: int) -> int:
         """Estimate the memory of the value that `read_rdb` would read."""
 
-    def imported_call(self, argv: list[bytes], /) -> list[bytes]:
-        """Return the call that has the same effect here as one that Redis has replicated."""
+    def imported_call(self, argv: list[bytes], options: Mapping[str, Any], /) -> list[bytes]:
+        """Return the call that has the effect of one that Redis has replicated, given its options."""
         return argv

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from respkv.compiled import BUILD_VARIABLES
 from respkv.config import Config
+from respkv.keyspace.types.filter_defaults import FILTER_OPTIONS
 from respkv.migration.copy import import_files
 from respkv.migration.errors import MigrationError
 from respkv.migration.files.aof import files_at
@@ -116,7 +117,7 @@ def _private_server(config: Config, directory: str) -> Iterator[Target]:
         "port": target.port,
         "loglevel": "warning",
         "cache-memory": min(config["cache-memory"] // 2, CACHE_BYTES_MAX),
-        **{name: config[name] for name in ("databases", "logfile", "log-format")},
+        **{name: config[name] for name in ("databases", "logfile", "log-format", *FILTER_OPTIONS)},
     }
     environment = {
         name: value

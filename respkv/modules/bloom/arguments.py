@@ -1,4 +1,4 @@
-"""The arguments with which BF.RESERVE and BF.INSERT create a filter. Errors are RedisBloom 2.8's."""
+"""The arguments with which a call creates a filter."""
 
 from typing import Final
 
@@ -6,7 +6,9 @@ from respkv.commands.arguments import int64_or_none
 from respkv.commands.common.scores import parse_score
 from respkv.commands.table import Argv
 from respkv.errors import CommandError, WrongArity
+from respkv.keyspace.types.filter_defaults import STANDARD_FILTER
 from respkv.modules.bloom.header import EXPANSION_MAX, NONSCALING, SCALING, Header, fits, shape_of
+from respkv.semantics import BLOOM_8_SEMANTICS
 
 TOO_LARGE: Final = (
     b"ERR a Bloom filter can have 1 GiB, in layers of up to 512 MiB: choose a lower capacity or a "
@@ -14,58 +16,81 @@ TOO_LARGE: Final = (
 )
 
 
-class Options:
-    """The options of a call, or the defaults."""
+_ERROR_MAX: Final = 0.25
+# Before BLOOM_8_SEMANTICS, and from then on. RESPKV.ONCE stores replies.
+_RESERVE_ERRORS: Final = (
+    (
+        b"ERR (0 < error rate range < 1) ",
+        b"ERR (capacity should be larger than 0)",
+        b"ERR expansion should be greater or equal to 1",
+    ),
+    (
+        b"ERR error rate must be in the range (0.000000, 1.000000)",
+        b"ERR capacity must be in the range [1, 1073741824]",
+        b"ERR expansion must be in the range [0, 32768]",
+    ),
+)
 
-    def __init__(self) -> None:
-        self.capacity = 100
-        self.error = 0.01
-        self.expansion = 2
+
+class Options:
+    """The options of a logged call. What it omits is standard, whatever a node's configuration."""
+
+    def __init__(self, semantics: int) -> None:
+        self.error, self.capacity, self.expansion = STANDARD_FILTER
         self.is_scaling = True
         self.may_create = True
         self.items_at = 2  # in the arguments
+        self.is_redis_8 = semantics >= BLOOM_8_SEMANTICS
 
     def header(self) -> Header:
         """Return the header of a new filter, or raise CommandError if it is too large."""
-        error = self.error / 2 if self.is_scaling else self.error
+        is_scaling = self.is_scaling and self.expansion > 0
+        error = min(self.error, _ERROR_MAX) if self.is_redis_8 else self.error
+        error = error / 2 if is_scaling else error
         if not error or not fits(shapes := [shape_of(self.capacity, error)]):
             raise CommandError(TOO_LARGE)
-        return Header(SCALING if self.is_scaling else NONSCALING, self.expansion, shapes, [0])
+        return Header(SCALING if is_scaling else NONSCALING, self.expansion, shapes, [0])
 
 
-DEFAULTS: Final = Options()
+def options_of(argv: Argv, semantics: int) -> Options:
+    """Parse a call of BF.RESERVE, BF.INSERT, BF.ADD or BF.MADD."""
+    options, name = Options(semantics), argv[0].upper()
+    if name == b"BF.RESERVE":
+        _parse_reserve(argv, options)
+    elif name == b"BF.INSERT":
+        _parse_insert(argv, options)
+    return options
 
 
-def reserve_options(argv: Argv) -> Options:
-    """Parse BF.RESERVE. Like Redis, it ignores unknown words."""
+def _parse_reserve(argv: Argv, options: Options) -> None:
+    """Like Redis, it ignores unknown words."""
     if len(argv) > 7:
         raise WrongArity(b"bf.reserve")
-    options, words = Options(), [word.upper() for word in argv[4:]]
+    words = [word.upper() for word in argv[4:]]
+    bad_rate, bad_capacity, bad_expansion = _RESERVE_ERRORS[options.is_redis_8]
     options.items_at = len(argv)
     options.error = _rate(argv[2], b"ERR bad error rate")
     if not 0 < options.error < 1:
-        raise CommandError(b"ERR (0 < error rate range < 1) ")
+        raise CommandError(bad_rate)
     options.capacity = integer(argv[3], b"ERR bad capacity")
     if options.capacity < 1:
-        raise CommandError(b"ERR (capacity should be larger than 0)")
+        raise CommandError(bad_capacity)
     options.is_scaling = b"NONSCALING" not in words
     if b"EXPANSION" in words:
         at = words.index(b"EXPANSION") + 1
         if at == len(words):
             raise CommandError(b"ERR no expansion")
-        if not options.is_scaling:
+        if not (options.is_scaling or (options.is_redis_8 and words[at] == b"0")):
             raise CommandError(b"Nonscaling filters cannot expand")
         options.expansion = integer(words[at], b"ERR bad expansion")
-        if options.expansion < 1:
-            raise CommandError(b"ERR expansion should be greater or equal to 1")
+        if options.expansion < (0 if options.is_redis_8 else 1):
+            raise CommandError(bad_expansion)
         if options.expansion > EXPANSION_MAX:
             raise CommandError(b"ERR bad expansion")
-    return options
 
 
-def insert_options(argv: Argv) -> Options:
-    """Parse BF.INSERT."""
-    options, at = Options(), 2
+def _parse_insert(argv: Argv, options: Options) -> None:
+    at = 2
     while at < len(argv) - 1 and (word := argv[at].upper()) != b"ITEMS":
         if word == b"NOCREATE":
             options.may_create = False
@@ -83,9 +108,13 @@ def insert_options(argv: Argv) -> Options:
     options.items_at = at + 1
     if options.items_at >= len(argv):
         raise WrongArity(b"bf.insert")
-    if not (0 < options.error < 1 and options.capacity > 0 < options.expansion <= EXPANSION_MAX):
-        raise CommandError(b"Bad argument received")
-    return options
+    for is_valid, error in (
+        (0 < options.error < 1, b"Bad error rate"),
+        (options.capacity > 0, b"Bad capacity"),
+        ((0 if options.is_redis_8 else 1) <= options.expansion <= EXPANSION_MAX, b"Bad expansion"),
+    ):
+        if not is_valid:
+            raise CommandError(error if options.is_redis_8 else b"Bad argument received")
 
 
 def integer(raw: bytes, error: bytes) -> int:

@@ -1,14 +1,13 @@
 """The sizes of Bloom commands. A layer counts in full from its creation, as adds soon fill it."""
 
-from collections.abc import Callable
-from functools import partial
 from typing import Final
 
 from respkv.commands.sizes.rules import CREATES, MULTIPLIES, Keys, SizeRule, Work
 from respkv.commands.sizes.values import Size, Sizes
 from respkv.commands.table import Argv
-from respkv.modules.bloom.arguments import DEFAULTS, Options, insert_options, reserve_options
+from respkv.modules.bloom.arguments import options_of
 from respkv.modules.bloom.bitmap import memory_for
+from respkv.modules.bloom.defaults import with_defaults
 from respkv.modules.bloom.header import SCALING, fits, next_shape, unpack_header
 from respkv.modules.bloom.value import Bloom
 
@@ -16,8 +15,11 @@ CHUNK_BYTES: Final = 1 << 20  # at most, in a reply of BF.SCANDUMP
 _ADVICE: Final = b"Use filters with a lower capacity or expansion"
 
 
-def _new_layers(parse: Callable[[Argv], Options], sizes: Sizes, keys: Keys, argv: Argv) -> Work:
-    options, value = parse(argv), sizes.keyspace.databases[sizes.db].peek(keys[0])
+def _new_layers(sizes: Sizes, keys: Keys, argv: Argv) -> Work:
+    node = sizes.keyspace.node
+    argv = with_defaults(argv, node.filter_defaults)
+    options = options_of(argv, node.semantics)
+    value = sizes.keyspace.databases[sizes.db].peek(keys[0])
     if value is None and not options.may_create and keys[0] not in sizes.planned:
         return Work()
     # Of calls that run back to back, the first creates the filter, and all fill it.
@@ -59,12 +61,7 @@ def _chunk(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
     return Size(1, 0 if argv[2] == b"0" else min(sizes.of(keys[0]).total_bytes, CHUNK_BYTES))
 
 
-ADDS: Final = SizeRule(None, _ADVICE, MULTIPLIES, work=partial(_new_layers, lambda _: DEFAULTS))
-INSERTS: Final = SizeRule(
-    None, _ADVICE, CREATES | MULTIPLIES, work=partial(_new_layers, insert_options)
-)
-RESERVES: Final = SizeRule(
-    None, _ADVICE, CREATES | MULTIPLIES, work=partial(_new_layers, reserve_options)
-)
+ADDS: Final = SizeRule(None, _ADVICE, MULTIPLIES, work=_new_layers)
+INSERTS: Final = SizeRule(None, _ADVICE, CREATES | MULTIPLIES, work=_new_layers)
 LOADS: Final = SizeRule(None, _ADVICE, CREATES | MULTIPLIES, work=_loaded)
 RETURNS_CHUNK: Final = SizeRule(_chunk)

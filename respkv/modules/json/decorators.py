@@ -9,6 +9,7 @@ from respkv.commands.sizes.rules import SizeRule
 from respkv.commands.table import HOST_DEPENDENT, READONLY, TABLE, WRITE, Argv, Handler, command
 from respkv.keyspace.event_classes import MODULE
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.local import NodeEnvironment
 from respkv.modules.json.budget import PausingBudget
 from respkv.modules.json.editing import Editor, find_document
 from respkv.modules.json.paths import LEGACY_ROOT, Path, compile_paths, is_plain, logged_path
@@ -49,7 +50,7 @@ class _Write:
         self._step = step
         self._trailing = trailing
 
-    def has_plain_paths(self, argv: Argv) -> bool:
+    def has_plain_paths(self, node: NodeEnvironment, argv: Argv) -> bool:
         return all(is_plain(argv[at]) for at in self._positions(argv))
 
     def run(self, keyspace: Keyspace, argv: Argv) -> Reply:

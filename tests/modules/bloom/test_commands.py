@@ -18,6 +18,13 @@ from tests.manual.pages import examples
 RDB_FILE = Path(__file__).with_name("redisbloom-2.8.2.rdb")
 RECORDED = list(map(json.loads, RDB_FILE.with_suffix(".jsonl").read_text().splitlines()))
 ITEMS = [b"item %d" % number for number in range(3_000)]
+CHANGED_IN_REDIS_8 = {
+    "BF.RESERVE b 0 10": "-ERR error rate must be in the range (0.000000, 1.000000)",
+    "BF.RESERVE b 1 10": "-ERR error rate must be in the range (0.000000, 1.000000)",
+    "BF.RESERVE b 0.1 0": "-ERR capacity must be in the range [1, 1073741824]",
+    "BF.INSERT d CAPACITY 0 ITEMS x": "-Bad capacity",
+    "BF.INSERT d ERROR 2 ITEMS x": "-Bad error rate",
+}
 FOOTER_BYTES = 12  # of a reply of DUMP: the RDB version, the checksum and the line's end
 
 
@@ -40,6 +47,10 @@ def test_replies_are_those_of_redisbloom(protocol):
     ours = Ours()
     for case in RECORDED:
         argv, expected = case["command"].encode().split(), case[f"resp{protocol}"].encode("latin-1")
+        if b"zero" in argv:  # EXPANSION 0, which Redis 8 accepts
+            continue
+        if case["command"] in CHANGED_IN_REDIS_8:
+            expected = CHANGED_IN_REDIS_8[case["command"]].encode() + b"\r\n"
         if argv[0] == b"DUMP":
             assert ours.call(argv, protocol)[:-FOOTER_BYTES] == expected[:-FOOTER_BYTES]
         elif argv[0] != b"COPY":
