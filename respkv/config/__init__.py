@@ -21,6 +21,7 @@ from respkv.config.parsers import BufferLimit, shown_address
 from respkv.config.secrets import HIDDEN, SECRETS, read_secret, secret_file, whitespace_warning
 from respkv.config.tokenizer import quoted_word, to_bytes
 from respkv.config.unsupported_directives import (
+    ONLY_DEFAULT,
     REFUSED,
     ignored_module,
     module_directives,
@@ -276,6 +277,8 @@ class Config:
 
     def _read_unknown(self, name: str, arguments: list[str], where: str) -> None:
         if name in IGNORED:
+            if name in ONLY_DEFAULT and list(map(str.lower, arguments)) != IGNORED[name]:
+                raise ConfigError(f"{where}: {name!a}: {ONLY_DEFAULT[name]}")
             if arguments != IGNORED[name]:
                 self._ignored[name] = None
             return

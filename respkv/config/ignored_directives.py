@@ -2,6 +2,9 @@
 
 Unlike those of `inert_directives.py`, they are unknown to CONFIG GET and CONFIG SET. Each line has
 a name and its upstream default. Any other value causes a log warning.
+
+Ignoring a directive must give nobody more rights, and no write less durability, than upstream.
+Otherwise it is implemented, or refused in `unsupported_directives.py`.
 """
 
 from typing import Final
@@ -90,8 +93,6 @@ _DIRECTIVES: Final = """
     stream-idmp-duration 100
     stream-idmp-maxsize 100
     tcp-keepalive-probes 3
-    tls-auth-clients-user off
-    unixsocketgroup ""
     use-exit-on-panic no
     vset-force-single-threaded-execution no
     watchdog-period 0

@@ -94,8 +94,6 @@ _MUTABLE: Final = """
     shutdown-timeout number 0 int32 = 10
     stop-writes-on-bgsave-error yes-no = yes
     tls-session-cache-size number 0 int32 = 20480
-    tls-session-cache-timeout number 0 int32 = 300
-    tls-session-caching yes-no = yes
 """
 
 _IMMUTABLE: Final = """

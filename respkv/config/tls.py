@@ -50,6 +50,28 @@ TLS_OPTIONS: Final = (
         affects_clients=True,
     ),
     Option(
+        "tls-auth-clients-user",
+        "off",
+        parsers.one_of("CN", "URI", "off"),
+        True,
+        "log a client in as the user that this field of its certificate names",
+        affects_clients=True,
+    ),
+    Option(
+        "tls-session-caching",
+        "yes",
+        parsers.yes_no,
+        True,
+        "let a client resume a TLS session, without a new check of its certificate",
+    ),
+    Option(
+        "tls-session-cache-timeout",
+        "300",
+        parsers.number(0, parsers.INT32_MAX),
+        True,
+        "seconds for which a TLS session can be resumed",
+    ),
+    Option(
         "tls-protocols",
         "",
         parsers.plain,

@@ -33,6 +33,14 @@ REFUSED: Final = {
     "sentinel": "nodes elect their own leaders; use --sentinel-port to serve Sentinel clients",
 }
 
+# Directives that are ignored with their default value, and refused with any other.
+ONLY_DEFAULT: Final = {
+    "import-mode": (
+        "keys would expire and be evicted although this mode forbids it: copy data with respkv "
+        "import, and remove this line"
+    ),
+}
+
 
 def ignored_module(path: str) -> str | None:
     """Return the warning for a `loadmodule` line of a stock configuration; None for any other."""

@@ -1,5 +1,7 @@
 """Configuration, ACL and TLS files of Redis 6, Redis 8 and Valkey 9 are read."""
 
+import grp
+import os
 from contextlib import closing
 from pathlib import Path
 
@@ -8,11 +10,13 @@ import pytest
 import respkv.server.commands  # noqa: F401  (declares all commands)
 from respkv.acl.file import parse_acl_file
 from respkv.acl.user import hash_of
-from respkv.config import Config, read_config
+from respkv.config import Config, ConfigError, read_config
 from respkv.node.host.certificates import Certificates
 from tests.commands.newer.versions import decoded
 from tests.commands.reference import REDIS_8, VALKEY, Reference
 from tests.harness.certificates import Authority, openssl
+from tests.harness.dev_cluster import respkv as run_respkv
+from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedReplicatedCluster
 
 
@@ -22,6 +26,25 @@ def test_every_parameter_of_the_newer_servers_is_accepted(tmp_path: Path) -> Non
         with closing(Reference(tmp_path, kind=kind)) as server:
             for name, value in decoded(server.call([b"CONFIG", b"GET", b"*"], 3)).items():
                 Config().set(name.decode(), value.decode(), "CONFIG GET")
+
+
+def test_import_mode_is_refused_unless_it_is_off() -> None:
+    Config().set("import-mode", "NO", "line 1")
+    with pytest.raises(ConfigError, match="keys would expire"):
+        Config().set("import-mode", "yes", "line 1")
+
+
+@pytest.mark.system
+def test_the_unix_socket_gets_its_group_or_the_server_stops(tmp_path: Path) -> None:
+    usable = [each for each in grp.getgrall() if not os.getuid() or each.gr_gid in os.getgroups()]
+    group, path = (usable or [grp.getgrgid(os.getgid())])[-1], tmp_path / "s"
+    options = "--unixsocket", str(path), "--unixsocketgroup"
+    with ServerProcess(tmp_path / "data", *options, group.gr_name):
+        assert path.stat().st_gid == group.gr_gid
+    place = "--port", "0", "--dir", str(tmp_path / "data")
+    done = run_respkv("server", *place, *options, "no-such-group")
+    assert done.returncode == 1
+    assert "choose another --unixsocketgroup" in done.stderr
 
 
 def test_newer_values_get_a_substitute_and_a_warning(tmp_path: Path) -> None:

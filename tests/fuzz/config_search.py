@@ -69,6 +69,7 @@ bind 127.0.0.1
 loglevel notice
 """
 RESPKV_ONLY: Final = {
+    "tls-auth-clients-user", "unixsocketgroup",
     *[name for name in (*OPTIONS, *ALIASES) if name.startswith("commandlog-")],
     "backup-keep-bytes", "cache-memory", "client-listener", "cluster-announce-replicas", "cluster-auto-join", "cluster-election-timeout-ms", "cluster-hold-ms", "cluster-join", "cluster-leader-zones",
     "cluster-move-bytes-per-second", "cluster-partitions", "cluster-peer-queue-bytes", "cluster-peers", "cluster-repair-after", "report-cluster", "cluster-replication-factor", "cluster-secret", "cluster-secret-file", "cluster-secret-optional", "cluster-secret-previous", "cluster-secret-previous-file", "cluster-zone", "http-port", "http-tls",

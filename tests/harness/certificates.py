@@ -38,7 +38,9 @@ class Authority:
             "-keyout", self._key, "-out", self.cert,
         )  # fmt: skip
 
-    def issue(self, name: str, days: int = 365, password: str = "", use: str = "") -> Issued:
+    def issue(
+        self, name: str, days: int = 365, password: str = "", use: str = "", uris: str = ""
+    ) -> Issued:
         """Return a certificate for localhost and 127.0.0.1; with -1 `days` it has expired.
 
         `use` may limit it to serverAuth or clientAuth.
@@ -48,7 +50,8 @@ class Authority:
         protection = ("-passout", f"pass:{password}") if password else ("-nodes",)
         openssl(
             "req", "-new", *EC, *protection, "-subj", f"/CN={name}",
-            "-addext", "subjectAltName=DNS:localhost,IP:127.0.0.1",
+            "-addext", "subjectAltName=DNS:localhost,IP:127.0.0.1"
+            + "".join([f",URI:{uri}" for uri in uris.split()]),
             *(("-addext", f"extendedKeyUsage={use}") if use else ()),
             "-keyout", issued.key, "-out", f"{base}.csr",
         )  # fmt: skip

@@ -36,6 +36,8 @@ KINDS: Final = {  # the unit of a number, or the format of a string; sizes are b
     "cluster-zone": "string",
     "dbfilename": "file name",
     "late-write-ms": "ms",
+    "tls-session-cache-timeout": "seconds",
+    "unixsocketgroup": "name",
     "latency-monitor-threshold": "ms",
     "latency-tracking-info-percentiles": "percentiles, 0 to 100",
     "lfu-decay-time": "minutes",
@@ -72,6 +74,7 @@ REFUSED_VALUES: Final = {
         "down, in replicated mode; 0 in standalone mode. A member that restarts in replicated mode "
         "raises the alarm `min_replicas` instead"
     ),
+    "import-mode": "`yes`: keys would expire and be evicted all the same. CONFIG does not know it",
     "replicaof": "any value except `no one`: nodes replicate with Raft (`cluster-peers`)",
 }
 
@@ -148,7 +151,7 @@ def tables() -> str:
             "A configuration file may contain these, but CONFIG does not know them. The server logs those",
             "that differ from their defaults.",
             "",
-            f"{_names(sorted(IGNORED))}.",
+            f"{_names(sorted(IGNORED.keys() - REFUSED_VALUES))}.",
             "",
             "### Refused directives",
             "",

@@ -21,9 +21,10 @@ from redis.asyncio.cluster import RedisCluster
 from respkv.cli.server import parse_arguments
 from tests.harness.dev_cluster import environment, free_ports, respkv
 from tests.harness.ports import listening_port
-from tests.harness.process import ServerProcess
+from tests.harness.process import Process, ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, until, wait_until
 from tests.manual.image import Image
+from tests.node.tls import AT_ONCE
 from tests.processes.injection.full_disk import full_flag, make_full
 
 pytestmark = pytest.mark.system
@@ -83,9 +84,33 @@ def test_the_image_serves_remote_clients_and_stops_cleanly_with_any_command(
         assert server.wait(WAIT_TIMEOUT_SECONDS) == 0
     log = (tmp_path / "log").read_text()
     assert "stopped: everything is synced" in log
-    assert re.search("does not read REDIS_PASSWORD.* RESPKV_REQUIREPASS", log)
+    assert re.search("is open .* does not read REDIS_PASSWORD.* RESPKV_REQUIREPASS", log)
     assert "hidden" not in log
     assert not [path for path in (tmp_path / "data").iterdir() if path.stat().st_mode & 0o077]
+
+
+@pytest.mark.parametrize(
+    ("variable", "arguments"),
+    [
+        ("VALKEY_EXTRA_FLAGS", ["server"]),
+        ("REDIS_ARGS", ["redis-server", "--requirepass", "earlier"]),
+        ("REDIS_EXTRA_FLAGS", ["--appendonly", "yes"]),
+    ],
+)
+def test_the_image_reads_the_options_in_the_variables_of_other_images(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, variable: str, arguments: list[str]
+) -> None:
+    entry, port = entry_point(tmp_path, monkeypatch), listening_port()
+    monkeypatch.setenv("RESPKV_PORT", str(port))
+    monkeypatch.setenv(variable, '--bind 127.0.0.1\n --save "" --requirepass secret')
+    for other in ["--version"], ["ping", "--help"]:
+        subprocess.run([*entry, *other], env=environment(), check=True, capture_output=True)
+    with Process(tmp_path / "log").spawn([*entry, *arguments], env=environment()) as server:
+        server.wait(lambda: "ready on" in server.log_text())
+        assert respkv("healthcheck").returncode == 0
+        with pytest.raises(redis.AuthenticationError):
+            redis.Redis(port=port, retry=AT_ONCE).ping()
+        assert redis.Redis(port=port, password="secret").ping()
 
 
 @pytest.mark.parametrize(

@@ -206,6 +206,8 @@ class Pool:
             return
         auth = () if login == ANONYMOUS else ("AUTH", *login)
         try:  # HELLO needs no permission, unlike CLIENT SETNAME
+            if self._tls is not None and not auth:
+                await connection.call("RESET")  # or callers would get the user of our certificate
             reply = await connection.call("HELLO", 2, *auth, "SETNAME", self._name)
         except OutcomeUnknown as error:
             raise ConnectionError(str(error)) from None

@@ -1,15 +1,33 @@
-"""Reads the validity of certificates, which Python's ssl exposes only for a connection's peer."""
+"""Reads certificates: the names of a peer, and the validity of files, which ssl does not expose."""
 
 import re
 from base64 import b64decode
 from datetime import UTC, datetime
-from typing import Final
+from typing import Any, Final
 
 _CERTIFICATE: Final = re.compile(
     "-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----([^-]+)-----END [^-]+-----", re.ASCII
 )
 _VERSION: Final = 0xA0  # DER tags
 _UTC_TIME: Final = 0x17
+
+
+def peer_names(transport: Any, field: str) -> list[bytes]:
+    """Return the first CN of the verified certificate of a connection's peer, or all its URIs.
+
+    `field` is a value of `tls-auth-clients-user`.
+    """
+    connection = None if field == "off" else transport.get_extra_info("ssl_object")
+    try:
+        certificate = (connection and connection.getpeercert()) or {}
+    except (ValueError, OSError):  # a name that cannot be decoded is no user's
+        return []
+    if field == "URI":
+        names = [value for kind, value in certificate.get("subjectAltName", ()) if kind == "URI"]
+    else:
+        subject = [pair for part in certificate.get("subject", ()) for pair in part]
+        names = [value for kind, value in subject if kind == "commonName"][:1]
+    return [name.encode() for name in names if name]
 
 
 def parse_expiries(pem: str) -> list[float]:

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from respkv.config import Config
 from respkv.config.tls import TLS_PATHS
 from respkv.network.tls.certificates import parse_validities
-from respkv.network.tls.ciphersuites import choose_suites
+from respkv.network.tls.openssl import choose_suites, limit_sessions
 from respkv.network.tls.server import reason_of
 
 _PROTOCOLS: Final = {
@@ -58,6 +58,7 @@ def server_context(config: Config, auth_clients: str) -> ssl.SSLContext:
     load_key_pair(context, _key_pair(config, "tls-"))
     _restrict_protocols(context, config)
     context.options |= ssl.OP_NO_RENEGOTIATION
+    limit_sessions(context, config["tls-session-caching"], config["tls-session-cache-timeout"])
     if not config["tls-prefer-server-ciphers"]:
         context.options &= ~ssl.OP_CIPHER_SERVER_PREFERENCE
     if config["tls-dh-params-file"]:

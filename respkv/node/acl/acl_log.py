@@ -7,7 +7,14 @@ from typing import Final
 from respkv.acl.denial import CHANNEL, COMMAND, KEY
 
 PASSWORD: Final = 3
-REASONS: Final = {COMMAND: b"command", KEY: b"key", CHANNEL: b"channel", PASSWORD: b"auth"}
+CERTIFICATE: Final = 4
+REASONS: Final = {
+    COMMAND: b"command",
+    KEY: b"key",
+    CHANNEL: b"channel",
+    PASSWORD: b"auth",
+    CERTIFICATE: b"tls-cert",
+}
 MERGE_WINDOW_MS: Final = 60_000  # equal denials within this time share one entry
 MERGE_CANDIDATES: Final = 10  # how many of the latest entries are searched for an equal one
 

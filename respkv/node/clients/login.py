@@ -23,6 +23,7 @@ class Login:
         self.authenticated = False
         self.was_authenticated = False  # before a RESET
         self.password = b""  # hash of the password that the client authenticated with
+        self.certificate_names: list[bytes] | None = None  # if they chose the user, or `default`
         self.number = 0  # of that login on this node
         self.acl_state = UNKNOWN
         self.changes_users = False  # its ACL change is answered even if that deletes its user

@@ -25,7 +25,8 @@ OPTIONAL_SECRET: Final = (
 PREVIOUS_SECRET: Final = (
     "this node also accepts cluster-secret-previous; remove it once all nodes have the new secret"
 )
-# Variables that can set the password in the images of Bitnami, Redis Stack and Valkey
+# Variables that can set the password in the images of Bitnami, Redis Stack and Valkey. The image's
+# entry point removes those that it has passed on as options.
 _OTHER_IMAGES_VARIABLES: Final = (
     "REDIS_PASSWORD", "REDIS_PASSWORD_FILE", "REDIS_ARGS", "REDIS_EXTRA_FLAGS",
     "VALKEY_PASSWORD", "VALKEY_PASSWORD_FILE", "VALKEY_EXTRA_FLAGS",
@@ -42,8 +43,8 @@ def warn_of_no_password(config: Config) -> None:
         )
     if ignored := [name for name in _OTHER_IMAGES_VARIABLES if os.environ.get(name)]:
         problems.append(
-            f"respkv does not read {' or '.join(ignored)}; its variable for the password is "
-            "RESPKV_REQUIREPASS"
+            "the server is open to every client that can connect, because it does not read "
+            f"{' or '.join(ignored)}; its variable for the password is RESPKV_REQUIREPASS"
         )
     if problems:
         logger.warning("no password is set: %s", ". Also, ".join(problems))

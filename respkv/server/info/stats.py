@@ -4,7 +4,7 @@ from typing import Final
 
 from respkv.acl import denial
 from respkv.keyspace.command_stats import CommandTimes
-from respkv.node.acl.acl_log import PASSWORD
+from respkv.node.acl.acl_log import CERTIFICATE, PASSWORD
 from respkv.node.node import Node
 from respkv.node.stats.samples import Totals
 from respkv.pubsub.broker import CHANNEL, PATTERN, SHARD
@@ -119,6 +119,7 @@ def stats_fields(node: Node) -> dict[str, object]:
         "acl_access_denied_cmd": denials[denial.COMMAND],
         "acl_access_denied_key": denials[denial.KEY],
         "acl_access_denied_channel": denials[denial.CHANNEL],
+        "acl_access_denied_tls_cert": denials[CERTIFICATE],
         **dict.fromkeys(_ALWAYS_ZERO, 0),
         "respkv_recent": _joined(recent),
         "respkv_refusals": _joined(node.stats.refusals),

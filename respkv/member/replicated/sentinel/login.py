@@ -1,8 +1,9 @@
 """Who may use the Sentinel port, and who may start a failover there.
 
 With `sentinel-password`, that password grants both. Without it the port is open for discovery, and
-a failover needs what the user `default` needs on a client port. Otherwise the Sentinel port would
-be a way around the password, the ACL or the client certificates of the data.
+a failover needs what the user `default`, or that of the client's certificate, needs on a client
+port. Otherwise the Sentinel port would be a way around the password, the ACL or the client
+certificates of the data.
 """
 
 import hmac
@@ -33,6 +34,7 @@ class Login:
         self._was_admitted = not node.config["sentinel-password"]
         self._password_hash = b""
         self._user: bytes | None = None  # of the last AUTH
+        self.certificate_names: list[bytes] = []
 
     @property
     def is_admitted(self) -> bool:
@@ -66,14 +68,18 @@ class Login:
             return
         if not (has_tls or config["port"]):
             raise CommandError(_NEEDS_TLS)
-        user = users.find(DEFAULT)
-        if user is None or users.acl_unverified or not user.accepts(self._password_hash):
+        default = users.find(DEFAULT)
+        name = DEFAULT if default is not None and default.accepts(self._password_hash) else None
+        if name is None or self._user != DEFAULT:
+            name = users.certified_user(self.certificate_names) or name
+        user = None if name is None else users.find(name)
+        if name is None or user is None or users.acl_unverified:
             if self._user is not None:  # as on a client port, only a failed login is logged
                 users.log_sentinel_denial(PASSWORD, b"AUTH", self._user, client)
             raise CommandError(_NEEDS_LOGIN)
         denial = user.denial(resolve([b"FAILOVER"]), [b"FAILOVER"])
         if denial is not None:
-            users.log_sentinel_denial(denial.kind, denial.target, DEFAULT, client)
+            users.log_sentinel_denial(denial.kind, denial.target, name, client)
             raise CommandError(denial.message())
 
     def _is_sentinel_password(self, hashed: bytes) -> bool:

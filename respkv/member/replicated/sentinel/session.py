@@ -25,6 +25,7 @@ from respkv.member.replicated.sentinel.subcommands import DISCOVERY, answer_sent
 from respkv.member.replicated.sentinel.subscriptions import Subscriptions
 from respkv.network.addresses import is_loopback_client, keep_alive, local_address, remote_address
 from respkv.network.descriptors import TOO_MANY_CLIENTS
+from respkv.network.tls.certificates import peer_names
 from respkv.node.clients.client_info import checked_name
 from respkv.node.node import PROTECTED_MODE_ERROR, Node
 from respkv.wire.reply import OK, Reply, encode, one_line
@@ -81,6 +82,7 @@ class SentinelSession:
         self._transport = transport
         self.host = remote_address(transport)[0]
         self._has_tls = transport.get_extra_info("ssl_object") is not None
+        self._login.certificate_names = peer_names(transport, config["tls-auth-clients-user"])
         # As in Redis, tls-replication selects the TLS port also for clients that ask in plaintext.
         wants_tls = self._has_tls or config["tls-replication"]
         self._endpoint = ClientEndpoint(local_address(transport)[0], has_tls=wants_tls)
