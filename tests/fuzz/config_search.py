@@ -69,7 +69,6 @@ bind 127.0.0.1
 loglevel notice
 """
 RESPKV_ONLY: Final = {
-    "tls-auth-clients-user", "unixsocketgroup",
     *[name for name in (*OPTIONS, *ALIASES) if name.startswith("commandlog-")],
     "backup-keep-bytes", "cache-memory", "client-listener", "cluster-announce-replicas", "cluster-auto-join", "cluster-election-timeout-ms", "cluster-hold-ms", "cluster-join", "cluster-leader-zones",
     "cluster-move-bytes-per-second", "cluster-partitions", "cluster-peer-queue-bytes", "cluster-peers", "cluster-repair-after", "report-cluster", "cluster-replication-factor", "cluster-secret", "cluster-secret-file", "cluster-secret-optional", "cluster-secret-previous", "cluster-secret-previous-file", "cluster-zone", "http-port", "http-tls",
@@ -77,6 +76,7 @@ RESPKV_ONLY: Final = {
     "disconnect-on-gap", "late-write-ms", "initial-report-cluster", "initial-report-role",
     "report-role", "save-rdb-file", "sentinel-password", "sentinel-password-file", "sentinel-require-tls",
     "sentinel-master-name", "sentinel-port", "servers-per-host", "snapshot-log-bytes", "tls-auto-reload-interval",
+    "tls-auth-clients-user", "unixsocketgroup",
 }  # fmt: skip
 NAMES: Final = sorted({*OPTIONS, *ALIASES} - NOT_COMPARED - RESPKV_ONLY)
 WORDS: Final = (
