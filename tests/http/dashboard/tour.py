@@ -8,6 +8,7 @@ the browser logs in as a read-only ACL user.
 
 import argparse
 import contextlib
+import os
 import re
 import tempfile
 from collections.abc import Iterator
@@ -108,6 +109,7 @@ def main() -> None:
     parser.add_argument("--replicated", action="store_true", help="instead of cluster mode")
     parser.add_argument("--screenshots", type=Path, metavar="FOLDER")
     options = parser.parse_args()
+    os.environ["RESPKV_CLUSTER_SECRET"] = "of the tour"  # the nodes get a password below
     with contextlib.ExitStack() as stack:
         enter = stack.enter_context
         cluster = enter(DevCluster("--ephemeral", *["--replicated"] * options.replicated))
