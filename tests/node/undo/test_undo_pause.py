@@ -44,7 +44,7 @@ def test_each_call_of_a_batch_is_undone_at_most_once(site):
 @pytest.mark.parametrize("way", WAYS)
 def test_workers_that_share_a_batch_let_other_clients_go_first(site, way):
     cluster, node = site
-    calls = [WAYS[way]([*TOO_MANY, str(number)], number) for number in range(20)]
+    calls = [WAYS[way]([*TOO_MANY, str(number)], number) for number in range(10, 30)]
     *workers, operator = send_together(cluster, node, *calls, ["LTRIM {a}due 0 9"])
     assert operator.reply() == b"OK"
     replies = [worker.replies(len(call))[-1] for worker, call in zip(workers, calls, strict=True)]
@@ -128,3 +128,12 @@ def test_calls_that_fit_run_once_and_in_order_among_others_that_do_not(site, see
     kept = [task.result() for task in [cluster.spawn(partial(work, number)) for number in range(5)]]
     log = node.call("LRANGE", "{a}log", "0", "-1")
     assert [[name for name in log if name.startswith(b"%d." % at)] for at in range(5)] == kept
+
+
+def test_a_small_count_does_not_wait_behind_large_ones_that_all_differ(site):
+    cluster, node = site
+    workers = send_together(cluster, node, *[[push(100 + at, "q")] for at in range(12)])
+    assert all([UNDONE in str(worker.reply()) for worker in workers[:2]])
+    undone = undo_count(cluster)
+    assert node.call(*push(1, "q")) == b"q"
+    assert undo_count(cluster) <= undone + 1 < len(workers)
