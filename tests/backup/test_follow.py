@@ -289,7 +289,7 @@ def test_a_frozen_leader_does_not_stop_the_backup(replicated_nodes, target, url)
     with Follow(url, leader.port) as follow:
         leader.pause()
         try:
-            wait_until(lambda: any(each.info("replication")["role"] == "master" for each in others))
+            wait_until(lambda: any(each.leads() for each in others))
             wait_until(lambda: others[0].call("SET", "key", "value") == b"OK")
             follow.wait_current()
         finally:

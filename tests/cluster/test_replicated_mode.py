@@ -37,7 +37,7 @@ def test_clients_see_a_standalone_server(server: SimulatedReplicatedCluster) -> 
         with pytest.raises(redis.ResponseError, match="cluster support disabled"):
             client.execute_command("CLUSTER", "NODES")
     roles = [client.execute_command("ROLE")[0] for client in server.clients]
-    assert sorted(roles) == [b"master", b"slave", b"slave"]
+    assert roles == [b"master"] * 3
 
 
 def test_commands_span_slots_and_databases_at_every_node(
@@ -154,7 +154,7 @@ def test_clients_of_other_nodes_continue_when_the_leader_dies() -> None:
 
 
 def test_a_blocked_client_of_a_dead_node_pops_nothing() -> None:
-    with SimulatedReplicatedCluster() as server:
+    with SimulatedReplicatedCluster("--report-role", "actual") as server:
         leader = server.leader().redis()
         wait_until(lambda: leader.info("replication")["connected_slaves"] == 2)
         victim = server.followers()[0]

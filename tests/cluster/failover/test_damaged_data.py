@@ -353,7 +353,7 @@ def test_a_damaged_leader_gives_way_if_one_node_is_behind_its_log_and_one_has_ot
         cluster.clients[0].mset(DATA)
         ahead = leave_last_writes_on_the_leader(cluster)
         others = [node for node in cluster.nodes if node is not ahead]
-        leader, behind = sorted(others, key=lambda node: node.call("ROLE")[0] != b"master")
+        leader, behind = sorted(others, key=lambda node: not node.leads())
         behind.hang_disk(0.5)
         assert leader.call("SET", "unsynced", "1") == b"OK"
         lose_power(behind)

@@ -299,7 +299,7 @@ def test_an_election_is_logged_with_its_term_and_cause(fault: str, cause: str) -
         assert "partition 0: election for term 1: no leader is known since" in old.log_text()
         getattr(old, fault)()
         cluster.advance(3)
-        new, follower = sorted(others, key=lambda node: node.info()["role"])
+        new, follower = sorted(others, key=lambda node: not node.leads())
         cause = cause.format(f"127.0.0.1:{old.port}")
         assert f"partition 0: election for term 2: {cause}" in new.log_text()
         assert "partition 0: this node is the leader in term 2" in new.log_text()

@@ -21,7 +21,7 @@ def test_writes_continue_while_a_leader_with_a_hung_disk_is_replaced() -> None:
             cluster.advance(0.4)
         assert cluster.world.now - began < 3 * SECOND
         assert "alarm disk_stalled: an fsync of the log has taken" in leader.log_text()
-        assert (leader.info()["role"], leader.info()["ready"]) == ("slave", "0")
+        assert (leader.leads(), leader.info()["ready"]) == (False, "0")
 
         cluster.advance(0.1)
         assert str(leader.call("GET", "n")).startswith("MASTERDOWN The disk of this node")
@@ -51,7 +51,7 @@ def test_a_followers_hung_disk_does_not_delay_other_nodes() -> None:
             assert (leader, healthy)[number % 2].call("INCR", "n") == number
             assert cluster.world.now - began < SECOND // 20
             cluster.advance(0.3)
-        assert leader.info()["role"] == "master"
+        assert leader.leads()
 
 
 @pytest.mark.slow

@@ -114,7 +114,7 @@ def leave_the_leader_with_a_node_that_gives_up_writes(cluster):
     """Return that node, the new leader, and the third node, which is down."""
     node = leave_last_writes_on_the_leader(cluster)
     others = [each for each in cluster.nodes if each is not node]
-    leader, down = sorted(others, key=lambda each: each.call("ROLE")[0] != b"master")
+    leader, down = sorted(others, key=lambda each: not each.leads())
     down.kill()
     cluster.heal(settle=False)
     return node, leader, down
@@ -150,7 +150,7 @@ def test_a_witness_helps_to_elect_no_node_that_lacks_the_entry(restarts):
             reboot(node)
         down.launch()
         cluster.advance(10)
-        assert b"master" not in (node.call("ROLE")[0], down.call("ROLE")[0])
+        assert not (node.leads() or down.leads())
         cluster.start(leader)
         assert {each.call("GET", "key") for each in cluster.nodes} == {b"acknowledged"}
 

@@ -87,7 +87,7 @@ def test_a_write_to_another_database_either_prevents_it_or_does_not_run():
 
 
 def test_replicated_mode_shows_cluster_clients_one_shard():
-    with SimulatedReplicatedCluster() as cluster:
+    with SimulatedReplicatedCluster("--report-cluster", "slots") as cluster:
         node = cluster.followers()[0]
         ((first, last, master, *replicas),) = node.call("CLUSTER", "SLOTS")
         assert (first, last, master[1], len(replicas)) == (0, 16383, cluster.leader().port, 2)

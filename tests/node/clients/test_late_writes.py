@@ -310,7 +310,7 @@ def test_a_real_process_drops_what_closed_clients_have_left_in_its_sockets(tmp_p
             write = "SET", key, "old" * (10_000 if key in ("large", "long") else 1)
             client.send_all(*[write] * (40 if key == "long" else 1))  # more than the socket takes
             client.close()
-        wait_until(lambda: any(each.call("ROLE")[0] == b"master" for each in others))
+        wait_until(lambda: any(each.leads() for each in others))
         assert others[0].call("BLPOP", "none", "1") is None  # longer than late-write-ms
         group.resume(node)
         wait_until(lambda: node.call("SET", "ready", "1") == b"OK")
