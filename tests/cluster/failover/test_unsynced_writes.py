@@ -150,7 +150,7 @@ def test_a_witness_helps_to_elect_no_node_that_lacks_the_entry(restarts):
             reboot(node)
         down.launch()
         cluster.advance(10)
-        assert not (node.leads() or down.leads())
+        assert (node.leads(), down.leads()) == (False, False)
         cluster.start(leader)
         assert {each.call("GET", "key") for each in cluster.nodes} == {b"acknowledged"}
 
