@@ -113,7 +113,7 @@ BUGS = [
     PlantedBug(
         "scan: a replaced key stays at the end",
         "keyspace/keyspace.py",
-        [("self.database.keep_origin(cached)", "pass")],
+        [("self.database.keep_origin(cached)", "True")],
         test="tests/cluster/routing/test_replaced_keys.py::test_a_key_that_is_replaced_is_returned",
     ),
     PlantedBug(

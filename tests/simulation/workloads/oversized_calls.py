@@ -27,7 +27,7 @@ PIPELINES_PER_GENERATION = 100  # then new keys are used
 ALONE, ONCE = 700, 250  # per mille of bursts, and of steps
 ROUND_MS = 400  # the clients begin their bursts together, so that they share batches
 BY_LENGTH = b"length"
-PATIENCE_SECONDS = 5
+TIMEOUT_SECONDS = 5
 HEALTHY_SECONDS = QUIET_SECONDS + 6  # at the end of a run
 
 
@@ -109,6 +109,6 @@ class OversizedCalls(MixedPipelines):
     def _lost(self, pipeline: Pipeline, undos_before: int, operation: Operation) -> None:
         """Only the undos of other calls justify a long wait."""
         is_healthy = self._is_near_end(operation.invoked)
-        is_long = self._world.now - operation.invoked >= PATIENCE_SECONDS * SECOND
+        is_long = self._world.now - operation.invoked >= TIMEOUT_SECONDS * SECOND
         if is_healthy and is_long and self._undo_count() == undos_before:
             raise Violation(f"after healing a client waits in vain: {pipeline.attempts[0]}")
