@@ -17,7 +17,8 @@ def test_the_file_of_redisbloom_is_imported_and_exported(target, tmp_path):
     file, port = tmp_path / "out.rdb", ("--port", target.port)
     assert succeed("import", RDB_FILE, *port)["keys"] == 4
     assert target.run("BF.MEXISTS a x y z s t") == [[1, 1, 1, 1, 0]]
-    exported = run("export", file, *port)
+    assert "add --for redis" in fail("export", file, *port)
+    exported = run("export", file, "--for", "redis", *port)
     assert "Bloom module" in exported.out + exported.err
     assert "Valkey" not in exported.out + exported.err
     for case in [each for each in RECORDED if each["command"].startswith("DUMP")]:

@@ -56,8 +56,8 @@ def _parser() -> argparse.ArgumentParser:
         dest="dialect",
         type=_dialect,
         metavar="SERVER",
-        help="redis, valkey, or an older release such as redis-7.4: use this server's own format "
-        "if the data needs it, as field deadlines do",
+        help="redis, valkey, or an older release such as redis-7.4: the server that will load the "
+        "file; required if servers store the data differently, as they do field deadlines",
     )
     add("--force", action="store_true", help="replace an existing file, or a server's keys")
     source("--follow", metavar="URL", help="keep this server up to date from the change feed")

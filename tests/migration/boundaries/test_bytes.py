@@ -13,7 +13,7 @@ from respkv.keyspace.rdb.versions import REDIS_7_0
 from respkv.keyspace.snapshots.rdb_writer import NeedsDialect, RdbWriter
 from respkv.keyspace.type_table.table import neutral_of
 from respkv.keyspace.types.streams.stream import Stream
-from tests.backup.tools import fail, run
+from tests.backup.tools import fail, run, succeed
 from tests.commands.reference import Ours
 from tests.keyspace.test_stream_payloads import random_stream, restored, state
 from tests.migration.test_command import applied
@@ -124,9 +124,23 @@ def test_a_stream_whose_field_names_fill_listpacks_is_written_in_parts(monkeypat
 
 
 @pytest.mark.system
-def test_an_export_names_the_stream_and_the_servers_that_read_it(target, tmp_path):
+def test_an_export_asks_for_the_release_and_names_the_stream(target, tmp_path):
     target.run(*adding(16_378), db=3)
-    result = run("export", tmp_path / "dump.rdb", "--port", target.port)
+    words = "export", tmp_path / "dump.rdb", "--port", target.port
+    error = fail(*words)
+    assert "1 stream: 's' in database 3" in error
+    assert "--for valkey-9.1" in error
+    assert not list(tmp_path.iterdir())
+    result = run(*words, "--for", "redis-7.4")
     assert result.status == 0
     assert "for Redis 7.0 to 8.6, and Valkey up to 9.0." in result.out
     assert "1 stream: 's' in database 3" in result.out
+
+
+@pytest.mark.system
+def test_an_export_drops_the_state_of_idmp_only_for_a_named_server(target, tmp_path):
+    target.run("XADD s IDMP producer 1 * n 1")
+    words = "export", tmp_path / "dump.rdb", "--force", "--port", target.port
+    assert "add --for redis" in fail(*words)
+    assert succeed(*words, "--for", "redis")["warnings"] == []
+    assert "IDMP" in succeed(*words, "--for", "valkey-9.1")["warnings"][0]
