@@ -97,7 +97,8 @@ class ClosingClients:
             self._lingering[client] = self._now_ms() + (LINGER_MS if is_busy else 0)
             if client.library.wants_stop_notice and self._has_no_open_outcome(client):
                 client.push(STOP_NOTICE)
-            client.end_output()
+            if client.last_command != "shutdown":  # it waits for the last save
+                client.end_output()
 
     def _has_no_open_outcome(self, client: Session) -> bool:
         """Return whether a client that awaits no reply has got one for all that took effect."""

@@ -24,6 +24,7 @@ class SavedFile(Protocol):
     """A file that requested saves write after their checkpoint, and that their status describes."""
 
     status: SaveStatus
+    saves_at_stop: bool  # False once SHUTDOWN has saved, or was told not to
 
     def start(self, then: Callable[[bool], None] | None = None, is_last: bool = False) -> None:
         """Save every write acknowledged so far, after any running save.

@@ -18,6 +18,7 @@ CHUNK_BYTES: Final = 256 << 10  # at most two are in the client's output buffer
 POLL_SECONDS: Final = 0.002
 STALLED_SECONDS_MAX: Final = 60
 USE_EXPORT: Final = b"ERR in cluster mode, write an RDB file with respkv export"
+NO_LEADER: Final = b"TRYAGAIN this node cannot reach a leader"
 
 
 async def send_rdb(session: ClientSession) -> None:
@@ -47,8 +48,18 @@ async def write_current_rdb(node: Node, file: IO[bytes], content: str) -> int:
     Raises:
         CommandError, OSError: the file is incomplete.
     """
-    if not await _succeeds(node.confirm_users):
-        raise CommandError(b"TRYAGAIN this node cannot reach a leader")
+    if not await catches_up(node):
+        raise CommandError(NO_LEADER)
+    return await write_applied_rdb(node, file, content)
+
+
+async def catches_up(node: Node) -> bool:
+    """Wait until the node has applied every acknowledged write; False if no leader confirms it."""
+    return await _succeeds(node.confirm_users)
+
+
+async def write_applied_rdb(node: Node, file: IO[bytes], content: str) -> int:
+    """Like `write_current_rdb`, with the writes that this node has applied."""
     index_min = min([replica.applied_index for replica in node.replicas()], default=0)
     if not await _succeeds(node.checkpoints.start):
         raise CommandError(b"ERR the snapshot could not be written; see the log")

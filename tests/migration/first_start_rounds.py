@@ -17,9 +17,10 @@ from tests.migration.tools import assert_equal
 
 
 def digests(directory: Path) -> dict[Path, str]:
-    """Return the checksums of Redis' files."""
+    """Return the checksums of Redis' files, of which a save may have set one aside."""
     paths = [*directory.glob("*.rdb"), *directory.glob("*.aof"), *directory.glob("appendonlydir/*")]
-    return {path: hashlib.sha256(path.read_bytes()).hexdigest() for path in paths}
+    kept = {path.with_suffix(""): path for path in directory.glob("*.from-redis")}
+    return {path: hashlib.sha256(kept.get(path, path).read_bytes()).hexdigest() for path in paths}
 
 
 def run_round(directory: Path, random: Random, has_aof: bool, kills_max: int) -> int:

@@ -15,7 +15,7 @@ logger = logging.getLogger("respkv")
 # notifies its supervisor.
 DESCRIPTOR_PREFIX: Final = "fd:"
 READY: Final = "READY=1"
-_EXTEND_BY_SECONDS: Final = 30  # the startup timeout that is requested repeatedly while loading
+_EXTEND: Final = "EXTEND_TIMEOUT_USEC=30000000"  # sent repeatedly while loading, or saving to stop
 _EXTEND_INTERVAL_SECONDS: Final = 10
 
 
@@ -61,7 +61,13 @@ class ServiceManager:
     def still_starting(self) -> None:
         """Extend systemd's startup timeout once, unless the server is ready."""
         if not self._is_ready:
-            self._notify(f"EXTEND_TIMEOUT_USEC={_EXTEND_BY_SECONDS * 1_000_000}")
+            self._notify(_EXTEND)
+
+    async def extend_stop_timeout(self, work: "asyncio.Task[None]") -> None:
+        """Extend systemd's stop timeout repeatedly, until `work` is done."""
+        while not work.done():
+            self._notify(_EXTEND)
+            await asyncio.sleep(_EXTEND_INTERVAL_SECONDS)
 
     def ready(self) -> None:
         """Notify systemd that the server is ready, so that dependent units can start."""

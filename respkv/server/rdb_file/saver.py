@@ -1,12 +1,12 @@
-"""Writes the RDB file for SAVE, BGSAVE and SHUTDOWN SAVE. See respkv/migration/DESIGN.md."""
+"""Writes the RDB file for SAVE, BGSAVE and a clean stop. See respkv/migration/DESIGN.md."""
 
 import asyncio
 import logging
 import os
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import IO, Final, TypeVar
 
 from respkv.errors import CommandError
 from respkv.node.node import Node
@@ -14,13 +14,14 @@ from respkv.node.process_service import SaveStatus
 from respkv.node.waiting.drain import DONE
 from respkv.server.rdb_file.record import has_record
 from respkv.server.rdb_file.replacement import UNFINISHED, NotReplaceable, Replacement
-from respkv.server.rdb_transfer import write_current_rdb
+from respkv.server.rdb_transfer import NO_LEADER, catches_up, write_applied_rdb, write_current_rdb
 
 logger = logging.getLogger("respkv")
 _T = TypeVar("_T")
 
 SAVE_FAILED: Final = "save_failed"
 LAST_WRITES_MS: Final = 60_000  # for the writes in flight at SHUTDOWN SAVE
+LEADER_SECONDS: Final = 2  # that a stopping node waits for one; all nodes may be stopping
 PAUSE_MS: Final = 7 * 24 * 3600 * 1000  # longer than any save
 _IN_CLUSTER_MODE: Final = (
     "in cluster mode a save cannot write an RDB file, because no node has all keys: use respkv "
@@ -33,6 +34,7 @@ class RdbSaver:
 
     def __init__(self, node: Node) -> None:
         self.status = SaveStatus()
+        self.saves_at_stop = True
         self._node = node
         self._config = node.config
         self._directory = str(node.config["dir"])
@@ -75,7 +77,7 @@ class RdbSaver:
             logger.warning("SAVE and BGSAVE will fail: %s", _IN_CLUSTER_MODE)
         else:
             logger.warning(
-                "only SAVE, BGSAVE and SHUTDOWN SAVE write %s: a copy without such a requested save "
+                "only SAVE, BGSAVE and a clean stop write %s: a copy without such a requested save "
                 "is stale, and so is any AOF that Redis left. Later starts load neither: to restore "
                 "a copy, start on an empty directory with only that file",
                 self._path,
@@ -96,6 +98,29 @@ class RdbSaver:
         self.status.running = True
         self._node.process.spawn(self._serve(then, is_last))
 
+    async def save_at_stop(self) -> None:
+        """Write the file once more, where SAVE would. The node must take no more commands."""
+        if not (self.saves_at_stop and self.is_enabled) or self._node.in_cluster_mode:
+            return
+        await self.close()  # a running save lacks the last writes
+        logger.info("saving %s before the stop; SIGINT abandons that", self._path)
+        await self._save(self._write_last_state)
+
+    async def _write_last_state(self, node: Node, file: IO[bytes], content: str) -> int:
+        """The last node of a deployment to stop has no quorum, and still has to save."""
+        if node.loading:
+            raise CommandError(b"LOADING the node has not loaded its data yet")
+        if any([each.is_script_running() for each in node.replicas()]):
+            raise CommandError(b"BUSY a script is still running")
+        with suppress(TimeoutError):
+            if await asyncio.wait_for(catches_up(node), LEADER_SECONDS):
+                return await write_applied_rdb(node, file, content)
+        applied = min([each.applied_index for each in node.replicas()], default=0)
+        if applied < max(node.recovered_index, self.status.saved_index, 1):
+            raise CommandError(NO_LEADER)  # the present file may be more recent
+        logger.warning("no leader answers, so %s may lack other nodes' last writes", self._path)
+        return await write_applied_rdb(node, file, content)
+
     async def close(self) -> None:
         """Abandon the saves. On return, nothing writes to the directory for them."""
         for task in self._tasks:
@@ -108,7 +133,8 @@ class RdbSaver:
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
         async with self._turn:
-            status.last_ok = (not is_last or await self._pause_writes()) and await self._save()
+            is_ready = not is_last or await self._pause_writes()
+            status.last_ok = is_ready and await self._save(write_current_rdb)
         now = time.time()
         status.last_seconds, status.began = max(int(now - status.began), 0), now
         self._requests -= 1
@@ -133,14 +159,14 @@ class RdbSaver:
             )
         return drain.state == DONE
 
-    async def _save(self) -> bool:
+    async def _save(self, write: Callable[[Node, IO[bytes], str], Awaitable[int]]) -> bool:
         replacement = Replacement(self._config, self._name_at_start)
         path = self._path
         try:
             with replacement.create() as file:
                 await _on_thread(replacement.check)
                 content = f"keys-for-{replacement.release}"
-                index = await write_current_rdb(self._node, file, content)
+                index = await write(self._node, file, content)
             saved_at = await _on_thread(replacement.commit)
         except (OSError, ValueError, NotReplaceable, CommandError) as error:
             logger.error("the save failed, so %s is stale: %s", path, _reason(error))

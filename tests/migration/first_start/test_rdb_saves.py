@@ -1,9 +1,11 @@
-"""In a directory that came from Redis, requested saves keep the RDB file current."""
+"""In a directory that came from Redis, requested saves and clean stops keep the RDB file current."""
 
 import json
 import os
 import resource
 import shutil
+import signal
+import socket
 import threading
 from contextlib import suppress
 from itertools import count
@@ -62,6 +64,11 @@ def status(server):
         fields = client.info("persistence")
     assert server.ask(b"LASTSAVE") == b":%d\r\n" % fields["rdb_last_save_time"]
     return fields["rdb_last_bgsave_status"], fields["rdb_last_save_time"]
+
+
+def stop_without_saving(server):
+    assert server.ask(b"SHUTDOWN NOSAVE") == b""
+    assert server.process.wait(WAIT_TIMEOUT_SECONDS) == 0
 
 
 def test_a_save_is_not_refused_during_a_compaction(server, dump):
@@ -163,7 +170,7 @@ def test_checkpoints_and_restarts_do_not_advance_lastsave(server, dump):
         wait_until(lambda: client.info("persistence")["aof_rewrites"])
         assert client.info("persistence")["rdb_changes_since_last_save"]
     assert status(server) == ("ok", LEFT_AT)
-    assert server.stop() == 0
+    stop_without_saving(server)
     server.start()
     assert status(server) == ("ok", LEFT_AT)
     assert dump.read_bytes() == OF_REDIS
@@ -178,7 +185,8 @@ def test_a_second_save_is_refused_while_one_runs(server):
     assert status(server)[1] > LEFT_AT
 
 
-def test_shutdown_save_has_every_acknowledged_transaction(server, dump):
+@pytest.mark.parametrize("stop", [b"SHUTDOWN SAVE", b"SHUTDOWN", signal.SIGTERM, signal.SIGINT])
+def test_a_clean_stop_saves_every_acknowledged_transaction(server, dump, stop):
     acknowledged = {}
 
     def write(name):
@@ -192,16 +200,62 @@ def test_shutdown_save_has_every_acknowledged_transaction(server, dump):
         writer.start()
     wait_until(lambda: len(acknowledged) == len(writers))
     server.ask(b"BGSAVE")
-    assert server.ask(b"SHUTDOWN SAVE") == b""
+    if isinstance(stop, bytes):
+        assert server.ask(stop) == b""  # a script may copy the file at once
+    else:
+        server.process.send_signal(stop)
+        server.process.wait(WAIT_TIMEOUT_SECONDS)
+    saved = strings_in(dump)
     assert server.process.wait(WAIT_TIMEOUT_SECONDS) == 0
+    assert server.log_text().count(f"saved {dump}") <= 2
     for writer in writers:
         writer.join()
-    saved = strings_in(dump)
     for name, number in acknowledged.items():
         assert int(saved[f"a{name}"]) == int(saved[f"b{name}"]) >= number
 
 
-@pytest.mark.parametrize("end", [ServerProcess.kill, ServerProcess.stop])
+@pytest.mark.parametrize(("second", "is_saved"), [(signal.SIGTERM, True), (signal.SIGINT, False)])
+def test_only_sigint_abandons_the_save_of_a_stop(server, dump, second, is_saved):
+    server.process.terminate()
+    server.wait(lambda: "before the stop" in server.log_text())
+    server.process.send_signal(second)
+    assert server.process.wait(WAIT_TIMEOUT_SECONDS) == 0
+    assert ("after" in strings_in(dump)) == is_saved
+    server.start()
+    assert status(server)[0] == ("ok" if is_saved else "err")
+    assert server.ask(b"EXISTS after") == b":1\r\n"
+
+
+def test_systemd_is_asked_to_wait_for_the_save_of_a_stop(dump, monkeypatch):
+    address = f"respkv-test-{os.getpid()}"
+    monkeypatch.setenv("NOTIFY_SOCKET", "@" + address)
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        manager.bind("\0" + address)
+        manager.settimeout(WAIT_TIMEOUT_SECONDS)
+        with ServerProcess(dump.parent, "--supervised", "systemd") as server:
+            while manager.recv(100) != b"READY=1":
+                pass
+            assert server.stop() == 0
+        assert manager.recv(100).startswith(b"EXTEND_TIMEOUT_USEC=")
+
+
+@pytest.mark.parametrize("cause", ["is not an RDB file", "a script is still running"])
+def test_a_failed_save_is_logged_and_does_not_prevent_the_stop(server, dump, cause):
+    with socket.create_connection(("127.0.0.1", server.port)) as client:
+        if "script" in cause:
+            server.ask(b"CONFIG SET busy-reply-threshold 10")
+            client.sendall(b'EVAL "while true do end" 0\r\n')
+            server.wait(lambda: server.ask(b"PING").startswith(b"-BUSY"))
+        else:
+            dump.write_bytes(b"mine")
+        before = dump.read_bytes()
+        assert server.stop() == 0
+    assert f"the save failed, so {dump} is stale" in server.log_text()
+    assert cause in server.log_text()
+    assert dump.read_bytes() == before
+
+
+@pytest.mark.parametrize("end", [ServerProcess.kill, stop_without_saving])
 def test_an_interrupted_save_is_an_error_after_the_restart(server, dump, end):
     server.ask(b"BGSAVE")
     end(server)
@@ -246,7 +300,7 @@ def test_a_lost_value_fails_the_save_and_the_shutdown(server, dump):
     server.ask(b"SET key <value>")
     server.ask(b"SAVE")
     before, (_, saved_at) = dump.read_bytes(), status(server)
-    server.stop()
+    stop_without_saving(server)
     for path in dump.parent.glob("records-*"):
         path.write_bytes(path.read_bytes().replace(b"<value>", b"<VALUE>"))
     server.start()
@@ -298,7 +352,8 @@ def test_the_option_turns_it_on_in_any_directory(volume):
     assert strings_in(volume / "dump.rdb") == {"a": "2"}
 
 
-def test_a_follower_saves_the_writes_of_all_nodes(tmp_path):
+@pytest.fixture
+def nodes(tmp_path):
     nodes = [ServerProcess(tmp_path / name) for name in "abc"]
     peers = " ".join([f"127.0.0.1:{node.port}" for node in nodes])
     try:
@@ -307,16 +362,33 @@ def test_a_follower_saves_the_writes_of_all_nodes(tmp_path):
             node.launch()
         for node in nodes:
             node.wait_ready()
-        for number, node in enumerate(nodes):
-            assert nodes[number - 1].ask(b"SET a %d" % number) == b"+OK\r\n"
-            assert node.ask(b"SAVE") == b"+OK\r\n"
-            assert strings_in(node.directory / "dump.rdb") == {"a": str(number)}
-        nodes[0].kill()
-        nodes[1].kill()
-        nodes[2].wait(lambda: nodes[2].ask(b"SAVE").startswith(b"-"))
+        yield nodes
     finally:
         for node in nodes:
             node.close()
+
+
+def test_a_follower_saves_the_writes_of_all_nodes(nodes):
+    for number, node in enumerate(nodes):
+        assert nodes[number - 1].ask(b"SET a %d" % number) == b"+OK\r\n"
+        assert node.ask(b"SAVE") == b"+OK\r\n"
+        assert strings_in(node.directory / "dump.rdb") == {"a": str(number)}
+    nodes[0].kill()
+    nodes[1].kill()
+    nodes[2].wait(lambda: nodes[2].ask(b"SAVE").startswith(b"-"))
+
+
+@pytest.mark.parametrize("is_together", [False, True])
+def test_each_node_saves_when_the_whole_deployment_stops(nodes, is_together):
+    for node in nodes:
+        assert node.ask(b"INCR a").startswith(b":")
+    for node in nodes:
+        assert node.ask(b"STRLEN a") == b":1\r\n"
+    for node in nodes if is_together else ():
+        node.process.terminate()
+    for node in nodes:
+        assert node.stop() == 0
+        assert strings_in(node.directory / "dump.rdb") == {"a": "3"}
 
 
 def test_in_cluster_mode_a_save_fails_rather_than_write_a_part(volume):
