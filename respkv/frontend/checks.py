@@ -3,7 +3,7 @@
 from typing import Final
 
 from respkv.acl.without_quorum import allowed_without_quorum, needs_current_acl
-from respkv.commands.table import ADMIN, INTERNAL, NO_AUTH, Command
+from respkv.commands.table import ADMIN, INDEXED, INTERNAL, NO_AUTH, WRITE, Command
 from respkv.node.acl.conditional import is_checked_by_replica, may_outlast_pause
 from respkv.node.clients.login import CURRENT, UNKNOWN
 from respkv.node.clients.session import Session
@@ -12,6 +12,7 @@ from respkv.wire.run import Argv
 from respkv.wire.streamed_reply import LONG_ITEMS
 
 NEVER_FAST: Final = INTERNAL | NO_AUTH | ADMIN  # these have checks of their own
+_CHANGES_INDEX: Final = INDEXED | WRITE  # likewise, if both are set
 
 
 def passes_checks(session: Session, node: Node, command: Command, argvs: list[Argv]) -> bool:
@@ -22,6 +23,7 @@ def passes_checks(session: Session, node: Node, command: Command, argvs: list[Ar
         or session.is_late
         or not session.login.authenticated
         or command.flags & NEVER_FAST
+        or command.flags & _CHANGES_INDEX == _CHANGES_INDEX
         or command.subcommands
         or (command.since != 0 and command.needs_upgrade(count, node.semantics_in_use()))
         or not command.accepts(count)

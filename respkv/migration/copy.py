@@ -27,7 +27,8 @@ from respkv.remote.indexes import Definitions, read_indexes
 from respkv.wire.run import Argv
 
 INCOMPLETE: Final = (
-    "The import is incomplete: run the same command again, or empty the target with FLUSHALL."
+    "The import is incomplete, so the target refuses writes: run the same command again, or empty "
+    "the target with FLUSHALL."
 )
 UNREAD_INDEXES: Final = (
     "the search indexes in the snapshot are not imported{}: create them again with FT.CREATE, or "
@@ -252,9 +253,7 @@ def _importing(deployment: Deployment, request: Request, inventory: Inventory) -
             batches.flush()
             if evictions.has_evicted():
                 raise MigrationError(EVICTED)
-            if written := deployment.client_writes():
-                inventory.warnings.append(f"{written}: either value may have replaced the other")
-            elif (
+            if (
                 not inventory.commands
                 and (fewer := inventory.databases.total() - count_keys(deployment.router)) > 0
             ):

@@ -7,6 +7,7 @@ from respkv.acl import selector
 from respkv.acl.denial import KEY, Denial
 from respkv.acl.user import User
 from respkv.commands.common.effects import run_logged
+from respkv.commands.common.import_guard import is_read_only
 from respkv.commands.common.semantics import semantics_in_use
 from respkv.commands.generic.once import remember, revived
 from respkv.commands.sizes.rules import LITTLE, UNPREDICTABLE
@@ -222,4 +223,5 @@ def _delete_documents(keyspace: Keyspace, schema: Schema, start: int, end: int) 
         and has_type(schema, database.glance(key))
     ]
     if keys:
-        run_logged(keyspace, [b"DEL", *keys])
+        delete = [b"RESPKV.IMPORT", b"DELETE"] if is_read_only(keyspace) else [b"DEL"]
+        run_logged(keyspace, [*delete, *keys])

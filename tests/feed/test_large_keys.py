@@ -154,7 +154,7 @@ def test_compare_reads_a_server_whose_writes_are_paused(sides):
 def test_a_cut_over_compares_backlogs(redis_programs, sides, tmp_path):
     with Source(VALKEY, tmp_path) as source:
         fill(source.data)
-        with LiveImport(tmp_path, source.url, sides[1], "--refuse-writes") as live:
+        with LiveImport(tmp_path, source.url, sides[1]) as live:
             live.wait_current(source.data)
             succeed("import", source.url, "--finish", "--port", sides[1].port)
 

@@ -95,3 +95,15 @@ def test_the_write_policy_survives_a_restart(policy, value, writes):
     keyspace = applied(Keyspace(), 1, opening(policy), semantics=6)
     keyspace = applied(keyspace, 2, "INCR a", batch(b"1", b"2", "INCR a"), semantics=6)
     assert (keyspace.lookup(b"a"), keyspace.imports.client_writes) == (value, writes)
+
+
+@pytest.mark.parametrize("policy", [b"report", b"refuse"])
+def test_from_semantics_10_every_policy_refuses(policy):
+    keyspace = applied(Keyspace(), 1, opening(policy), semantics=9)
+    assert applied(keyspace, 2, "INCR a", "RESPKV.POPULATE 1 key 0", semantics=10).size() == 0
+
+
+@pytest.mark.parametrize(("semantics", "left"), [(9, 0), (10, 1)])
+def test_a_blocked_pop_of_an_older_log_still_takes_an_imported_element(semantics, left):
+    lines = "BLPOP jobs 0", opening(b"refuse"), batch(b"1", b"2", "RPUSH jobs one")
+    assert applied(Keyspace(), 1, *lines, semantics=semantics).size() == left

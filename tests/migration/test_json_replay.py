@@ -147,20 +147,17 @@ def source_with(text, *lines):
 )
 def test_a_cut_over_ends_with_the_floats_of_the_source(target, sent, stored, is_copied):
     with source_with(stored, f"JSON.SET d $ {sent}") as url:
-        words = "--finish", "--no-pause", "--refuse-writes", "--port", target.port
+        words = "--finish", "--no-pause", "--port", target.port
         assert bool(succeed("import", url, *words)["warnings"]) == is_copied
     assert target.run("JSON.GET d", "PEXPIRETIME d") == [stored.encode(), FAR_DEADLINE_MS]
 
 
 @pytest.mark.system
-def test_a_cut_over_blames_a_client_only_if_one_has_written(target):
+def test_a_cut_over_fails_on_a_float_that_no_rounding_explains(target):
     with source_with(f"[{STORED}]", "JSON.SET d $ [0.9452706955539]") as url:
         words = "import", url, "--finish", "--no-pause", "--port", target.port
         error = fail(*words)
         assert "'d' of database 0 has different values" in error
-        assert "a client" not in error.lower()
-        target.run(f"JSON.SET d $ [{SENT}]")
-        assert "rounded floats. A client has written" in fail(*words)
 
 
 def test_a_document_is_corrected_only_if_it_is_unchanged_and_the_import_is_open():

@@ -83,7 +83,7 @@ def test_partitions_that_are_ahead_skip_what_they_have(source, cluster, tmp_path
 
 def test_the_cut_over_continues_a_stopped_import_and_corrects_old_ttls(start, target, tmp_path):
     source = start(REDIS_6)
-    with LiveImport(tmp_path, source.url, target, "--refuse-writes") as tool:
+    with LiveImport(tmp_path, source.url, target) as tool:
         tool.wait_current(source.data)
     source.data.run("SET late 1 EX 9000", "INCR count", db=3)
     latest_ms = now_ms() + 9_000_000
@@ -108,7 +108,7 @@ def test_a_ttl_is_kept_if_the_value_looks_like_an_option(start, target, tmp_path
 
 
 def test_a_late_geo_search_finds_a_key_that_has_expired_since(source, target, tmp_path):
-    with LiveImport(tmp_path, source.url, target, "--refuse-writes") as tool:
+    with LiveImport(tmp_path, source.url, target) as tool:
         tool.wait_current(source.data)
     script = """
         redis.call('GEOADD', 'places', 13, 38, 'home')

@@ -73,7 +73,7 @@ def test_a_followed_stream_changes_documents_and_indexes(target):
         "FT._DROPINDEXIFX old _FORCEKEEPDOCS",
     )
     with module_source(3, {b"idx": index_info(), b"new": index_info()}, stream) as url:
-        succeed("import", url, "--finish", "--no-pause", "--refuse-writes", "--port", target.port)
+        succeed("import", url, "--finish", "--no-pause", "--port", target.port)
     assert_has_document(target)
     assert sorted(target.call("FT._LIST")) == [b"idx", b"new"]
 

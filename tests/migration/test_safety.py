@@ -80,25 +80,6 @@ def test_the_lag_grows_while_a_side_does_not_answer(side, source, target, target
             process.send_signal(signal.SIGCONT)
 
 
-def test_writes_of_clients_are_refused_until_the_cut_over(source, cluster, tmp_path):
-    source.data.run("SET a 1")
-    with LiveImport(tmp_path, source.url, cluster, "--refuse-writes") as tool:
-        tool.wait_current(source.data)
-    with cluster.connect(cluster.router()("a")) as client:
-        for lines in (
-            ["INCR a"],
-            ["MULTI", "DEL a", "EXEC"],
-            ["EVAL return(redis.call([[DEL]],KEYS[1])) 1 a"],
-            ["EVAL return(redis.call([[GEORADIUS]],KEYS[1],1,1,1,[[m]],[[STORE]],KEYS[1])) 1 {a}b"],
-            ["GEORADIUS a 1 1 1 m STORE a"],
-            ["FLUSHDB"],
-        ):
-            assert "READONLY" in str(client.pipeline(*lines)), lines
-        assert client.call("EVAL", "return redis.call('GET', KEYS[1])", "1", "a") == b"1"
-    succeed("import", "--finish", "--port", cluster.port)
-    assert cluster.run("INCR a") == [2]
-
-
 def test_imports_that_were_waiting_cannot_undo_a_cut_over(source, target):
     source.data.run("SET a old")
     server, request = server_at(source.url, "", ""), Request(source.url, is_live=True)
@@ -165,11 +146,9 @@ def test_the_cutover_is_refused_just_after_a_sentinel_failover(source, start, ta
 
 
 def test_a_cutover_without_comparison_still_finds_changed_functions(source, target, tmp_path):
+    target.call("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function() end)")
     with LiveImport(tmp_path, source.url, target) as tool:
         tool.wait_current(source.data)
-        target.call(
-            "FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function() end)"
-        )
         assert "functions" in fail("import", "--finish", "--no-compare", "--port", target.port)
 
 

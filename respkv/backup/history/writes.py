@@ -198,6 +198,8 @@ def _writes_of_tool(call: Write) -> Iterator[Write]:
         yield call._replace(db=db, subcommand=subcommand)
     elif subcommand == b"DEADLINE":
         yield call._replace(name=b"PEXPIREAT", argv=[b"PEXPIREAT", *argv[2:]])
+    elif subcommand == b"DELETE":
+        yield call._replace(name=b"DEL", argv=[b"DEL", *argv[2:]])
 
 
 def _database(words: Argv) -> int:

@@ -60,7 +60,8 @@ def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="respkv import",
         description="Copy the data of Redis or Valkey into a running, empty respkv, which --host and "
-        "--port name. A server or cluster is followed as by a replica, until --finish cuts over.",
+        "--port name. A server or cluster is followed as by a replica, until --finish cuts over. "
+        "The target refuses the writes of clients until the import ends.",
         epilog=f"{URL_HELP} Its password may also be in {SOURCE_PASSWORD}.",
         parents=[common.shared_options()],
     )
@@ -74,11 +75,6 @@ def _parser() -> argparse.ArgumentParser:
     add("--db", type=int, metavar="NUMBER", help="only this database; in cluster mode it becomes 0")
     add("--skip-unsupported", action="store_true", help="leave out what the target cannot take")
     add("--dry-run", action="store_true", help="check everything, and show what would be imported")
-    add(
-        "--refuse-writes",
-        action="store_true",
-        help="the target refuses clients' writes until the import ends",
-    )
     action("--scan", action="store_true", help="copy once by SCAN, if the source refuses PSYNC")
     action("--finish", action="store_true", help="pause the source's writes, drain, and compare")
     action("--abort", action="store_true", help="end an unfinished import, and keep its keys")
@@ -96,7 +92,7 @@ def _run(
     request = Request(
         origin + " --scan" * options.scan, is_live, options.db, options.skip_unsupported
     )
-    with closing(Deployment(options.target, options.timeout, options.refuse_writes)) as deployment:
+    with closing(Deployment(options.target, options.timeout)) as deployment:
         if options.abort:
             _abort(deployment, options)
         elif options.finish:

@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from typing import Final
 
 from respkv.commands.arguments import parse_int64
+from respkv.commands.common.import_guard import is_read_only, refuse_blocked_calls
 from respkv.commands.common.tool_commands import ToolCommand
 from respkv.commands.table import (
     CONNECTION,
@@ -33,6 +34,7 @@ from respkv.semantics import (
     JSON_REPLAY_SEMANTICS,
     JSON_SEMANTICS,
     NEWER_COMMANDS_SEMANTICS,
+    READ_ONLY_IMPORT_SEMANTICS,
     SPLIT_SEMANTICS,
 )
 from respkv.wire.reply import OK, Reply
@@ -89,6 +91,8 @@ def open_(keyspace: Keyspace, argv: Argv) -> Reply:
     if imports.write_policy != REFUSE:
         imports.write_policy = argv[6]
     keyspace.watches_writes = True
+    if is_read_only(keyspace):
+        refuse_blocked_calls(keyspace)
     return OK
 
 
@@ -206,6 +210,14 @@ def correct(keyspace: Keyspace, argv: Argv) -> Reply:
         with _own_writes(keyspace):
             resolve(call).handler(keyspace, call)
     return OK
+
+
+@_subcommand("DELETE", -3, WRITE | FREES, READ_ONLY_IMPORT_SEMANTICS)
+def delete(keyspace: Keyspace, argv: Argv) -> Reply:
+    """DELETE key...: DEL, which the leader logs for the tool's FT.DROPINDEX DD."""
+    call = [b"DEL", *argv[2:]]
+    with _own_writes(keyspace):
+        return resolve(call).handler(keyspace, call)
 
 
 @_subcommand("FORGET", -4, WRITE | FREES)

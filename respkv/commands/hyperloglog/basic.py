@@ -3,6 +3,7 @@
 from typing import Final
 
 from respkv.commands.arguments import wrapped_int64
+from respkv.commands.common.import_guard import is_read_only
 from respkv.commands.hyperloglog.dense import (
     dense_bytes,
     dense_frequencies,
@@ -81,6 +82,8 @@ def pfcount(keyspace: Keyspace, argv: Argv) -> int:
     if not value[15] & OUT_OF_DATE:
         return int.from_bytes(value[8:16], "little")
     count = _estimate(dense_registers(value) if value[4] == DENSE else registers_of(value))
+    if is_read_only(keyspace):
+        return wrapped_int64(count)
     hll = value if isinstance(value, bytearray) else bytearray(value)
     hll[8:16] = count.to_bytes(8, "little")
     keyspace.set(key, hll, keeps_deadline=True)

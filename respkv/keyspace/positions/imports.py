@@ -9,7 +9,9 @@ from respkv.keyspace.strings.packed import pack_counted, pack_items, unpack_coun
 FAILED: Final = b"\nfailed"  # a batch was applied only in part
 EVICTED: Final = b"\nevicted"
 REOPENED: Final = b"reopened"  # the outcome of a partition that ended while others did not
-# What happens to the writes of clients during an import
+TOOL_NAME: Final = b"respkv-import"  # of a connection that may change functions and indexes
+# The policies of OPEN. Before `READ_ONLY_IMPORT_SEMANTICS`, REPORT only counts clients' writes. The
+# count is in snapshots, so a replay must still arrive at it.
 REPORT: Final = b"report"
 REFUSE: Final = b"refuse"
 

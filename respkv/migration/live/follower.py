@@ -217,7 +217,7 @@ class Follower:
             if batches.may_have_keys:
                 batches.start_over()
                 if all(batches.slots):  # in a cluster, the other masters' functions are there too
-                    self._deployment.router.call(b"FUNCTION", b"FLUSH")
+                    self._deployment.define(b"FUNCTION", b"FLUSH")
             batches.may_have_keys = True
             rdb = RdbFile(file, f"the snapshot of {self._name}", Unsupported())
             write_keys(batches, rdb.records(self._progressed))

@@ -3,9 +3,7 @@
 import math
 import threading
 import time
-from collections.abc import Callable
 from contextlib import ExitStack, closing
-from functools import partial
 from queue import Empty, SimpleQueue
 from typing import Final
 
@@ -18,11 +16,6 @@ from respkv.migration.target.deployment import Deployment, Request
 
 STATUS_SECONDS: Final = 1.0
 STOP_SECONDS: Final = 1.0  # a follower that waits for the target longer ends with the process
-WRITES_SECONDS: Final = 0.25  # between the checks for writes of clients
-_AFTER_CLIENT_WRITE: Final = (
-    "The cut-over fails if the two sides differ: point that client at the source, empty the target "
-    "with FLUSHALL, and import again with --refuse-writes"
-)
 _MIN_REPLICAS: Final = (
     "warning: {}:{} counts this import towards min-replicas-to-write, so it accepts writes with "
     "one real replica less"
@@ -66,7 +59,6 @@ class Followers:
         self, server: Server, deployment: Deployment, request: Request, report: Report
     ) -> None:
         self._report = report
-        self._stopped = threading.Event()
         self._failures: SimpleQueue[BaseException] = SimpleQueue()
         self._followers: list[Follower] = []
         self._threads: list[threading.Thread] = []
@@ -79,29 +71,20 @@ class Followers:
             for shard in checked_shards(server, deployment, request):
                 if "min_slaves_good_slaves" in server.info(shard.address, "replication"):
                     report("warning", _MIN_REPLICAS.format(*shard.address), {})
-                own = Deployment(deployment.seed, math.inf, deployment.refuses_writes)
+                own = Deployment(deployment.seed, math.inf)
                 follower = opened.enter_context(
                     closing(Follower(server, shard, own, request, report))
                 )
                 follower.open(is_repeat)
                 self._followers.append(follower)
-            watcher = partial(self._report_client_writes, Deployment(deployment.seed, math.inf))
             opened.pop_all()
-        for work in (*[each.run for each in self._followers], watcher):
-            self._threads.append(threading.Thread(target=self._run, args=[work], daemon=True))
+        for follower in self._followers:
+            self._threads.append(threading.Thread(target=self._run, args=[follower], daemon=True))
             self._threads[-1].start()
 
-    def _report_client_writes(self, deployment: Deployment) -> None:
-        reported = ""
-        with closing(deployment):
-            while not self._stopped.wait(STATUS_SECONDS if reported else WRITES_SECONDS):
-                if (written := deployment.client_writes()) not in ("", reported):
-                    reported = written
-                    self._report("warning", f"warning: {written}. {_AFTER_CLIENT_WRITE}", {})
-
-    def _run(self, work: Callable[[], None]) -> None:
+    def _run(self, follower: Follower) -> None:
         try:
-            work()
+            follower.run()
         except BaseException as error:
             self._failures.put(error)
 
@@ -117,7 +100,6 @@ class Followers:
 
     def close(self) -> None:
         """Stop the followers. The import stays open, and can be continued."""
-        self._stopped.set()
         for follower in self._followers:
             follower.stop()
         for thread in self._threads:

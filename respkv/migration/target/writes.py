@@ -105,9 +105,9 @@ def _change_index(batches: Batches, argv: Argv) -> None:
     batches.check_open()  # no position fences this command
     try:
         if argv[0] == CREATE:
-            put_index(batches.deployment.router.call, argv[1], argv[2:])
+            put_index(batches.deployment.define, argv[1], argv[2:])
         else:
-            drop_index(batches.deployment.router.call, *argv[1:])
+            drop_index(batches.deployment.define, *argv[1:])
     except Refused as refusal:
         refusal.add_note(f"The command was {argv[0].decode()} {shown(argv[1])}.")
         raise
@@ -116,7 +116,7 @@ def _change_index(batches: Batches, argv: Argv) -> None:
 def _run_function(batches: Batches, argv: Argv) -> None:
     batches.check_open()  # no position fences this command
     try:
-        batches.deployment.router.call(*argv)
+        batches.deployment.define(*argv)
     except Refused as refusal:
         if str(refusal).startswith(("OOM", "NOPERM")):
             raise

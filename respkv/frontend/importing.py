@@ -1,0 +1,22 @@
+"""Refuses clients' changes to functions and search indexes while an import is unfinished.
+
+The tool sends the same commands, and the log does not say which connection has sent one. All other
+writes are refused at their place in the log, by `commands/common/import_guard.py`.
+"""
+
+from respkv.commands.common.import_guard import IMPORTING
+from respkv.commands.table import Command
+from respkv.errors import CommandError
+from respkv.keyspace.positions.imports import REFUSE, TOOL_NAME
+from respkv.node.clients.session import Session
+from respkv.node.node import Node
+
+
+def check_definition(session: Session, node: Node, write: Command) -> None:
+    """Raise if a write changes a function or an index, which the next copy would replace."""
+    if (
+        write.name.startswith((b"FUNCTION|", b"FT."))
+        and session.name != TOOL_NAME
+        and any([each.keyspace.imports.write_policy == REFUSE for each in node.replicas()])
+    ):
+        raise CommandError(IMPORTING)
