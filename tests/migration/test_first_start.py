@@ -133,7 +133,7 @@ def test_two_histories_are_refused_and_the_advice_keeps_either(volume, tmp_path,
     assert value(volume, "a", *options) == b"ours"
     run_redis(volume, "SET a their", *["SAVE"] * (not options), options=options)
     message = refusal(volume, *options)
-    assert "has changed since respkv imported it" in message
+    assert f"has changed since respkv {'imported' if options else 'saved'} it" in message
     subprocess.run(message.partition("with: ")[2].partition(" ; ")[0], shell=True, check=True)
     assert value(volume, "a", *options) == b"ours"
     assert f"--dir '{volume}/redis'" in message

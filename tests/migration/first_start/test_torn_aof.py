@@ -44,7 +44,7 @@ def test_the_torn_tail_is_dropped_and_logged(tmp_path, tail, kind):
         assert Deployment(server).call("MGET", "a", "b") == [b"1", None]
         assert f"2.incr.aof is truncated: the {kind} at offset {len(WHOLE)} " in server.log_text()
         assert f"dropped its last {len(tail)} bytes" in server.log_text()
-    assert digests(volume) == before
+    assert digests(volume).items() >= before.items()  # the stop has added dump.rdb
 
 
 def test_a_single_file_with_a_preamble_may_be_torn(tmp_path):
