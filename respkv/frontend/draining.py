@@ -36,6 +36,11 @@ def take_no_commands(node: Node) -> None:
     node.pauses.stop.begin(PAUSE_MS, everything=True)
 
 
+def awaits_save(node: Node, client: Session) -> bool:
+    """Return whether a client stays until the stop has saved: its script may copy the file next."""
+    return client.last_command == "shutdown" and node.process.saved_file is not None
+
+
 class ClosingClients:
     """The clients that a node still waits for after `take_no_commands`."""
 
@@ -97,7 +102,7 @@ class ClosingClients:
             self._lingering[client] = self._now_ms() + (LINGER_MS if is_busy else 0)
             if client.library.wants_stop_notice and self._has_no_open_outcome(client):
                 client.push(STOP_NOTICE)
-            if client.last_command != "shutdown":  # it waits for the last save
+            if not awaits_save(node, client):
                 client.end_output()
 
     def _has_no_open_outcome(self, client: Session) -> bool:

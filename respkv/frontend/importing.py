@@ -14,9 +14,9 @@ from respkv.node.node import Node
 
 def check_definition(session: Session, node: Node, write: Command) -> None:
     """Raise if a write changes a function or an index, which the next copy would replace."""
-    if (
-        write.name.startswith((b"FUNCTION|", b"FT."))
-        and session.name != TOOL_NAME
-        and any([each.keyspace.imports.write_policy == REFUSE for each in node.replicas()])
-    ):
+    if not write.name.startswith((b"FUNCTION|", b"FT.")) or session.name == TOOL_NAME:
+        return
+    # A follower may not have applied the end of the import yet, so a leader's state comes first.
+    replicas = [each for each in node.replicas() if each.leads] or node.replicas()
+    if any([each.keyspace.imports.write_policy == REFUSE for each in replicas]):
         raise CommandError(IMPORTING)

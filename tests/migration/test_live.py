@@ -184,11 +184,9 @@ def test_the_cut_over_is_refused_while_sentinel_may_fail_over(source, start, tar
 def test_a_failed_cut_over_leaves_the_source_in_use(source, target, tmp_path):
     with LiveImport(tmp_path, source.url, target) as tool:
         tool.wait_current(source.data)
-        target.run("SET stray 1")
-        tool.wait(lambda: "'stray'" in str(tool.events("warning")))
-        assert "'stray'" in fail("import", "--finish", "--no-compare", "--port", target.port)
+        source.data.call("DEBUG", "POPULATE", "1", "stray")  # which is not replicated
         error = fail("import", "--finish", "--port", target.port)
-        assert "key 'stray' of database 0 is missing in the source" in error
+        assert "key 'stray:0' of database 0 is missing in the target" in error
         assert "Do not switch" in error
         tool.wait_current(source.data)
         target.call("FLUSHALL")
