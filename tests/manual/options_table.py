@@ -18,6 +18,7 @@ PAGE: Final = ROOT / "docs" / "configuration.md"
 BEGIN: Final = "<!-- options begin: python -m tests.manual.options_table --write -->"
 END: Final = "<!-- options end -->"
 KINDS: Final = {  # the unit of a number, or the format of a string; sizes are bytes
+    "bf-error-rate": "up to 0.25",
     "bind": "addresses",
     "busy-reply-threshold": "ms",
     "client-listener": "port, host:port; for each listener",
