@@ -53,6 +53,7 @@ def eval_ro_in_mode(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 _FLAGS = NOSCRIPT | STALE | SKIP_MONITOR | NO_MANDATORY_KEYS
+_SHA_DIGITS = 40
 
 
 @command(arity=-3, flags=_FLAGS | WRITE | SCRIPT, group="scripting",
@@ -67,7 +68,8 @@ def eval_(keyspace: Keyspace, argv: Argv) -> Reply:
          specs=(KeySpec("RO access", (2, 0, 1), counted=True),), size=UNPREDICTABLE)  # fmt: skip
 def evalsha(_: Keyspace, argv: Argv) -> Reply:
     """Reply NOSCRIPT; for a cached script the node runs EVAL or EVAL_RO instead."""
-    count_of_keys(argv)
+    if len(argv[1]) == _SHA_DIGITS:
+        count_of_keys(argv)
     raise NoScript
 
 

@@ -131,6 +131,8 @@ class Engine:
             keyspace.context.applying = applying
             if keyspace.db_index != db:
                 keyspace.select(db)
+        if caller.last_error:
+            caller.count_last_error(reply)
         if state.has_grown or state.is_broken or self._grown:
             self._release_state(state)
         else:

@@ -47,8 +47,8 @@ def sha_of(source: bytes) -> bytes:
     return sha1(source, usedforsecurity=False).hexdigest().encode()
 
 
-def flags_of(source: bytes) -> int:
-    """Return the flags in a script's shebang line.
+def flags_of(source: bytes, is_legacy: bool = False) -> int:
+    """Return the flags in a script's shebang line. Release 0.1.0 knew no quotes, and skipped commas.
 
     Raises:
         CommandError: the line has an unknown engine, option or flag.
@@ -58,7 +58,9 @@ def flags_of(source: bytes) -> int:
     line, newline, _ = source.partition(b"\n")
     if not newline:
         raise CommandError(b"ERR Invalid script shebang")
-    words = line.split()
+    words = line.split() if is_legacy else split_words(line)
+    if not words:
+        raise CommandError(b"ERR Invalid engine in script shebang")
     if words[0] != b"#!lua":
         raise CommandError(b"ERR Unexpected engine in script shebang: %b" % words[0])
     flags = 0
@@ -66,7 +68,7 @@ def flags_of(source: bytes) -> int:
         if not word.startswith(b"flags="):
             raise CommandError(b"ERR Unknown lua shebang option: %b" % word)
         for name in word[len(b"flags=") :].split(b","):
-            if not name:
+            if not name and (is_legacy or word == b"flags="):
                 continue
             if name not in FLAGS:
                 raise CommandError(b"ERR Unexpected flag in script shebang: %b" % name)

@@ -47,7 +47,7 @@ local function many(count, item) local list = {} for i = 1, count do list[i] = i
 """
 INTEGERS: Final = (
     "0 -0 1 -1 2 5 31 32 33 255 2^31-1 2^31 -2^31 2^32-1 2^32+7 -2^32-1 1e14-1 1e14 -1e14 "
-    "1700000000123 2^51+1 2^53-1 2^53 -2^53"
+    "1700000000123 2^51+1 2^53-1 2^53 -2^53 -2^51-1 -2^52-2^51-9"
 ).split()
 OTHER_SCALARS: Final = (
     *"0.5 1.5 -2.5 0.1 1e-7 2^53+2 2^62 2^63 -2^63 1e300 1/0 -1/0 nil true false".split(),

@@ -71,12 +71,11 @@ def test_only_a_script_s_own_functions_can_be_dumped(accelerator: Accelerator) -
         assert reply == b"$3\r\nLua\r\n"
 
 
-def test_an_error_may_hold_any_source_and_line(accelerator: Accelerator) -> None:
+def test_an_error_cannot_choose_its_source_and_line(accelerator: Accelerator) -> None:
     for side in (Side(None), Side(accelerator)):
-        reply = side.call([b"EVAL", b"error({err = 'MINE', source = {}, line = type})", b"0"])
-        assert reply == b"-MINE\r\n"
-        reply = side.call([b"EVAL", b"error({err = 'MINE', source = 'here', line = 7})", b"0"])
-        assert reply.endswith(b", on here:7.\r\n")
+        for place in b"source = {}, line = type", b"source = 'here', line = 7":
+            reply = side.call([b"EVAL", b"error({err = 'MINE', %b})" % place, b"0"])
+            assert reply.endswith(b", on @user_script:1.\r\n")
 
 
 @pytest.mark.slow

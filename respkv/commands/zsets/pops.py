@@ -14,7 +14,7 @@ from respkv.commands.common.mpop import MultiPopOptions, pops_many
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.long_reads import pops_in_parts
 from respkv.commands.sizes.selections import pops_counted, pops_one
-from respkv.commands.table import BLOCKING, FAST, NOSCRIPT, WRITE, Argv, command
+from respkv.commands.table import BLOCKING, FAST, WRITE, Argv, command
 from respkv.commands.zsets.basic import lookup_zset, remove_ranks
 from respkv.errors import BadSyntax
 from respkv.keyspace.event_classes import SORTED_SET
@@ -55,13 +55,13 @@ def zmpop(keyspace: Keyspace, argv: Argv) -> Reply:
     return NULL_ARRAY if reply is NOT_SERVED else reply
 
 
-@command(arity=-3, flags=WRITE | NOSCRIPT | BLOCKING | FAST, group="sorted-set", keys=(1, -2, 1),
+@command(arity=-3, flags=WRITE | BLOCKING | FAST, group="sorted-set", keys=(1, -2, 1),
          access="RW access delete", size=pops_one(is_last=False))  # fmt: skip
 def bzpopmin(keyspace: Keyspace, argv: Argv) -> Reply:
     return _pop_or_block(keyspace, argv)
 
 
-@command(arity=-3, flags=WRITE | NOSCRIPT | BLOCKING | FAST, group="sorted-set", keys=(1, -2, 1),
+@command(arity=-3, flags=WRITE | BLOCKING | FAST, group="sorted-set", keys=(1, -2, 1),
          access="RW access delete", size=pops_one(is_last=True))  # fmt: skip
 def bzpopmax(keyspace: Keyspace, argv: Argv) -> Reply:
     return _pop_or_block(keyspace, argv)

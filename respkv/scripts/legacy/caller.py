@@ -32,6 +32,8 @@ NOT_LOCAL: Final = b"ERR Script attempted to access a non local key in a cluster
 READ_ONLY: Final = b"ERR Write commands are not allowed from read-only scripts."
 OUT_OF_MEMORY: Final = b"OOM command not allowed when used memory > 'maxmemory'."
 UNKNOWN: Final = b"ERR Unknown Redis command called from script"
+# That release declared these NOSCRIPT.
+_BLOCKING_POPS: Final = frozenset(b"BLMOVE BLPOP BRPOP BRPOPLPUSH BZPOPMAX BZPOPMIN".split())
 _WORDS_OF_READS: Final = {b"COUNT": 2, b"GROUP": 3, b"NOACK": 1}  # words each option takes
 
 
@@ -94,7 +96,7 @@ class Caller:
         """
         command = find(argv)
         flags = command.flags
-        if flags & NOSCRIPT:
+        if flags & NOSCRIPT or command.name in _BLOCKING_POPS:
             raise CommandError(NOT_ALLOWED)
         keyspace = self._keyspace
         if flags & MAY_REPLICATE and self._read_only:

@@ -27,7 +27,7 @@ class Script:
 
     def __init__(self, text: bytes) -> None:
         self.text = text
-        self.flags = shebang.flags_of(text)
+        self.flags = shebang.flags_of(text, is_legacy=True)
         self.sha = shebang.sha_of(text)
 
 

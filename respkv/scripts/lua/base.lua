@@ -189,13 +189,22 @@ function base.rawset(...)
   return rawset(contents, key, value)
 end
 
+-- The metatables that scripts share, as read-only tables.
+local shared_metatables = setmetatable({}, {__index = function(shared, meta)
+  shared[meta] = guard.protect(meta)
+  return shared[meta]
+end})
+
 function base.getmetatable(...)
   local value = ...
   if select("#", ...) == 0 then
     refuse(getmetatable)
   end
-  if type(value) == "string" or type(value) == "userdata" or contents_of[value] then
+  if type(value) == "userdata" then
     return nil
+  elseif type(value) == "string" or contents_of[value] then
+    local meta = getmetatable(contents_of[value] or value)
+    return meta and shared_metatables[meta]
   end
   return getmetatable(value)
 end

@@ -2,8 +2,8 @@
 
 local guard, accelerator = ...
 
-local floor, format, huge, select, sub, tonumber, upper
-  = math.floor, string.format, math.huge, select, string.sub, tonumber, string.upper
+local floor, format, frexp, huge, select, sub, tonumber, upper
+  = math.floor, string.format, math.frexp, math.huge, select, string.sub, tonumber, string.upper
 
 local WORD = 2 ^ 32
 local ROUNDING = 2 ^ 52 + 2 ^ 51 -- adding this rounds away the fraction
@@ -32,7 +32,8 @@ for count = 0, 31 do
   POWERS[count], MODULI[2 ^ count - 1] = 2 ^ count, 2 ^ count
 end
 
--- Returns the 32 bits of argument `place`.
+-- Returns the 32 bits of argument `place`: the low word of the double that is its sum with ROUNDING. From 2 ^ 51
+-- on, that sum has another exponent, so they are not the number's own low bits.
 local function bits_of(name, place, value, given)
   local number = tonumber(value)
   if not number then
@@ -40,27 +41,31 @@ local function bits_of(name, place, value, given)
   elseif number ~= number or number == huge or number == -huge then
     return 0
   elseif number > -2 ^ 51 and number < 2 ^ 51 then
-    number = number + ROUNDING - ROUNDING
+    return (number + ROUNDING) % WORD
+  elseif guard.is_before_upgrade then
+    return floor(number) % WORD
   end
-  return floor(number) % WORD
+  local part = frexp(number + ROUNDING)
+  return (part < 0 and -part or part) * 2 ^ 53 % WORD
 end
 
 local function signed(bits)
   return bits >= 2 ^ 31 and bits - WORD or bits
 end
 
--- Each function first tries its usual arguments, integers, with as few calls as it can: two calls cost as much as
--- the whole function does in Redis. `tonumber` is cheaper than `type`, and arithmetic converts strings as it does.
+-- Each function first tries its usual arguments, integers between -2 ^ 51 and 2 ^ 51, with as few calls as it can:
+-- two calls cost as much as the whole function does in Redis. `tonumber` is cheaper than `type`, and arithmetic
+-- converts strings as it does. A comparison does not, so the range is checked by the square.
 
 -- AND, OR and XOR are each `sums` times the sum of two words, plus `commons` times their common bits.
 local function fold(name, sums, commons)
   local function folded(...)
     local one, other = ...
-    if select("#", ...) == 2 and tonumber(one) and one % 1 == 0 then
+    if select("#", ...) == 2 and tonumber(one) and one % 1 == 0 and one * one < 2 ^ 102 then
       local modulus = MODULI[other]
       if modulus and sums == 0 then
         return one % modulus
-      elseif tonumber(other) and other % 1 == 0 then
+      elseif tonumber(other) and other % 1 == 0 and other * other < 2 ^ 102 then
         local rows, one_8, other_8, one_16, other_16 = BOTH, one % 256, other % 256, one % 2 ^ 16, other % 2 ^ 16
         local common = rows[one_8][other_8] + rows[(one_16 - one_8) / 256][(other_16 - other_8) / 256] * 256
         one, other = one % 2 ^ 32, other % 2 ^ 32
@@ -75,7 +80,7 @@ local function fold(name, sums, commons)
     end
     local given = select("#", ...)
     local bits = signed(bits_of(name, 1, one, given))
-    for place = 2, given do
+    for place = given, 2, -1 do -- the order decides which argument an error names
       bits = folded(bits, bits_of(name, place, (select(place, ...)), given))
     end
     return bits
@@ -87,7 +92,7 @@ end
 local function shift_arguments(name, ...)
   local value, count = ...
   local power = POWERS[count]
-  if power and tonumber(value) and value % 1 == 0 then
+  if power and tonumber(value) and value % 1 == 0 and value * value < 2 ^ 102 then
     return value % WORD, power
   end
   local given = select("#", ...)
@@ -97,7 +102,7 @@ end
 local function lshift(...)
   local value, count = ...
   local power = POWERS[count]
-  if not (power and tonumber(value) and value % 1 == 0) then
+  if not (power and tonumber(value) and value % 1 == 0 and value * value < 2 ^ 102) then
     value, power = shift_arguments("lshift", ...)
   end
   value = value % 2 ^ 32 * power % 2 ^ 32
@@ -107,7 +112,7 @@ end
 local function rshift(...)
   local value, count = ...
   local power = POWERS[count]
-  if not (power and tonumber(value) and value % 1 == 0) then
+  if not (power and tonumber(value) and value % 1 == 0 and value * value < 2 ^ 102) then
     value, power = shift_arguments("rshift", ...)
   end
   value = value % 2 ^ 32 / power
@@ -130,7 +135,8 @@ local function of_one(name, operation)
   return function(...)
     local value = ...
     local bits = operation(
-      tonumber(value) and value % 1 == 0 and value % WORD or bits_of(name, 1, value, select("#", ...))
+      tonumber(value) and value % 1 == 0 and value * value < 2 ^ 102 and value % WORD
+        or bits_of(name, 1, value, select("#", ...))
     )
     return bits >= 2 ^ 31 and bits - WORD or bits
   end
@@ -159,14 +165,13 @@ local library = {
     return rotated(bits, WORD / power % WORD + (power == 1 and 1 or 0))
   end),
   tohex = function(...)
-    local value, digits = ...
-    if digits == nil and tonumber(value) and value % 1 == 0 then
+    local given, value, digits = select("#", ...), ...
+    if given == 1 and tonumber(value) and value % 1 == 0 and value * value < 2 ^ 102 then
       local low, middle, high = value % 256, value % 2 ^ 16, value % 2 ^ 24
       return HEX[(value % 2 ^ 32 - high) / 2 ^ 24] .. HEX[(high - middle) / 2 ^ 16] .. HEX[(middle - low) / 256] .. HEX[low]
     end
-    local given = select("#", ...)
     local bits = bits_of("tohex", 1, value, given)
-    local count = digits == nil and 8 or signed(bits_of("tohex", 2, digits, given))
+    local count = given == 1 and 8 or signed(bits_of("tohex", 2, digits, given))
     local text = format("%08x", bits)
     local width = count < 0 and -count or count
     return sub(count < 0 and upper(text) or text, width >= 8 and 1 or 9 - width)

@@ -12,6 +12,8 @@ local error, getinfo, gcinfo, getmetatable, rawget, select, setmetatable, sethoo
 
 local guard = {}
 
+guard.is_before_upgrade = false -- the cluster is below LUA_SEMANTICS, so a node of 0.8.0 may run the next script
+
 -- --- time -------------------------------------------------------------------------------------------
 
 local STEPS = 5000 -- instructions between two checkpoints, about 50 us
@@ -277,8 +279,15 @@ function guard.is_of_script(body)
   return info.what ~= "C" and not items.OWN[info.short_src]
 end
 
--- Raises an argument error, worded like that of a C function.
+-- Raises an argument error, worded like that of a C function: it has the name by which the script has called the
+-- sandbox. `name` stands in if a tail call has removed that from the stack.
 function guard.wrong(number, name, text)
+  local level, called, caller = 2, getinfo(1, "Sn"), getinfo(2, "Sn")
+  while caller and items.OWN[caller.short_src] do
+    level = level + 1
+    called, caller = caller, getinfo(level, "Sn")
+  end
+  name = caller and caller.what == "tail" and name or called.name or "?"
   items.complain("bad argument #" .. number .. " to '" .. name .. "' (" .. text .. ")")
 end
 

@@ -1,10 +1,10 @@
 -- Loads function libraries. While loading, a library sees only a small subset of `redis`. Its functions
 -- later see the same globals as scripts, except that keys and arguments are passed as parameters.
 
-local host, guard, globals, redis, failure, put_environment, refuse_unknown, numbered = ...
+local host, guard, globals, redis, put_environment, refuse_unknown, numbered = ...
 
-local error, find, lower, next, rawget, select, setmetatable, tostring, type
-  = error, string.find, string.lower, next, rawget, select, setmetatable, tostring, type
+local error, find, gsub, lower, next, rawget, select, setmetatable, tostring, type
+  = error, string.find, string.gsub, string.lower, next, rawget, select, setmetatable, tostring, type
 
 local FLAGS = { -- as in shebang.py
   ["no-writes"] = 1, ["allow-oom"] = 2, ["allow-stale"] = 4, ["no-cluster"] = 8, ["allow-cross-slot-keys"] = 16,
@@ -14,8 +14,10 @@ local BAD_NAME = "Library names can only contain letters, numbers, or underscore
 
 local known -- the functions registered so far; nil unless a library is loading
 
+local called_as -- "redis", or Valkey's "server": errors name `register_function` as the library has called it
+
 local function complain(text)
-  error(failure("ERR " .. text), 0)
+  error({err = "ERR " .. gsub(text, "redis%.", called_as .. ".")}, 0)
 end
 
 -- --- register_function --------------------------------------------------------------------------------
@@ -103,7 +105,8 @@ end
 
 local environment
 
-local function register(...)
+local function register(table_name, ...)
+  called_as = table_name
   local count = select("#", ...)
   if not known then
     complain("redis.register_function can only be called on FUNCTION LOAD command")
@@ -111,12 +114,13 @@ local function register(...)
     complain("wrong number of arguments to redis.register_function")
   end
   local found = count == 1 and named(...) or positional(...)
-  if not find(found.name, "^[%w_]+$") then
+  local name = guard.is_before_upgrade and lower(found.name) or found.name
+  if not find(name, "^[%w_]+$") then
     complain(BAD_NAME)
-  elseif known[lower(found.name)] then
+  elseif known[name] then
     complain("Function already exists in the library")
   end
-  known[lower(found.name)] = true
+  known[name] = true
   local callback = found.callback
   host.registered(found.name, found.flags, found.description, numbered(function()
     guard.is_function = true -- until it returns, code that it compiles gets its globals
@@ -128,13 +132,9 @@ end
 -- --- the environment of libraries ---------------------------------------------------------------------
 
 local unknown = {__index = refuse_unknown}
-local while_loading = {register_function = register}
 local for_functions = {}
 for name, value in next, redis do
   for_functions[name] = value
-  if name == "log" or name == "SERVER_NAME" or find(name, "^LOG_") or find(name, "^REDIS_") then
-    while_loading[name] = value
-  end
 end
 for_functions.breakpoint, for_functions.debug, for_functions.replicate_commands = nil, nil, nil
 
@@ -145,8 +145,19 @@ end
 seen.redis = guard.protect(for_functions)
 seen.server = seen.redis
 setmetatable(seen, unknown)
-while_loading = guard.protect(setmetatable(while_loading, unknown))
-local seen_while_loading = setmetatable({redis = while_loading, server = while_loading}, unknown)
+
+local function while_loading(table_name)
+  local members = {register_function = function(...)
+    register(table_name, ...)
+  end}
+  for name, value in next, redis do
+    if name == "log" or name == "SERVER_NAME" or find(name, "^LOG_") or find(name, "^REDIS_") then
+      members[name] = value
+    end
+  end
+  return guard.protect(setmetatable(members, unknown))
+end
+local seen_while_loading = setmetatable({redis = while_loading("redis"), server = while_loading("server")}, unknown)
 
 local meta = {__index = seen, __newindex = guard.refuse_change, __metatable = false}
 environment = setmetatable({}, meta)

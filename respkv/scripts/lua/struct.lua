@@ -19,7 +19,7 @@ local function items_of(form)
   local function number_or(default)
     local digits = match(form, "^%d*", at)
     at = at + #digits
-    if #digits > 9 then
+    if (tonumber(digits) or 0) >= 2 ^ 31 then
       complain("integral size overflow")
     end
     return tonumber(digits) or default
@@ -187,8 +187,10 @@ local function packed_number(code, size, number)
   elseif code == "d" then
     return binary.double(number)
   end
-  if not (number > -2 ^ 64 and number < 2 ^ 64) then
-    number = 2 ^ 63
+  if guard.is_before_upgrade then
+    number = number > -2 ^ 64 and number < 2 ^ 64 and number or 2 ^ 63
+  elseif not (number >= -2 ^ 63 and number < 2 ^ 64) then -- as C converts them on x86-64
+    number = number > 0 and 0 or 2 ^ 63
   end
   number = number < 0 and -floor(-number) or floor(number)
   if size <= 8 then
@@ -259,8 +261,10 @@ local function read(...)
   start = tonumber(start == nil and 1 or start)
   if not start then
     wrong_type(3, "unpack", "number", (select(3, ...)))
-  elseif not (start >= 1) then
+  elseif start > -1 and start < 1 then
     wrong(3, "unpack", "offset must be 1 or greater")
+  elseif not (start >= 1) then
+    start = 2 ^ 64 + start -- Redis takes it as unsigned
   end
   local values, count, at = {}, 0, floor(start) - 1
   for code, size, is_little, alignment in items_of(form) do
@@ -273,8 +277,8 @@ local function read(...)
       count = count - 1
       size = floor(size)
     end
-    if code == "s" then
-      local last = at <= #data and find(data, "\0", at + 1, true)
+    if code == "s" and at <= #data then
+      local last = find(data, "\0", at + 1, true)
       if not last then
         complain("unfinished string in data")
       end

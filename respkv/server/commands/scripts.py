@@ -103,7 +103,7 @@ def function_stats(session: ClientSession, argv: Argv) -> Reply:
     libraries = node.libraries()
     counts = {
         b"libraries_count": len(libraries.by_name),
-        b"functions_count": len(libraries.functions),
+        b"functions_count": sum([len(each.functions) for each in libraries.by_name.values()]),
     }
     stats = {b"running_script": running, b"engines": {b"LUA": counts}}
     return stats_shown_to(session.permissions, stats)

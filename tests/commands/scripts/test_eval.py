@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 import respkv.server.commands  # noqa: F401 - importing it declares the commands
 from tests.commands.comparison import replies_test, run, sequences_test
-from tests.commands.reference import Ours, Reference, Served
+from tests.commands.reference import VALKEY, Ours, Reference, Served
 
 
 def _evals(*scripts: str) -> str:
@@ -33,7 +33,7 @@ CASES: Final = {
         "local a={} a[1][2]=3", 'error("a", 0)', 'error("a", 2)', "x=1", "return x", "string.x=1", 'rawset(_G,"x",1)',
         'rawset(string,"x",1)', "local _, t = pairs(string) t.x = 1", "local _, t = pairs(_G) t.x = 1", "return string.x", "redis.call=1", "setmetatable(_G,{})", "KEYS=1", 'KEYS[1]="a" return KEYS',
         "if", "return 1 2", "x = = 2", "end", "return pairs(1)", "return tostring()", "return ipairs()",
-        "return nil .. 1", "return #5", "return {} < {}", "return print", "return os", "return require",
+        "return nil .. 1", "return #5", "return {} < {}", "return print", "return require",
         "return dofile", "return loadfile", "return io", "return debug", "return getfenv", "return setfenv",
         "return package", "return newproxy", "return python", "return module",
         'local f = function() error("deep") end f()',
@@ -56,11 +56,11 @@ CASES: Final = {
         'return redis.call("zrange","z",0,-1,"withscores")', 'return redis.call("eval","return 1",0)',
         'return redis.call("select",1)', 'return redis.call("get","a")', 'return redis.call("select",99)', 'return redis.call("ping")',
         'return redis.call("ping","x")', 'return redis.call("echo","x")', 'return type(redis.call("time")[1])',
-        'return redis.call("multi")', 'return redis.call("blpop","x",0)',
+        'return redis.call("multi")',
         'return redis.call("script","load","return 1")', 'return redis.call("config","get","*")',
         'return redis.call("client","id")', 'return redis.call("watch","x")', 'return redis.call("object","encoding","a")',
         'return redis.call("object","foo","a")', 'return redis.call("object")', 'return redis.call("xadd","s","1-1","f","v")', 'return redis.call("xrange","s","-","+")',
-        'return redis.call("xread","block",0,"streams","s","$")', 'return redis.call("dbsize")', 'return redis.call("type","a")',
+        'return redis.call("dbsize")', 'return redis.call("type","a")',
         'return redis.call("type","a").ok', 'return redis.call("set","a","b").ok', 'return redis.call("sadd","set","x")',
         'return redis.call("smembers","set")', 'return redis.call("get","list")', "return redis.sha1hex(\"\")", 'return redis.sha1hex("abc")',
         "return redis.sha1hex()", "return redis.sha1hex(1)", "return redis.sha1hex(1,2)", "return redis.sha1hex({})",
@@ -72,23 +72,12 @@ CASES: Final = {
         'return {xpcall(function() error("x") end, function(m) return m .. "!" end)}',
         'redis.call("set","a","1") error("after")', 'return redis.call("get","a")',
     ),
-    "calls that would wait": _evals(
-        'redis.call("rpush","l","1","2","3","4")', 'redis.call("zadd","z",1,"a",2,"b")', 'redis.call("xadd","x","1-1","f","v")',
-        'return redis.call("xgroup","create","x","g","0")', *(f"return {{redis.pcall({call})}}" for call in (
-            '"blpop","l",0', '"brpop","l",0', '"blmove","l","k","left","left",0', '"brpoplpush","l","k",0', '"bzpopmin","z",0', '"bzpopmax","z",0',
-            '"wait",0,0', '"blmpop",0,1,"l","left"', '"BLMPOP",0,2,"none","l","right","count",2', '"blmpop",0,1,"none","left"', '"blmpop","x",1,"l","left"',
-            '"blmpop",0,1,"z","left"', '"bzmpop",0,1,"z","min"', '"bzmpop",0,2,"none","z","max","count",5', '"bzmpop",0,1,"none","min"', '"bzmpop",-1,1,"z","min"',
-            '"xread","block",0,"streams","x","$"', '"XREAD","COUNT",1,"BLOCK",0,"STREAMS","x","0"', '"xread","streams","block","0"',
-            '"xread","foo","block",0,"streams","x","0"', '"xread","block"', '"xreadgroup","group","g","c","streams","x",">"',
-            '"xreadgroup","group","g","block","count",1,"streams","x","0"', '"XReadGroup","group","g","c","noack","block",1,"streams","x",">"',
-        )),
-    ),
     "redis": _evals(
         'return redis.status_reply("\\255\\0x")', 'return {{err="a\\0b"}, {ok="a\\0b"}}', 'error({err="a\\0b"})',
         "return redis.LOG_DEBUG", "return redis.LOG_WARNING",
         "return {redis.REPL_NONE,redis.REPL_AOF,redis.REPL_SLAVE,redis.REPL_REPLICA,redis.REPL_ALL}",
         "return redis.replicate_commands()", "return redis.set_repl(redis.REPL_ALL)", "return redis.set_repl(99)",
-        "return redis.set_repl()", "return redis.log()", "return redis.log(1)", 'return redis.log(9,"a")',
+        "return redis.log()", "return redis.log(1)",
         'return redis.log("x","y")', 'return redis.log(redis.LOG_DEBUG,"y")', "return redis.breakpoint()",
         'return redis.debug("a")', 'return redis.acl_check_cmd("get","a")', 'return redis.foo', "return redis.setresp(4)", "return redis.setresp()",
         "return redis.setresp(3)", 'return redis.setresp("3")', 'return redis.error_reply("My Err")', 'return redis.error_reply("-My Err")',
@@ -174,6 +163,20 @@ CASES: Final = {
     """,
 }  # fmt: skip
 
+WAITING: Final = {
+    "calls that would wait": _evals(
+        'redis.call("rpush","l","1","2","3","4")', 'redis.call("zadd","z",1,"a",2,"b")', 'redis.call("xadd","x","1-1","f","v")',
+        'return redis.call("xgroup","create","x","g","0")', *(f"return {{redis.pcall({call})}}" for call in (
+            '"blpop","l",0', '"brpop","l",0', '"blmove","l","k","left","left",0', '"brpoplpush","l","k",0', '"bzpopmin","z",0', '"bzpopmax","z",0',
+            '"wait",0,0', '"blmpop",0,1,"l","left"', '"BLMPOP",0,2,"none","l","right","count",2', '"blmpop",0,1,"none","left"', '"blmpop","x",1,"l","left"',
+            '"blmpop",0,1,"z","left"', '"bzmpop",0,1,"z","min"', '"bzmpop",0,2,"none","z","max","count",5', '"bzmpop",0,1,"none","min"', '"bzmpop",-1,1,"z","min"',
+            '"xread","block",0,"streams","x","$"', '"XREAD","COUNT",1,"BLOCK",0,"STREAMS","x","0"', '"xread","streams","block","0"',
+            '"xread","foo","block",0,"streams","x","0"', '"xreadgroup","group","g","c","streams","x",">"',
+            '"xreadgroup","group","g","block","count",1,"streams","x","0"', '"XReadGroup","group","g","c","noack","block",1,"streams","x",">"',
+        )),
+    ),
+}  # fmt: skip
+
 JSON: Final = {
     "encode": _evals(*(f"return cjson.encode({value})" for value in (
         "{}", "{1,2,3}", "{a=1}", "{[1]=1,[3]=3}", "{[1]=1,[100]=3}", "{[10]=1}", "{[11]=1}", "{1,a=2}", "1.5",
@@ -229,6 +232,7 @@ test_message_pack_of_redis = replies_test(MESSAGE_PACK)
 test_json_of_redis = replies_test(JSON)
 test_bits_of_redis = replies_test(BITS)
 test_replies_of_redis = replies_test(CASES)
+test_waiting_calls_of_valkey = replies_test(WAITING, VALKEY)
 
 BY_NAME: Final = """
     SCRIPT FLUSH

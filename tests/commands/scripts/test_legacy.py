@@ -77,6 +77,34 @@ def test_semantics_2_refuses_script_features_that_were_added_later(
     assert command.handler(keyspace, [b"EVAL", script.encode(), b"0"]) == refusal
 
 
+@pytest.mark.parametrize(
+    ("script", "reply"),
+    [
+        *[
+            (
+                f"return redis.pcall({call}).err",
+                b"ERR This Redis command is not allowed from script",
+            )
+            for call in (
+                *[f"'{name}', 'k', 0" for name in ("BLPOP", "BRPOP", "BZPOPMIN", "BZPOPMAX")],
+                *(
+                    "'BRPOPLPUSH', 'k', 'l', 0",
+                    "'BLMOVE', 'k', 'l', 'LEFT', 'LEFT', 0",
+                    "'WAIT', 0, 0",
+                ),
+            )
+        ],
+        ("return bit.tobit(2^52 + 6)", 6),
+        ("#!lua flags=no-writes,\nreturn 1", 1),
+    ],
+)
+def test_later_answers_do_not_reach_legacy_entries(script: str, reply: object) -> None:
+    keyspace = Keyspace(1)
+    keyspace.begin_entry(1, 1, 1, semantics=3)
+    keyspace.context.applying = True
+    assert lookup(b"EVAL").handler(keyspace, [b"EVAL", script.encode(), b"0"]) == reply
+
+
 REPLAY_WITH_LITTLE_MEMORY = """
 import resource
 import sys
