@@ -5,8 +5,11 @@ from random import Random
 
 import pytest
 
+from respkv.replica.apply.undone_scripts import traits_of
+from respkv.simulation.world import SECOND
 from tests.harness.simulated import SimulatedReplicatedCluster
 from tests.harness.sockets import let_pass
+from tests.harness.wait import wait_until
 from tests.node.replicated.test_batches_with_scripts import send_together
 from tests.node.undo.calls import KEYS, MOVE, TOO_MANY, UNDONE, undo_count
 
@@ -137,3 +140,16 @@ def test_a_small_count_does_not_wait_behind_large_ones_that_all_differ(site):
     undone = undo_count(cluster)
     assert node.call(*push(1, "q")) == b"q"
     assert undo_count(cluster) <= undone + 1 < len(workers)
+
+
+def test_a_small_call_has_its_turn_during_a_long_pause(site):
+    cluster, node = site
+    send_together(cluster, node, *[[push(21 + at % 2 * 100, f"q{at % 2}")] for at in range(12)])
+    wait_until(lambda: undo_count(cluster) >= 3)
+    for each in cluster.nodes:
+        pause = each.machine.node.undo_pause
+        if pause.patterns:
+            pause.add(10_000, traits_of([word.encode() for word in push(21, "q0")]))
+    began = cluster.world.now
+    assert node.call(*push(1, "small")) == b"small"
+    assert cluster.world.now - began < SECOND

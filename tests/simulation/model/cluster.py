@@ -127,6 +127,7 @@ class Cluster(Machines[SimulatedNode]):
         self.served: set[int] = set()  # partitions in which an operation succeeded recently
         self.is_shortened = False  # to about half, because it has twice the clients
         self.end = 0  # of the run, once it has begun
+        self.undo_pause_end = 0  # the latest that the undos so far justify
         # What the workloads of `tests/simulation/features` add to a run.
         self.contexts: list[AbstractContextManager[None]] = []
         self._entered = ExitStack()

@@ -49,7 +49,7 @@ class OversizedCalls(MixedPipelines):
         is_alone = world.happens(ALONE)
         parts = [self._part(pipeline, 1 if is_alone else 2) for _ in range(1 if is_alone else 2)]
         parts[0].after_ms = ROUND_MS - world.now * 1000 // SECOND % ROUND_MS
-        parts[0].lost = parts[-1].lost = partial(self._lost, pipeline, self._undo_count())
+        parts[0].lost = parts[-1].lost = partial(self._lost, pipeline)
         return parts
 
     def _add(self, pipeline: Pipeline) -> int:
@@ -103,12 +103,9 @@ class OversizedCalls(MixedPipelines):
     def _is_near_end(self, time: int) -> bool:
         return time > self._cluster.end - HEALTHY_SECONDS * SECOND
 
-    def _undo_count(self) -> int:
-        return self._world.counts.get("scripts undone", 0)
-
-    def _lost(self, pipeline: Pipeline, undos_before: int, operation: Operation) -> None:
-        """Only the undos of other calls justify a long wait."""
+    def _lost(self, pipeline: Pipeline, operation: Operation) -> None:
+        """Only the pause after undos, in proportion to their cost, justifies a long wait."""
         is_healthy = self._is_near_end(operation.invoked)
         is_long = self._world.now - operation.invoked >= TIMEOUT_SECONDS * SECOND
-        if is_healthy and is_long and self._undo_count() == undos_before:
+        if is_healthy and is_long and self._cluster.undo_pause_end < operation.invoked:
             raise Violation(f"after healing a client waits in vain: {pipeline.attempts[0]}")
