@@ -3,6 +3,7 @@
 import logging
 
 from respkv.frontend.client_session import ClientSession, sessions_of
+from respkv.frontend.segment import first_write
 from respkv.node.clients.session import Session
 from respkv.node.node import Node
 
@@ -33,7 +34,9 @@ def close_due(node: Node) -> None:
 
 def _time_out(node: Node, client: ClientSession) -> None:
     """Close an idle client. Its received requests run, because Redis would have run them already."""
-    if client.output.end_pacing(client):
+    inbox = client.inbox
+    may_write = inbox.unparsed_bytes() > 0 or first_write(client, inbox.runs) is not None
+    if may_write and client.output.end_pacing(client):
         client.activity.last_waited = node.turn_time  # as in Redis, it has that long to read
         return
     node.log_limit(client.label, f"the idle timeout ({node.config['timeout']} s)", logging.INFO)
