@@ -56,12 +56,6 @@ def state(keyspace: Keyspace, argv: Argv) -> Reply:
     return keyspace.imports.dump_positions()
 
 
-@_subcommand("WRITTEN", 3, READONLY, FENCING_SEMANTICS)
-def written(keyspace: Keyspace, argv: Argv) -> Reply:
-    """WRITTEN key: return how many changes clients have made during the import, and the last key."""
-    return [keyspace.imports.client_writes, keyspace.imports.written_key]
-
-
 @_subcommand("PARTITIONS", 3, READONLY, SPLIT_SEMANTICS)
 def partitions(keyspace: Keyspace, argv: Argv) -> Reply:
     """PARTITIONS key: return their number just after this one's last split, or 0."""
