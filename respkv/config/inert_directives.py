@@ -89,8 +89,6 @@ _MUTABLE: Final = """
     replica-priority number 0 int32 = 100
     replica-read-only yes-no = yes
     replica-serve-stale-data yes-no = yes
-    shutdown-on-sigint shutdown = default
-    shutdown-on-sigterm shutdown = default
     shutdown-timeout number 0 int32 = 10
     stop-writes-on-bgsave-error yes-no = yes
     tls-session-cache-size number 0 int32 = 20480
@@ -124,13 +122,12 @@ _KINDS: Final[dict[str, Callable[[str], Any]]] = {
     "log-file": parsers.base_name("appendfilename", "filename"),
     "yes-no": parsers.yes_no,
     "no-leader": unsupported_directives.no_leader,
-    "shutdown": parsers.shutdown_options,
     "scores": parsers.three_scores,
     "title": parsers.title_template,
     "frequency": parsers.frequency,
     "backlog": parsers.at_least(16_384, parsers.size(1, parsers.INT64_MAX)),
 }
-_MULTI_WORD_KINDS: Final = ("no-leader", "scores", "shutdown")
+_MULTI_WORD_KINDS: Final = ("no-leader", "scores")
 _BOUNDS: Final = {
     "max": parsers.INT64_MAX,
     "int32": parsers.INT32_MAX,

@@ -38,6 +38,8 @@ KINDS: Final = {  # the unit of a number, or the format of a string; sizes are b
     "dbfilename": "file name",
     "late-write-ms": "ms",
     "tls-session-cache-timeout": "seconds",
+    "shutdown-on-sigint": "words",
+    "shutdown-on-sigterm": "words",
     "unixsocketgroup": "name",
     "latency-monitor-threshold": "ms",
     "latency-tracking-info-percentiles": "percentiles, 0 to 100",

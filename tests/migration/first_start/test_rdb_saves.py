@@ -226,6 +226,13 @@ def test_only_sigint_abandons_the_save_of_a_stop(server, dump, second, is_saved)
     assert server.ask(b"EXISTS after") == b":1\r\n"
 
 
+def test_an_option_skips_the_save_of_a_stop(server, dump):
+    before = dump.read_bytes()
+    assert server.ask(b"CONFIG SET shutdown-on-sigterm nosave") == b"+OK\r\n"
+    assert server.stop() == 0
+    assert dump.read_bytes() == before
+
+
 def test_systemd_is_asked_to_wait_for_the_save_of_a_stop(dump, monkeypatch):
     address = f"respkv-test-{os.getpid()}"
     monkeypatch.setenv("NOTIFY_SOCKET", "@" + address)
