@@ -13,8 +13,8 @@ local INTEGER_SIZE_MAX = 32
 local RESULTS_MAX = 5000 -- per call; Lua's stack is limited to 8,000
 
 -- Returns an iterator over a format's items: their code, size, whether they are little-endian, and
--- their alignment.
-local function items_of(form)
+-- their alignment. `name` is that of the function: `size` skips unknown letters and digits.
+local function items_of(name, form)
   local at, is_little, alignment = 1, true, 1
   local function number_or(default)
     local digits = match(form, "^%d*", at)
@@ -34,7 +34,7 @@ local function items_of(form)
       if alignment < 1 or not find("1 2 4 8 16 32 64 128 ", alignment .. " ", 1, true) then
         complain(format("alignment %d is not a power of 2", alignment))
       end
-    elseif code == "<" or code == ">" or code == "=" then
+    elseif code == "<" or code == ">" then
       is_little = code ~= ">"
     elseif code == "i" or code == "I" then
       local size = number_or(4)
@@ -49,20 +49,26 @@ local function items_of(form)
     elseif SIZES[code] then
       local size = SIZES[code]
       return code, size, is_little, alignment < size and alignment or size
-    elseif code ~= " " then
-      wrong(1, "pack", "invalid format option '" .. code .. "'")
+    elseif code ~= " " and not (name == "size" and find(code, "%w")) then
+      wrong(1, name, "invalid format option '" .. code .. "'")
     end
     return advance()
   end
   return advance
 end
 
--- Returns the number of padding bytes before an item at an offset.
+-- Returns the bitwise AND of two natural numbers.
+local function common_bits(one, mask)
+  return mask == 0 and 0 or one % 2 * (mask % 2) + 2 * common_bits(floor(one / 2), floor(mask / 2))
+end
+
+-- Returns the number of padding bytes before an item at an offset. Redis masks the offset, also if the
+-- alignment is no power of 2, as for "!i3".
 local function padding(at, alignment)
-  if alignment > 1 and find("2 4 8 16 32 ", alignment .. " ", 1, true) then
-    return -at % alignment
+  if alignment <= 1 or guard.is_before_upgrade and 32 % alignment ~= 0 then
+    return 0
   end
-  return 0
+  return common_bits(alignment - common_bits(at, alignment - 1), alignment - 1)
 end
 
 local function form_of(name, given, form)
@@ -104,7 +110,7 @@ local READERS = {
 
 local function parse_layout(form)
   local layout = {bytes = 0}
-  for code, size, is_little, alignment in items_of(form) do
+  for code, size, is_little, alignment in items_of("pack", form) do
     local read = find("bBhHiI", code, 1, true) and alignment == 1 and READERS[is_little and -size or size]
     if not read then
       return false
@@ -207,7 +213,7 @@ local function pack(...)
   end
   local given, form = select("#", ...), form_of("pack", select("#", ...), (...))
   local out, length, place = {}, 0, 2
-  for code, size, is_little, alignment in items_of(form) do
+  for code, size, is_little, alignment in items_of("pack", form) do
     local gap = padding(length, alignment)
     local piece
     if code == "x" then
@@ -267,7 +273,10 @@ local function read(...)
     start = 2 ^ 64 + start -- Redis takes it as unsigned
   end
   local values, count, at = {}, 0, floor(start) - 1
-  for code, size, is_little, alignment in items_of(form) do
+  if at > #data and form ~= "" then
+    wrong(2, "unpack", "data string too short")
+  end
+  for code, size, is_little, alignment in items_of("unpack", form) do
     at = at + padding(at, alignment)
     if code == "c" and size == 0 then
       size = values[count]
@@ -277,8 +286,8 @@ local function read(...)
       count = count - 1
       size = floor(size)
     end
-    if code == "s" and at <= #data then
-      local last = find(data, "\0", at + 1, true)
+    if code == "s" then
+      local last = at <= #data and find(data, "\0", at + 1, true)
       if not last then
         complain("unfinished string in data")
       end
@@ -303,7 +312,7 @@ end
 
 local function size_of(...)
   local at = 0
-  for code, size, _, alignment in items_of(form_of("size", select("#", ...), (...))) do
+  for code, size, _, alignment in items_of("size", form_of("size", select("#", ...), (...))) do
     if code == "s" or code == "c" and size == 0 then
       wrong(1, "size", "option '" .. (code == "s" and "s" or "c0") .. "' has no fixed size")
     end

@@ -61,6 +61,7 @@ test_replies_match_valkey = replies_test(
             return (pcall(cmsgpack.unpack, string.char(196, 1, 97)))
             return struct.pack('I8I8I8I8', 2^64, -2^63 - 4096, 1/0, 0/0)
             return struct.size('c2147483647')
+            return struct.pack('!bi3bI7bi4', 1, 2, 3, 4, 5, 6)
             """),
         "server.register_function": """
             FUNCTION LOAD "#!lua name=l\\nserver.register_function()"
@@ -91,6 +92,10 @@ test_errors_match_redis = replies_test(
             return redis.acl_check_cmd('GET')
             return redis.acl_check_cmd('GET', {})
             return struct.unpack('b', 'a', -1)
+            return struct.unpack('>', 'a', 3)
+            return struct.unpack('<?', 'a')
+            return struct.pack('=b', 1)
+            return struct.size('zb')
             """),
         "first lines": """
             EVAL "#!lua flags='no-writes'\\nreturn redis.call('DEL', 'a')" 0

@@ -18,6 +18,7 @@ SHARDED = pytest.param(SimulatedCluster, marks=pytest.mark.slow)
         (r"cmsgpack.unpack('\207' .. ('\255'):rep(8)) > 0", b":1", b"$-1"),
         (r"pcall(cmsgpack.unpack, '\196\1a')", b":1", b"$-1"),
         ("struct.pack('>I8', 2^64):byte()", b":128", b":0"),
+        ("struct.size('!bi3')", b":4", b":6"),
     ],
 )
 def test_a_result_changes_with_the_semantics(expression: str, before: bytes, after: bytes) -> None:
