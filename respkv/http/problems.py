@@ -154,7 +154,8 @@ def refused(error: ResponseError) -> Problem:
 
 def is_denial(error: ResponseError) -> bool:
     """Return whether the ACL has denied a command, or a call of a script."""
-    return str(error).startswith(("NOPERM ", "ERR The user executing the script can't "))
+    before_0_9 = "ERR The user executing the script can't "  # the leader may not be upgraded yet
+    return str(error).startswith(("NOPERM ", "ERR ACL failure in script: ", before_0_9))
 
 
 def may_resend(error: ResponseError, may_write: bool) -> bool:

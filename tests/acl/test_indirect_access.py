@@ -62,7 +62,9 @@ def test_indirect_access_is_refused_alone_and_in_a_transaction(
 ) -> None:
     with InlineClient(guarded, "bob pw") as bob:
         for replies in (bob.pipeline(line), bob.pipeline("MULTI", line, "EXEC")):
-            assert any(word in str(replies) for word in ("NOPERM", "ACL perm", "can't access"))
+            assert any(
+                word in str(replies) for word in ("NOPERM", "ACL perm", "ACL failure in script")
+            )
 
 
 def test_clients_cannot_call_log_only_commands(guarded: ServerProcess) -> None:
@@ -97,7 +99,7 @@ def test_scripts_of_a_tracking_client_run_as_its_current_user(guarded: ServerPro
     with InlineClient(guarded) as talk:
         assert talk.pipeline("CLIENT TRACKING ON", script) == [b"OK", b"hidden"]
         assert talk("AUTH bob pw") == b"OK"
-        assert "can't access" in talk(script)
+        assert "ACL failure in script" in talk(script)
 
 
 def test_each_command_of_a_run_is_checked(guarded: ServerProcess) -> None:

@@ -52,11 +52,11 @@ def test_a_script_has_the_permissions_of_its_caller_on_any_node(position: int) -
         nodes.nodes[0].call("SET", "b", "secret")
         client = as_bob(nodes.nodes[position])
         for text in ("return redis.call('GET', 'b')", "redis.call('SET', 'b', 'x')"):
-            with pytest.raises(redis.ResponseError, match="can't access at least one of the keys"):
+            with pytest.raises(redis.ResponseError, match="No permissions to access a key"):
                 client.eval(text, 0)
             with client.pipeline() as transaction:
                 transaction.eval(text, 0)
-                with pytest.raises(redis.ResponseError, match="can't access at least one"):
+                with pytest.raises(redis.ResponseError, match="No permissions to access a key"):
                     transaction.execute()
         assert client.eval("return redis.call('SET', 'a', 'x')", 0) == b"OK"
         assert nodes.nodes[position].call("GET", "b") == b"secret"
@@ -65,7 +65,7 @@ def test_a_script_has_the_permissions_of_its_caller_on_any_node(position: int) -
             assert connection.replies(1) == [b"OK"]
             connection.send_bytes(b"EVAL \"return redis.call('GET','b')\" 0\r\nAUTH default x\r\n")
             refused, login = connection.replies(2)
-            assert "can't access at least one" in str(refused)
+            assert "No permissions to access a key" in str(refused)
             assert login == b"OK"
         assert client.execute_command("ACL", "DELUSER", "bob") == 1  # the reply precedes the close
 

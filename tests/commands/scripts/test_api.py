@@ -135,3 +135,16 @@ def test_the_error_of_a_call_is_counted_once() -> None:
         assert fields["cmdstat_lpop"].endswith("rejected_calls=0,failed_calls=3")
         assert fields["cmdstat_del"].endswith("rejected_calls=1,failed_calls=0")
         assert fields["cmdstat_eval_ro"].endswith("rejected_calls=0,failed_calls=1")
+
+
+def test_a_denied_call_names_its_cause() -> None:
+    with SimulatedServer() as server:
+        node = server.nodes[0]
+        node.pipeline("ACL SETUSER default resetkeys resetchannels -set")
+        for call, reason in {
+            "'SET', 'k', 1": b"User default has no permissions to run the 'set' command",
+            "'GET', 'k'": b"No permissions to access a key",
+            "'PUBLISH', 'c', 1": b"No permissions to access a channel",
+        }.items():
+            reply = node.call("EVAL", f"return redis.pcall({call}).err", "0")
+            assert reply == b"ERR ACL failure in script: " + reason

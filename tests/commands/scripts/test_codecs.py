@@ -68,7 +68,7 @@ def test_every_prefix_of_a_packed_value_is_refused(handlers: Ours) -> None:
     assert evaluated(handlers, source, json.dumps(VALUES)) == b"refused"
 
 
-@pytest.mark.parametrize("form", ["<bBhHi4I4", ">bBhHi4I4", "<i1I2 >i2I1 <iI", ">H", ""])
+@pytest.mark.parametrize("form", ["<bBhHi4I4", ">bBhHi4I4", "<i1I2 >i2I1 <iI", ">H", " "])
 def test_a_short_format_of_integers_equals_the_general_path(form: str, handlers: Ours) -> None:
     source = """
     local short, general = ARGV[1], ARGV[1] .. (' '):rep(40)
