@@ -16,7 +16,7 @@ from respkv.config.file import Line, Reader
 from respkv.config.ignored_directives import IGNORED
 from respkv.config.newer_values import substituted
 from respkv.config.option import ConfigError, InvalidArgument, Option
-from respkv.config.options import ALIASES, OPTIONS
+from respkv.config.options import ALIASES, OPTIONS, UNLISTED
 from respkv.config.parsers import BufferLimit, shown_address
 from respkv.config.secrets import HIDDEN, SECRETS, read_secret, secret_file, whitespace_warning
 from respkv.config.tokenizer import quoted_word, to_bytes
@@ -388,7 +388,7 @@ class Config:
                 continue
             matches = matcher(pattern.lower())
             for name in (*OPTIONS, *ALIASES):
-                if name not in found and matches(name.encode()):
+                if name not in found and name not in UNLISTED and matches(name.encode()):
                     found[name] = self.text(ALIASES.get(name, name))
         return found
 

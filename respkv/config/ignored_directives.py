@@ -1,7 +1,8 @@
-"""Directives of other Redis versions, and of Valkey, that are accepted and ignored.
+"""Directives that a file may have, although Valkey 9.1 or Redis 8.8 does not know them.
 
-Unlike those of `inert_directives.py`, they are unknown to CONFIG GET and CONFIG SET. Each line has
-a name and its upstream default. Any other value causes a log warning.
+They are ignored. Unlike those of `inert_directives.py`, they are unknown to CONFIG, so a program
+that asks for such a feature learns that it is missing. Each line has a name and its upstream
+default. Any other value causes a log warning.
 
 Ignoring a directive must give nobody more rights, and no write less durability, than upstream.
 Otherwise it is implemented, or refused in `unsupported_directives.py`.
@@ -12,14 +13,11 @@ from typing import Final
 _DIRECTIVES: Final = """
     active-defrag-cycle-us 500
     aof-load-corrupt-tail-max-size 0
-    aof-rewrite-cpulist ""
     array-slice-size 4096
     array-sparse-kmax 10
     array-sparse-kmin 5
     auto-failover-on-shutdown no
     availability-zone ""
-    bgsave-cpulist ""
-    bio-cpulist ""
     cf-bucket-size 2
     cf-expansion-factor 1
     cf-initial-size 1024
@@ -29,20 +27,17 @@ _DIRECTIVES: Final = """
     cluster-announce-client-ipv6 ""
     cluster-announce-client-port 0
     cluster-announce-client-tls-port 0
-    cluster-announce-human-nodename ""
     cluster-blacklist-ttl 60
     cluster-compatibility-sample-ratio 0
     cluster-config-save-behavior sync
     cluster-databases 1
     cluster-manual-failover-timeout 5000
     cluster-message-gossip-perc 10
-    cluster-ping-interval 0
     cluster-slot-migration-handoff-max-lag-bytes 1mb
     cluster-slot-migration-log-max-len 1000
     cluster-slot-migration-max-archived-tasks 32
     cluster-slot-migration-sync-buffer-drain-timeout 60000
     cluster-slot-migration-write-pause-timeout 10000
-    cluster-slot-stats-enabled no
     debug-context ""
     dual-channel-replication-enabled no
     enable-debug-assert no
@@ -50,32 +45,21 @@ _DIRECTIVES: Final = """
     extended-redis-compatibility no
     gopher-enabled no
     hash-seed ""
-    hide-user-data-from-log yes
     import-mode no
     io-threads-always-active no
-    key-load-delay 0
     key-memory-histograms no
     lazyexpire-nested-arbitrary-keys yes
     list-max-ziplist-entries
     list-max-ziplist-value
-    loading-process-events-interval-bytes 2097152
-    locale-collate ""
     log-timestamp-format legacy
     lookahead 16
-    lua-enable-deprecated-api no
     lua-enable-insecure-api no
     lua-replicate-commands
-    max-new-connections-per-cycle 10
-    max-new-tls-connections-per-cycle 1
     min-io-threads-avoid-copy-reply 7
     min-string-size-avoid-copy-reply 16384
     min-string-size-avoid-copy-reply-threaded 65536
     mptcp no
     port-bind
-    prefetch-batch-max-size 16
-    primaryauth ""
-    primaryuser ""
-    rdb-key-save-delay 0
     rdb-version-check strict
     rdma-bind ""
     rdma-completion-vector -1
@@ -84,7 +68,6 @@ _DIRECTIVES: Final = """
     repl-mptcp no
     repl-rdb-channel yes
     replica-full-sync-buffer-limit 0
-    server-cpulist ""
     set-max-listpack-entries 128
     set-max-listpack-value 64
     slot-migration-max-failover-repl-bytes 0
@@ -93,9 +76,7 @@ _DIRECTIVES: Final = """
     stream-idmp-duration 100
     stream-idmp-maxsize 100
     tcp-keepalive-probes 3
-    use-exit-on-panic no
     vset-force-single-threaded-execution no
-    watchdog-period 0
 """
 
 # Name → the words of its default. Without a default, any value causes a log warning.

@@ -1,8 +1,10 @@
-"""Redis 7.0 parameters that have no effect here, but are validated, stored and reported.
+"""Parameters of Redis and Valkey that have no effect here, but are validated, stored and reported.
 
-A line has the name, the kind (with its choices or its range), `=` and the default. They were
-checked against CONFIG GET and CONFIG SET of redis-server 7.0.15
-(tests/node/test_config_parameters.py).
+A line has the name, the kind (with its choices or its range), `=` and the default. Where the two
+servers differ, it follows one of them (tests/node/test_config_parameters.py).
+
+Ignoring a parameter must give nobody more rights, and no write less durability, than upstream.
+Otherwise it is implemented, or refused in `unsupported_directives.py`.
 """
 
 from collections.abc import Callable
@@ -49,32 +51,43 @@ _MUTABLE: Final = """
     cluster-allow-pubsubshard-when-down yes-no = yes
     cluster-allow-reads-when-down yes-no = no
     cluster-allow-replica-migration yes-no = yes
+    cluster-announce-human-nodename node-name = ""
     cluster-link-sendbuf-limit size 0 18446744073709551615 = 0
     cluster-migration-barrier number 0 int32 = 1
     cluster-node-timeout number 0 max = 15000
+    cluster-ping-interval number 0 max = 0
     cluster-replica-no-failover yes-no = no
     cluster-replica-validity-factor number 0 int32 = 10
     cluster-require-full-coverage yes-no = yes
+    cluster-slot-stats-enabled slot-stats = no
     crash-log-enabled yes-no = yes
     crash-memcheck-enabled yes-no = yes
     dynamic-hz yes-no = yes
+    hide-user-data-from-log yes-no = no
     hz frequency = 10
     ignore-warnings text = ""
     jemalloc-bg-thread yes-no = yes
+    key-load-delay number int32-min int32 = 0
+    loading-process-events-interval-bytes number 1024 int32 = 2097152
+    locale-collate locale = ""
     masterauth bytes = ""
     masteruser text = ""
+    max-new-connections-per-cycle number 1 1000 = 10
+    max-new-tls-connections-per-cycle number 1 1000 = 1
     no-appendfsync-on-rewrite yes-no = no
     oom-score-adj one-of no|yes|relative|absolute = no
     oom-score-adj-values scores = "0 200 800"
+    prefetch-batch-max-size number 0 128 = 16
     proc-title-template title = "{title} {listen-addr} {server-mode}"
     propagation-error-behavior one-of ignore|panic|panic-on-replicas = ignore
     rdb-del-sync-files yes-no = no
+    rdb-key-save-delay number int32-min int32 = 0
     rdb-save-incremental-fsync yes-no = yes
     rdbcompression yes-no = yes
     repl-backlog-size backlog = 1048576
     repl-backlog-ttl number 0 max = 3600
     repl-disable-tcp-nodelay yes-no = no
-    repl-diskless-load one-of disabled|on-empty-db|swapdb = disabled
+    repl-diskless-load one-of disabled|on-empty-db|swapdb|flush-before-load = disabled
     repl-diskless-sync yes-no = yes
     repl-diskless-sync-delay number 0 int32 = 5
     repl-diskless-sync-max-replicas number 0 int32 = 0
@@ -92,6 +105,8 @@ _MUTABLE: Final = """
     shutdown-timeout number 0 int32 = 10
     stop-writes-on-bgsave-error yes-no = yes
     tls-session-cache-size number 0 int32 = 20480
+    use-exit-on-panic yes-no = no
+    watchdog-period watchdog = 0
 """
 
 _IMMUTABLE: Final = """
@@ -103,8 +118,9 @@ _IMMUTABLE: Final = """
     bio_cpulist text = ""
     cluster-config-file text = nodes.conf
     enable-module-command one-of no|yes|local = no
-    io-threads number 1 128 = 1
+    io-threads number 1 256 = 1
     io-threads-do-reads yes-no = no
+    lua-enable-deprecated-api yes-no = no
     rdbchecksum yes-no = yes
     replicaof no-leader = ""
     server_cpulist text = ""
@@ -123,11 +139,15 @@ _KINDS: Final[dict[str, Callable[[str], Any]]] = {
     "yes-no": parsers.yes_no,
     "no-leader": unsupported_directives.no_leader,
     "scores": parsers.three_scores,
+    "slot-stats": parsers.some_of("no", "yes", "cpu", "net", "mem"),
+    "locale": parsers.locale_name,
+    "node-name": parsers.node_name,
+    "watchdog": parsers.watchdog_period,
     "title": parsers.title_template,
     "frequency": parsers.frequency,
     "backlog": parsers.at_least(16_384, parsers.size(1, parsers.INT64_MAX)),
 }
-_MULTI_WORD_KINDS: Final = ("no-leader", "scores")
+_MULTI_WORD_KINDS: Final = ("no-leader", "scores", "slot-stats")
 _BOUNDS: Final = {
     "max": parsers.INT64_MAX,
     "int32": parsers.INT32_MAX,

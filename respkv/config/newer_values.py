@@ -1,4 +1,4 @@
-"""Values that Redis 8 and Valkey 9 accept for options that respkv has, and their substitutes.
+"""Values that only some versions of Redis or Valkey accept for an option, and their substitutes.
 
 They apply at startup, where a warning names each substitution. CONFIG SET refuses these values.
 """
@@ -9,19 +9,18 @@ from typing import Final
 _SHUTDOWN: Final = (r"(?i)\b(safe|failover)\b", "default")
 # By option: a pattern, and its replacement.
 _SUBSTITUTES: Final = {
-    "io-threads": (r"^(129|1[3-9]\d|2[0-4]\d|25[0-6])$", "128"),
     "log-format": (r"(?i)^(legacy|logfmt)$", "text"),
-    "loglevel": (r"(?i)^nothing$", "warning"),
     "maxmemory-policy": (r"(?i)-lrm$", "-lru"),
+    "maxmemory-samples": (r"^(6[5-9]|[7-9]\d|[1-9]\d{2,9})$", "64"),
     "notify-keyspace-events": (r"[ocaSTIV]", ""),
-    "repl-diskless-load": (r"(?i)^(flush-before-load|flushdb)$", "disabled"),
+    "repl-diskless-load": (r"(?i)^flushdb$", "flush-before-load"),
     "shutdown-on-sigint": _SHUTDOWN,
     "shutdown-on-sigterm": _SHUTDOWN,
 }
 
 
 def substituted(option: str, arguments: list[str]) -> list[str]:
-    """Return an option's arguments, with the nearest supported value for each newer one."""
+    """Return an option's arguments, with the nearest supported value for each other one."""
     if option not in _SUBSTITUTES:
         return arguments
     return [re.sub(*_SUBSTITUTES[option], argument) for argument in arguments]

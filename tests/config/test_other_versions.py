@@ -57,6 +57,13 @@ def test_newer_values_get_a_substitute_and_a_warning(tmp_path: Path) -> None:
     names = "maxmemory-policy", "notify-keyspace-events", "slowlog-log-slower-than", "requirepass"
     assert [config[name] for name in names] == ["allkeys-lru", "xE", 5, "secret"]
     assert "line 1: 'maxmemory-policy allkeys-lrm' is not supported" in config.pop_warnings()[0]
+    assert read_config(None, [("maxmemory-samples", "100")])["maxmemory-samples"] == 64
+
+
+def test_the_help_lists_the_directives_without_effect() -> None:
+    listed = run_respkv("server", "--help").stdout.splitlines()[-1].split()
+    assert {"hz", "locale-collate", "lookahead"} <= set(listed)
+    assert "maxmemory" not in listed
 
 
 @pytest.mark.parametrize(

@@ -21,20 +21,25 @@ from respkv.config.options import ALIASES, OPTIONS
 from respkv.config.tokenizer import to_bytes
 from respkv.node.host.config_file import rewrite_config
 from tests.harness.client import BytesClient
-from tests.harness.reference_programs import prefer_unpacked, reference_server
+from tests.harness.reference_programs import peer_server
 
 LINES_PER_FILE: Final = 400
 REFUSED_COMPARED: Final = 0.05  # share of the refused lines to compare; each needs a process
 KNOWN_MAX: Final = 50
 BLANK: Final = b" \t\r\v\f"
 REFUSED: Final = b"FATAL CONFIG FILE ERROR"
-READY: Final = b"ready to accept connections"
+READY: Final = b"Ready to accept connections"
 
 # Directives that have a different range by design, that redis-server checks against its
 # environment, or that respkv refuses.
 NOT_COMPARED: Final = {
-    "aclfile", "activedefrag", "cluster-announce-ip", "databases", "dir", "proc-title-template", "replicaof", "slaveof", "tls-cluster",
+    "aclfile", "activedefrag", "cluster-announce-ip", "databases", "dir", "locale-collate", "proc-title-template", "replicaof", "slaveof", "tls-cluster",
     "tls-port", "tls-replication",
+}  # fmt: skip
+# Directives that Redis 8.8 lacks, or whose values follow Valkey.
+AS_IN_VALKEY: Final = {
+    "cluster-announce-human-nodename", "cluster-slot-stats-enabled", "dynamic-hz", "io-threads", "io-threads-do-reads",
+    "primaryauth", "primaryuser", "repl-diskless-load",
 }  # fmt: skip
 # Precedes the generated lines, because the defaults differ.
 BEGIN: Final = b"""
@@ -69,7 +74,7 @@ bind 127.0.0.1
 loglevel notice
 """
 RESPKV_ONLY: Final = {
-    *[name for name in (*OPTIONS, *ALIASES) if name.startswith("commandlog-")],
+    *[name for name in (*OPTIONS, *ALIASES) if name.startswith(("commandlog-", "bf-"))],
     "backup-keep-bytes", "cache-memory", "client-listener", "cluster-announce-replicas", "cluster-auto-join", "cluster-election-timeout-ms", "cluster-hold-ms", "cluster-join", "cluster-leader-zones",
     "cluster-move-bytes-per-second", "cluster-partitions", "cluster-peer-queue-bytes", "cluster-peers", "cluster-repair-after", "report-cluster", "cluster-replication-factor", "cluster-secret", "cluster-secret-file", "cluster-secret-optional", "cluster-secret-previous", "cluster-secret-previous-file", "cluster-zone", "http-port", "http-tls",
     "log-bytes-max", "log-format", "memory-limit", "processes", "read-consistency", "refuse-huge-commands", "replica-reads", "requirepass-file",
@@ -78,7 +83,7 @@ RESPKV_ONLY: Final = {
     "sentinel-master-name", "sentinel-port", "servers-per-host", "snapshot-log-bytes", "tls-auto-reload-interval",
     "tls-auth-clients-user", "unixsocketgroup",
 }  # fmt: skip
-NAMES: Final = sorted({*OPTIONS, *ALIASES} - NOT_COMPARED - RESPKV_ONLY)
+NAMES: Final = sorted({*OPTIONS, *ALIASES} - NOT_COMPARED - AS_IN_VALKEY - RESPKV_ONLY)
 WORDS: Final = (
     *("yes", "no", "YES", "No", "0", "1", "2", "-1", "7", "07", "+7", "10", "63", "100", "700", "0x10", "1000", "16384"),
     *("65535", "65536", "2147483647", "2147483648", "9223372036854775807", "9223372036854775808", "1e1", "99.9", "101"),
@@ -172,7 +177,7 @@ class Search:
         except ConfigError:
             return False
         if any(["is not supported; using" in each for each in self._scratch.pop_warnings()]):
-            return False  # a value of a newer server, which Redis 7.0 must refuse
+            return False  # a value of some other server
         if words:
             known = self._accepted_arguments.setdefault(words[0].lower(), [])
             if len(known) < KNOWN_MAX:
@@ -210,7 +215,7 @@ class Search:
     def _redis_values(self) -> dict[str, bytes] | None:
         """Start redis-server on the file and return its values, or None if it refuses the file."""
         with subprocess.Popen(
-            [reference_server(), str(self._file)],
+            [peer_server("redis-8"), str(self._file)],
             cwd=self._directory,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
@@ -267,7 +272,6 @@ def main() -> None:
     parser.add_argument("--lines", type=int, default=10_000)
     parser.add_argument("--seed", type=int, default=1)
     options = parser.parse_args()
-    prefer_unpacked()
     problem = search(options.lines, options.seed)
     if problem is not None:
         sys.exit(f"seed {options.seed}: {problem}")

@@ -7,7 +7,6 @@ python -m tests.manual.options_table --write   writes them into docs/configurati
 import sys
 from typing import Final
 
-from respkv.config.ignored_directives import IGNORED
 from respkv.config.option import Option
 from respkv.config.options import ALIASES, OPTIONS
 from respkv.config.parsers import INT32_MAX
@@ -115,10 +114,6 @@ def _settings(option: Option) -> str:
     return f"{default} | {scope if option.mutable else 'no'}"
 
 
-def _names(names: list[str]) -> str:
-    return ", ".join(f"`{name}`" for name in names)
-
-
 def tables() -> str:
     """Return the generated part of the page, in Markdown."""
     rows = [
@@ -127,11 +122,7 @@ def tables() -> str:
         for option in OPTIONS.values()
         if option.description
     ]
-    ignored = [
-        name
-        for name, option in sorted(OPTIONS.items())
-        if not option.description and name not in REFUSED_VALUES
-    ]
+    aliases = [f"`{old}` (`{name}`)" for old, name in ALIASES.items() if OPTIONS[name].description]
     return "\n".join(
         [
             "| option | meaning | values | default | CONFIG SET |",
@@ -140,21 +131,12 @@ def tables() -> str:
             "",
             "### Aliases",
             "",
-            ", ".join(f"`{old}` (`{name}`)" for old, name in ALIASES.items()) + ".",
+            ", ".join(aliases) + ".",
             "",
             "### Ignored Redis 7.0 parameters",
             "",
-            "These are validated as in Redis, and CONFIG GET returns their values, but they have no effect, except for two that",
-            "the [notes](#notes-on-individual-options) describe. The server logs once which of them are set.",
-            "",
-            f"{_names(ignored)}.",
-            "",
-            "### Ignored directives of Valkey and other Redis versions",
-            "",
-            "A configuration file may contain these, but CONFIG does not know them. The server logs those",
-            "that differ from their defaults.",
-            "",
-            f"{_names(sorted(IGNORED.keys() - REFUSED_VALUES))}.",
+            "`respkv server --help` lists them, and the server logs once which are set. CONFIG validates",
+            "and stores those that both Redis 8.8 and Valkey 9.1 have.",
             "",
             "### Refused directives",
             "",

@@ -1,4 +1,4 @@
-"""CONFIG for every Redis 7.0 parameter: names, ranges and errors, compared with redis-server."""
+"""CONFIG for every parameter: names, ranges and errors are those of Valkey or of Redis."""
 
 import contextlib
 import os
@@ -9,12 +9,13 @@ import pytest
 import redis
 
 from respkv.config import Config, ConfigError, read_config
+from respkv.config.ignored_directives import IGNORED
 from respkv.config.options import ALIASES, OPTIONS
 from respkv.config.rewrite import rewritten
 from respkv.config.secrets import SECRETS
 from respkv.config.tokenizer import to_text
 from respkv.wire.reply import encode
-from tests.commands.reference import Reference
+from tests.commands.reference import REDIS_8, VALKEY, Reference
 from tests.harness.client import BytesClient
 from tests.harness.process import ServerProcess
 
@@ -28,62 +29,69 @@ VALUES = (
     b"1.5gb", b"3g", b"7b", b"1kkb", b"10%", b"101%", b"-5%", b"yes", b"YES", b"no", b"always",
     b"a b", b"900 1", b"900 1 300", b"900 1 300 10", b"0 1", b"900 -1", b"KEA", b"nxKt",
     b"KQ", b"0 0", b"0 200 800", b"3000 1 2", b"50 99.9", b"50 101", b"{title}", b"{x}",
+    b"nothing", b"C", b"64", b"65",
 )  # fmt: skip
 
 # Setting these would break the test, or behaves differently in respkv by design.
 NOT_COMPARED = {
     "port", "bind", "unixsocket", "unixsocketperm", "logfile", "requirepass", "maxclients",
-    "loglevel", "cluster-announce-ip", "client-output-buffer-limit",
+    "cluster-announce-ip", "client-output-buffer-limit",
     "activedefrag", "oom-score-adj", "replicaof", "tls-port", "dir",
-    "maxmemory-clients", "proc-title-template", "min-replicas-to-write",
+    "maxmemory-clients", "min-replicas-to-write",
 }  # fmt: skip
 # Redis accepts these, and then fails to apply them because no TLS files are configured.
 TLS = {name for name in OPTIONS if name.startswith("tls-")}
 
 
-Pair = tuple[BytesClient, BytesClient]
+Servers = tuple[BytesClient, BytesClient, BytesClient]
 
 
 @pytest.fixture(scope="module")
-def pair(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iterator[Pair]:
-    """Connections to redis-server and respkv."""
-    directory = tmp_path_factory.mktemp("pair")
-    reference = Reference(directory)
-    with ServerProcess(directory / "data", "--unixsocket", str(directory / "ours.sock")):
-        theirs = BytesClient(directory / "redis.sock")
-        ours = BytesClient(directory / "ours.sock")
-        yield theirs, ours
-        theirs.close()
-        ours.close()
-    reference.close()
+def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Servers]:
+    """Connections to Valkey, Redis and respkv."""
+    with contextlib.ExitStack() as stack:
+        paths = []
+        for kind in VALKEY, REDIS_8:
+            directory = tmp_path_factory.mktemp(kind)
+            stack.callback(Reference(directory, kind=kind).close)
+            paths.append(directory / "redis.sock")
+        paths.append(directory / "ours.sock")
+        stack.enter_context(ServerProcess(directory / "data", "--unixsocket", str(paths[-1])))
+        yield tuple(stack.enter_context(contextlib.closing(BytesClient(path))) for path in paths)
 
 
-def names_in(reply: bytes) -> set[bytes]:
-    """Return the names in a CONFIG GET reply of RESP2."""
-    return set(reply.split(b"\r\n")[2::4])
+def values_of(server: BytesClient, *patterns: bytes) -> dict[bytes, bytes]:
+    """Return the reply of CONFIG GET."""
+    words = server.call([b"CONFIG", b"GET", *patterns]).split(b"\r\n")
+    return dict(zip(words[2::4], words[4::4], strict=True))
 
 
-def test_every_parameter_of_redis_is_known(pair: Pair) -> None:
-    theirs, ours = pair
-    query = [b"CONFIG", b"GET", b"*"]
-    assert names_in(theirs.call(query)) - names_in(ours.call(query)) == set()
+def common_names(servers: Servers) -> set[bytes]:
+    """Return the parameters that both references have, also those that no pattern matches."""
+    named = [name.encode() for name in (*OPTIONS, *ALIASES, *IGNORED)]
+    valkeys, redises = (values_of(server, b"*", *named) for server in servers[:2])
+    return valkeys.keys() & redises.keys() - {
+        b"set-max-listpack-entries",
+        b"set-max-listpack-value",
+    }
+
+
+def test_every_parameter_of_both_references_is_known(servers: Servers) -> None:
+    names = common_names(servers)
+    assert names - values_of(servers[2], *names).keys() == set()
 
 
 @pytest.mark.parametrize(
     "pattern",
     [
-        b"h?", b"H*", b"[hg]z", b"[^a-g]z", b"[!h]z", b"[h", b"h[z", b"hz*", b"\\h*", b"*[]", b"",
+        b"h?", b"H*", b"[hg]z", b"[^a-g]z", b"[!h]z", b"[h", b"h[z", b"hz*", b"\\h*", b"*[]", b"", b"*delay",
         b"*[" + b"m" * 30_000, b"h" + b"[" * 30_000, b"*" * 30_000,
     ],
 )  # fmt: skip
-def test_a_pattern_matches_the_same_parameters_as_in_redis(pair: Pair, pattern: bytes) -> None:
-    theirs, ours = (names_in(server.call([b"CONFIG", b"GET", pattern])) for server in pair)
-    assert ours & known_to(pair[0]) == theirs
-
-
-def known_to(server: BytesClient) -> set[bytes]:
-    """Return the names of all parameters of a server."""
-    return names_in(server.call([b"CONFIG", b"GET", b"*"]))
+def test_a_pattern_matches_the_same_parameters(servers: Servers, pattern: bytes) -> None:
+    names = common_names(servers)
+    *theirs, ours = (values_of(server, pattern).keys() & names for server in servers)
+    assert theirs[0] & theirs[1] <= ours <= theirs[0] | theirs[1]
 
 
 # These defaults differ because the log is always on and synced, or because the test sets them.
@@ -94,47 +102,37 @@ OTHER_DEFAULTS = {
 }  # fmt: skip
 
 
-def test_defaults_match_redis(pair: Pair) -> None:
-    theirs, ours = (connection.call([b"CONFIG", b"GET", b"*"]) for connection in pair)
-    expected, found = (
-        dict(zip(reply.split(b"\r\n")[2::4], reply.split(b"\r\n")[4::4], strict=True))
-        for reply in (theirs, ours)
-    )
-    different = {name for name, text in expected.items() if found[name] != text}
-    assert different - OTHER_DEFAULTS == set()
+def test_each_default_is_that_of_a_reference(servers: Servers) -> None:
+    names = common_names(servers) - OTHER_DEFAULTS
+    valkeys, redises, ours = (values_of(server, *names) for server in servers)
+    assert {name for name in names if ours[name] not in (valkeys[name], redises[name])} == set()
 
 
-def test_the_same_parameters_are_immutable_as_in_redis(pair: Pair) -> None:
-    names = names_in(pair[0].call([b"CONFIG", b"GET", b"*"]))
-    fixed: list[set[bytes]] = [set(), set()]
-    for connection, found in zip(pair, fixed, strict=True):
-        for name in names:
-            text = connection.call([b"CONFIG", b"GET", name]).split(b"\r\n")[4]
-            if b"can't set" in connection.call([b"CONFIG", b"SET", name, text]):
-                found.add(name)
-    assert fixed[0] == fixed[1]
+def test_the_same_parameters_are_immutable(servers: Servers) -> None:
+    for name in common_names(servers):
+        *theirs, ours = (
+            b"can't set" in server.call([b"CONFIG", b"SET", name, values_of(server, name)[name]])
+            for server in servers
+        )
+        assert ours in theirs, name
 
 
 @pytest.mark.parametrize("name", sorted({*OPTIONS, *ALIASES}))
-def test_a_parameter_accepts_and_refuses_the_same_values_as_in_redis(pair: Pair, name: str) -> None:
-    theirs, ours = pair
+def test_a_parameter_accepts_and_refuses_the_same_values(servers: Servers, name: str) -> None:
     known = name.encode()
-    before = theirs.call([b"CONFIG", b"GET", known])
-    if before == b"*0\r\n" or ALIASES.get(name, name) in NOT_COMPARED or name in TLS:
-        assert ours.call([b"CONFIG", b"GET", known]) != b"*0\r\n"
+    before = [values_of(server, known) for server in servers]
+    assert before[-1]
+    if not all(before) or ALIASES.get(name, name) in NOT_COMPARED or name in TLS:
         return
-    default = before.split(b"\r\n")[4]
-    if OPTIONS[ALIASES.get(name, name)].is_inert and name != "appendonly":
-        assert ours.call([b"CONFIG", b"GET", known]) == before
     for text in VALUES:
-        argv = [b"CONFIG", b"SET", known, text]
-        query = [b"CONFIG", b"GET", known]
-        reply = theirs.call(argv)
-        assert ours.call(argv) == reply, text
-        if reply == b"+OK\r\n":
-            assert ours.call(query) == theirs.call(query), text
-    theirs.call([b"CONFIG", b"SET", known, default])
-    ours.call([b"CONFIG", b"SET", known, default])
+        *theirs, ours = (
+            (reply, reply == b"+OK\r\n" and values_of(server, known))
+            for server in servers
+            for reply in [server.call([b"CONFIG", b"SET", known, text])]
+        )
+        assert ours in theirs, text
+    for server, values in zip(servers, before, strict=True):
+        server.call([b"CONFIG", b"SET", known, values[known]])
 
 
 @pytest.mark.parametrize(
@@ -156,17 +154,23 @@ def test_a_parameter_accepts_and_refuses_the_same_values_as_in_redis(pair: Pair,
         "GET hz",
     ],
 )
-def test_several_parameters_change_together_or_not_at_all(pair: Pair, line: str) -> None:
-    theirs, ours = pair
+def test_several_parameters_change_together_or_not_at_all(servers: Servers, line: str) -> None:
     argv = [b"CONFIG", *line.encode().split()]
-    reply, expected = ours.call(argv), theirs.call(argv)
-    if line.startswith("GET"):
-        assert sorted(reply.split(b"\r\n")) == sorted(expected.split(b"\r\n"))
-    else:
-        assert reply == expected
-    for name in (b"hz", b"hash-max-listpack-entries", b"zset-max-listpack-value"):
-        query = [b"CONFIG", b"GET", name]
-        assert ours.call(query) == theirs.call(query)
+    names = b"hz", b"hash-max-listpack-entries", b"zset-max-listpack-value"
+    *theirs, ours = (
+        (sorted(server.call(argv).split(b"\r\n")), values_of(server, *names)) for server in servers
+    )
+    assert ours in theirs
+
+
+def test_loglevel_nothing_silences_warnings(tmp_path: Path) -> None:
+    with ServerProcess(tmp_path / "data") as server, redis.Redis(port=server.port) as client:
+        client.config_set("loglevel", "nothing")
+        client.config_set("hz", 20)
+        client.config_set("loglevel", "warning")
+        client.config_set("locale-collate", "C")
+    assert "are ignored: locale-collate" in server.log.read_text()
+    assert "are ignored: hz" not in server.log.read_text()
 
 
 def test_ignored_options_are_logged_once(tmp_path: Path) -> None:
@@ -292,17 +296,19 @@ def test_a_password_may_be_any_bytes(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("address", ["a\0b", "a" * 70 + ".example", "a..b", "\xff"])
-def test_an_invalid_bind_address_leaves_the_server_listening(pair: Pair, address: str) -> None:
-    reply = pair[1].call([b"CONFIG", b"SET", b"bind", address.encode("latin-1")])
+def test_an_invalid_bind_address_leaves_the_server_listening(
+    servers: Servers, address: str
+) -> None:
+    reply = servers[2].call([b"CONFIG", b"SET", b"bind", address.encode("latin-1")])
     assert b"Failed to bind to specified addresses" in reply
-    port = int(pair[1].call([b"CONFIG", b"GET", b"port"]).split(b"\r\n")[4])
+    port = int(servers[2].call([b"CONFIG", b"GET", b"port"]).split(b"\r\n")[4])
     with redis.Redis(port=port) as client:
         assert client.ping()
 
 
-def test_connections_are_accepted_with_any_tcp_keepalive(pair: Pair) -> None:
+def test_connections_are_accepted_with_any_tcp_keepalive(servers: Servers) -> None:
     """Linux allows at most 32,767 seconds; Redis and respkv accept larger values."""
-    for server in pair:
+    for server in servers:
         port = int(server.call([b"CONFIG", b"GET", b"port"]).split(b"\r\n")[4])
         for seconds in (b"32767", b"32768", b"2147483647", b"0", b"300"):
             assert server.call([b"CONFIG", b"SET", b"tcp-keepalive", seconds]) == b"+OK\r\n"

@@ -35,9 +35,10 @@ STREAMED_COMMANDS_MAX: Final = 64  # of one client; muted replies are never sent
 ARGUMENTS_MAX: Final = 32  # the last argument is replaced with the number of omitted ones
 ARGUMENT_BYTES_MAX: Final = 128
 _SETS_OPTIONS: Final = ((b"CONFIG", b"SET"), (b"RESPKV.CONFIG", b"LOCAL"))
+_NAMES_USERS: Final = (b"SETUSER", b"GETUSER", b"DELUSER")
 _SECRET_OPTIONS: Final = frozenset(
     (
-        *(b"REQUIREPASS", b"MASTERAUTH", b"MASTERUSER"),
+        *(b"REQUIREPASS", b"MASTERAUTH", b"MASTERUSER", b"PRIMARYAUTH", b"PRIMARYUSER"),
         *(b"TLS-KEY-FILE-PASS", b"TLS-CLIENT-KEY-FILE-PASS", b"SENTINEL-PASSWORD"),
     )
 )
@@ -140,7 +141,7 @@ def redacted(argv: Argv) -> Argv:
         for at, word in enumerate(argv[6:], 6):
             if word.upper() in _AUTH_WORDS:
                 return _hide(argv, range(at + 1, at + 1 + _AUTH_WORDS[word.upper()]))
-    if name == b"ACL" and len(argv) > 2 and argv[1].upper() in (b"SETUSER", b"DELUSER"):
+    if name == b"ACL" and len(argv) > 2 and argv[1].upper() in _NAMES_USERS:
         return _hide(argv, range(2, len(argv)))
     if name.endswith(b"CONFIG") and len(argv) > 2 and (name, argv[1].upper()) in _SETS_OPTIONS:
         return _hide(
