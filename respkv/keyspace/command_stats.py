@@ -141,11 +141,13 @@ class CommandStats:
         ends: list[float] | None = None,
         replies: list[Any] | None = None,
         served: float = 0.0,
+        has_blocked: bool = False,
     ) -> float:
         """Record `calls` calls that started at clock time `began`; return the current time.
 
         `ends` is the list from `ends_of`, filled with each call's end time. The clock counts as
-        stopped for the seconds in which blocked calls were `served`.
+        stopped for the seconds in which blocked calls were `served`. If the last call
+        `has_blocked`, a threshold of 0 leaves its report to `record_served`.
         """
         now = self.clock() - served
         if self.on_replies is not None and replies:
@@ -155,13 +157,14 @@ class CommandStats:
                 [unwrapped(argv) for argv in argvs[:calls]], replies or [], client, now - began
             )
         spent = self._times_of(handler, argvs[0])
+        reported = calls - 1 if has_blocked and not self._slow_seconds else calls
         if ends:
             for position, end in enumerate(ends):
-                if self._add(spent, 1, end - began):
+                if self._add(spent, 1, end - began) and position < reported:
                     self._report_slow(argvs[position], end - began, client)
                 began = end
         elif self._add(spent, calls, now - began):
-            for argv in argvs[:calls]:
+            for argv in argvs[:reported]:
                 self._report_slow(argv, (now - began) / calls, client)
         return now
 
@@ -204,11 +207,13 @@ class CommandStats:
             self._on_slow_call(argv, seconds, client, is_span)
 
     def record_served(self, argv: list[bytes], seconds: float, client: object) -> None:
-        """Add the time of serving a blocked call, which was counted when it blocked."""
-        if 0 < self._slow_seconds <= seconds:  # a threshold of 0 has logged it already
+        """Add the time of ending a blocked call, which was counted when it blocked."""
+        if 0 < self._slow_seconds <= seconds:
             self.record_slices(self.name_of(None, argv), argv, seconds, client, True)
-        else:
-            self._times_of(None, argv).seconds += seconds
+            return
+        self._times_of(None, argv).seconds += seconds
+        if not self._slow_seconds:
+            self._report_slow(argv, seconds, client)
 
     def _report_slow(self, argv: list[bytes], seconds: float, client: object) -> None:
         self._on_slow_call(unwrapped(argv), seconds, client, True)

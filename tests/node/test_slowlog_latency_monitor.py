@@ -106,6 +106,15 @@ def test_the_slow_log_matches_redis(pair: list[Path]) -> None:
     assert ours == [entry for entry in reference if entry != called_by_script]
 
 
+def test_the_slow_log_hides_users_and_passwords(server: ServerProcess) -> None:
+    with redis.Redis(port=server.port) as client:
+        client.config_set("slowlog-log-slower-than", 0)
+        client.config_set("primaryauth", "secret", "primaryuser", "secret")
+        client.acl_getuser("secret")
+        client.config_set("slowlog-log-slower-than", 10_000)
+        assert b"".join(entry["command"] for entry in client.slowlog_get(2)).count(b"redacted") == 3
+
+
 def test_long_commands_are_shortened_and_old_ones_dropped(pair: list[Path]) -> None:
     shown = []
     for path in pair:

@@ -209,8 +209,8 @@ HTSTATS <dbid>
 LOADAOF
     Do the same as RELOAD.
 OBJECT <key>
-    Report the encoding and serialized length of a value. The other fields are
-    placeholders.
+    Report the encoding, serialized length and last access of a value. The other fields
+    are placeholders.
 PAGE-LIMITS <elements> <bytes>
     On this node, give pages of this size to each collection with more than this many
     elements. The defaults, 16384 and 4096, are also the highest values.
@@ -241,6 +241,7 @@ LISTPACK <key>
     Succeed if OBJECT ENCODING reports listpack for <key>. Nothing is printed.
 QUICKLIST <key> [<0|1>]
     Succeed if OBJECT ENCODING reports quicklist for <key>. Nothing is printed.
+DICT-RESIZING <0|1>
 LEAK <string>
     Accepted and ignored.
 PAUSE-CRON <0|1>

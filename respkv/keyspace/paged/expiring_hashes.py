@@ -30,6 +30,10 @@ class ExpiringHashes:
         self._registry = registry
         self._tree: Tree | None = None  # until it is needed
 
+    def count(self) -> int:
+        """Return the number of hashes."""
+        return 0 if self._tree is None else self._tree.count
+
     def update(self, key: bytes, deadlines: FieldDeadlines) -> None:
         """Index a hash that was stored at `key` or changed there."""
         earliest_ms = deadlines.earliest_ms()

@@ -1,12 +1,14 @@
 """WAIT and WAITAOF: block a client until enough nodes have its writes, or until a timeout."""
 
+import time
 from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from respkv.commands.common.blocking import UNBLOCKED
+from respkv.commands.arguments import INT64_MAX
+from respkv.commands.common.blocking import UNBLOCKED, parse_timeout_ms
 from respkv.consensus.election_timer import TICK_MS
-from respkv.errors import Unblocked
+from respkv.errors import CommandError, Unblocked
 from respkv.node.clients.session import Session
 from respkv.node.waiting import reasons
 from respkv.node.waiting.inbox import Wait
@@ -19,6 +21,14 @@ ASK_SECONDS_MIN: Final = 0.001
 _MAY_BE_LOST: Final = (
     b"UNBLOCKED earlier writes of this connection may have been lost in a failover"
 )
+
+
+def parse_wait_ms(raw: bytes) -> int:
+    """Parse the milliseconds of a wait or a pause, whose end must fit in 64 bits."""
+    wait_ms = parse_timeout_ms(raw)
+    if wait_ms > INT64_MAX - time.time_ns() // 1_000_000:
+        raise CommandError(b"ERR timeout is out of range")
+    return wait_ms
 
 
 class _WaitCall:

@@ -9,8 +9,8 @@ from functools import partial
 from typing import Final
 
 from respkv.commands.arguments import int64_or_none, parse_int64
-from respkv.commands.common.blocking import parse_timeout_ms
 from respkv.errors import CommandError
+from respkv.node.clients.wait import parse_wait_ms
 from respkv.replica.replica import Replica
 from respkv.runtime.loop import Loop
 from respkv.runtime.node_runtime import NodeRuntime
@@ -35,7 +35,7 @@ def parse_waitaof(argv: Argv) -> tuple[int, int, int]:
         raise CommandError(b"ERR value is out of range, value must between 0 and 1")
     if replicas is None or replicas < 0:
         raise CommandError(b"ERR value is out of range, must be positive")
-    return local, replicas, parse_timeout_ms(argv[3])
+    return local, replicas, parse_wait_ms(argv[3])
 
 
 def _term_from(replica: Replica, index: int) -> int:

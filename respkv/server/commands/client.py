@@ -4,7 +4,6 @@ from functools import partial
 from typing import Final
 
 from respkv.commands.arguments import int64_or_none
-from respkv.commands.common.blocking import parse_timeout_ms
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import (
     ADMIN,
@@ -24,6 +23,7 @@ from respkv.errors import BadSubcommand, BadSyntax, CommandError, NotAnInteger
 from respkv.frontend.client_session import ClientSession
 from respkv.node.clients.client_info import checked_name
 from respkv.node.clients.pause import BROADCAST_DRAIN_MS, DRAIN_MS, NOT_PAUSED
+from respkv.node.clients.wait import parse_wait_ms
 from respkv.node.clients.wait_aof import FsyncWait, parse_waitaof
 from respkv.node.waiting import reasons
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
@@ -62,10 +62,10 @@ def client_setinfo(session: ClientSession, argv: Argv) -> Reply:
     """Record the client library's name or version (from Redis 7.2; current clients send it)."""
     attribute = argv[2].lower()
     if attribute == b"lib-name":
-        session.library.name = checked_name(argv[3], b"lib-name")
+        session.library.name = checked_name(argv[3], argv[2])
         session.node.library_warnings.record_library(session)
     elif attribute == b"lib-ver":
-        session.library.version = checked_name(argv[3], b"lib-ver")
+        session.library.version = checked_name(argv[3], argv[2])
     else:
         raise CommandError(b"ERR Unrecognized option '%b'" % argv[2])
     return OK
@@ -73,6 +73,8 @@ def client_setinfo(session: ClientSession, argv: Argv) -> Reply:
 
 def _reply_in_transaction(session: ClientSession, argv: Argv) -> Reply:
     """Do nothing: a transaction has only one reply."""
+    if argv[2].upper() not in (b"ON", b"OFF", b"SKIP"):
+        raise BadSyntax()
     return OK
 
 
@@ -134,7 +136,7 @@ def _begin_pause(session: ClientSession, argv: Argv) -> int:
     mode = argv[3].upper() if len(argv) == 4 else b"ALL"
     if mode not in (b"ALL", b"WRITE"):
         raise CommandError(b"ERR CLIENT PAUSE mode must be WRITE or ALL")
-    wait_ms = parse_timeout_ms(argv[2])
+    wait_ms = parse_wait_ms(argv[2])
     session.node.pause.begin(wait_ms, mode == b"ALL")
     return wait_ms
 

@@ -1,11 +1,10 @@
-"""Commands that act on the connection: handshake, SELECT, transactions, WAIT (as in Redis 7.0)."""
+"""Commands that act on the connection: handshake, SELECT, transactions, WAIT."""
 
 from typing import Final
 
 from respkv import REDIS_VERSION
 from respkv.acl.user import DEFAULT
 from respkv.commands.arguments import parse_int64
-from respkv.commands.common.blocking import parse_timeout_ms
 from respkv.commands.sizes.rules import LITTLE
 from respkv.commands.table import (
     AFTER_REPLIES,
@@ -33,6 +32,7 @@ from respkv.errors import (
 )
 from respkv.frontend.client_session import ClientSession
 from respkv.node.clients.client_info import checked_name
+from respkv.node.clients.wait import parse_wait_ms
 from respkv.replica.batch import database_number
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv
@@ -94,19 +94,23 @@ def hello(session: ClientSession, argv: Argv) -> Reply:
             raise CommandError(b"ERR Protocol version is not an integer or out of range") from None
         if version not in (2, 3):
             raise CommandError(b"NOPROTO unsupported protocol version")
-    at = 2
+    at, name = 2, session.name
+    login: Argv = []
     while at < len(argv):
         option = argv[at].upper()
         if option == b"AUTH" and at + 2 < len(argv):
-            _authenticate(session, argv, argv[at + 1], argv[at + 2])
+            login = argv[at + 1 : at + 3]
             at += 3
         elif option == b"SETNAME" and at + 1 < len(argv):
-            session.name = checked_name(argv[at + 1])
+            name = checked_name(argv[at + 1])
             at += 2
         else:
             raise CommandError(b"ERR Syntax error in HELLO option '%b'" % argv[at])
+    if login:
+        _authenticate(session, argv, *login)
     if not session.login.authenticated:
         raise HelloWithoutLogin()
+    session.name = name
     session.node.users.close_outdated_http(session)
     session.resp = version
     return {
@@ -204,4 +208,4 @@ def wait(session: ClientSession, argv: Argv) -> Reply:
 
 
 def _wait_arguments(argv: Argv) -> tuple[int, int]:
-    return parse_int64(argv[1]), parse_timeout_ms(argv[2])
+    return parse_int64(argv[1]), parse_wait_ms(argv[2])

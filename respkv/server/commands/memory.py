@@ -1,11 +1,12 @@
 """MEMORY subcommands that concern the whole process: DOCTOR, STATS, MALLOC-STATS, PURGE."""
 
-from typing import Final
+from typing import Any, Final
 
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import CONNECTION, IN_ORDER, LOADING, STALE, command
 from respkv.frontend.client_session import ClientSession
 from respkv.keyspace.types.memory_estimate import KEY_BYTES, KEYSPACE_BYTES
+from respkv.server.info.memory import memory_fields
 from respkv.server.info.storage import storage_fields
 from respkv.system import system
 from respkv.wire.reply import OK, Reply, Verbatim
@@ -16,6 +17,13 @@ _SPECIAL: Final = (
     "request_policy:all_shards",
     "response_policy:special",
 )
+_BUFFERS: Final = {  # the fields of MEMORY STATS that INFO has too
+    b"replication.backlog": "mem_replication_backlog",
+    b"clients.slaves": "mem_clients_slaves",
+    b"clients.normal": "mem_clients_normal",
+    b"cluster.links": "mem_cluster_links",
+    b"aof.buffer": "mem_aof_buffer",
+}
 
 
 @command(name="MEMORY|DOCTOR", arity=2, flags=CONNECTION | IN_ORDER, group="server", tips=_SPECIAL)
@@ -40,15 +48,17 @@ def memory_doctor(session: ClientSession, argv: Argv) -> Reply:
 
 @command(name="MEMORY|STATS", arity=2, flags=CONNECTION | IN_ORDER, group="server", tips=_SPECIAL)
 def memory_stats(session: ClientSession, argv: Argv) -> Reply:
-    """Report those of Redis' memory fields that apply to respkv; buffers are not counted."""
+    """Report those of Redis' memory fields that apply to respkv; the totals omit the buffers."""
     node = session.node
     used = node.memory.used_bytes()
     peak = max(node.memory.peak_bytes, used)
     resident = system.resident_bytes()
+    fields: dict[str, Any] = memory_fields(node)
     reply: dict[bytes, Reply] = {
         b"peak.allocated": peak,
         b"total.allocated": used,
         b"startup.allocated": KEYSPACE_BYTES * len(node.replicas()),
+        **{name: fields[field] for name, field in _BUFFERS.items()},
         b"lua.caches": node.scripts.bytes,
         b"functions.caches": 0,
     }

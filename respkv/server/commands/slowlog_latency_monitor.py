@@ -180,10 +180,12 @@ def _histogram(spent: CommandTimes) -> Reply:
 declare_help("LATENCY", flags=CONNECTION, group="server")
 
 
-@command(arity=1, flags=_LATENCY, group="server")
+def _monitor_in_transaction(session: ClientSession, argv: Argv) -> Reply:
+    raise CommandError(b"ERR MONITOR isn't allowed for DENY BLOCKING client")
+
+
+@command(arity=1, flags=_LATENCY, group="server", in_transaction=_monitor_in_transaction)
 def monitor(session: ClientSession, argv: Argv) -> Reply:
     """Stream the commands that this node receives to the client, until RESET."""
-    if session.transaction is not None:
-        raise CommandError(b"ERR MONITOR isn't allowed for DENY BLOCKING client")
     session.node.monitors.add(session)
     return OK

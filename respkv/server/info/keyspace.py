@@ -15,16 +15,18 @@ def keyspace_fields(node: Node) -> dict[str, object]:
     """Return the key counts of the reported replicas, and the estimated mean TTL in milliseconds."""
     keys: Counter[int] = Counter()
     expires: Counter[int] = Counter()
+    hashes: Counter[int] = Counter()
     total_ttl_ms: Counter[int] = Counter()
     for replica in node.reported_replicas():
-        for number, count, with_deadline in replica.committed_sizes:
+        for number, count, with_deadline, with_field_deadlines in replica.committed_sizes:
             keys[number] += count
             expires[number] += with_deadline
+            hashes[number] += with_field_deadlines
     for number, count, ttls_ms in _sampled_ttls(node):
         total_ttl_ms[number] += int(count * fmean([max(0, ttl_ms) for ttl_ms in ttls_ms]))
     return {
         f"db{number}": f"keys={count},expires={expires[number]},"
-        f"avg_ttl={total_ttl_ms[number] // max(1, expires[number])}"
+        f"avg_ttl={total_ttl_ms[number] // max(1, expires[number])},subexpiry={hashes[number]}"
         for number, count in keys.items()
         if count
     }

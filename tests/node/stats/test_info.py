@@ -56,6 +56,23 @@ def test_data_shows_in_the_mean_ttl_and_the_memory_fields(client: redis.Redis) -
     assert info["used_memory"] - info["used_memory_overhead"] == info["used_memory_dataset"] > 1e5
     client.unlink("set")
     wait_until(lambda: client.info()["lazyfreed_objects"] > info["lazyfreed_objects"])
+    client.config_resetstat()
+    assert client.info()["lazyfreed_objects"] == 0
+
+
+def test_hashes_with_expiring_fields_are_counted(client: redis.Redis) -> None:
+    client.flushall()
+    for key in "abc":
+        client.hset(key, mapping={"f": 1, "g": 2})
+        client.hexpire(key, 1_000, "f", "g")
+    assert client.info()["db0"]["subexpiry"] == 3
+    client.delete("a")
+    client.hpersist("b", "f", "g")
+    assert client.info()["db0"]["subexpiry"] == 1
+
+
+def test_memory_stats_has_the_buffers_of_clients(client: redis.Redis) -> None:
+    assert client.memory_stats()["clients.normal"] > 0
 
 
 def test_watches_and_denials_are_counted(client: redis.Redis) -> None:
