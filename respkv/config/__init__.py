@@ -384,13 +384,18 @@ class Config:
                 name = pattern.decode(errors="replace")
                 option = option_of(name)
                 if option is not None:
-                    found.setdefault(name, self.text(option.name))
+                    found.setdefault(name, self._reported_text(option.name))
                 continue
             matches = matcher(pattern.lower())
             for name in (*OPTIONS, *ALIASES):
                 if name not in found and name not in UNLISTED and matches(name.encode()):
-                    found[name] = self.text(ALIASES.get(name, name))
+                    found[name] = self._reported_text(ALIASES.get(name, name))
         return found
+
+    def _reported_text(self, name: str) -> str:
+        """Redis and Valkey omit the event class n after A, although it is in effect."""
+        text = self.text(name)
+        return text.replace("An", "A") if name == "notify-keyspace-events" else text
 
     def text(self, name: str) -> str:
         """Return a directive's value as CONFIG GET prints it; empty for a hidden secret."""

@@ -29,7 +29,7 @@ VALUES = (
     b"1.5gb", b"3g", b"7b", b"1kkb", b"10%", b"101%", b"-5%", b"yes", b"YES", b"no", b"always",
     b"a b", b"900 1", b"900 1 300", b"900 1 300 10", b"0 1", b"900 -1", b"KEA", b"nxKt",
     b"KQ", b"0 0", b"0 200 800", b"3000 1 2", b"50 99.9", b"50 101", b"{title}", b"{x}",
-    b"nothing", b"C", b"64", b"65",
+    b"AKEn", b"nothing", b"C", b"64", b"65",
 )  # fmt: skip
 
 # Setting these would break the test, or behaves differently in respkv by design.

@@ -86,3 +86,19 @@ def test_a_blocked_call_is_logged_once_it_has_ended(cluster, ending):
             node.call(*ending.split())
             cluster.advance(2)
             assert slow_commands(node).count(b"BLPOP jobs 2") == 1
+
+
+def test_xread_under_no_touch_leaves_the_idle_time_and_can_block(cluster):
+    node = cluster.leader()
+    node.pipeline("XADD log 1-1 a 1", "OBJECT IDLETIME log")
+    cluster.advance(3)
+    with node.redis(single_connection_client=True) as reader:
+        reader.client_no_touch("ON")
+        assert reader.xread({"log": 0})
+        assert node.call("OBJECT", "IDLETIME", "log") >= 2
+        found = []
+        cluster.spawn(lambda: found.extend(reader.xread({"log": "$"}, block=2_000)))
+        cluster.advance(1)
+        node.call("XADD", "log", "2-1", "a", "2")
+        cluster.advance(0.5)
+        assert found

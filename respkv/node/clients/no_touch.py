@@ -2,7 +2,7 @@
 
 from functools import cache
 
-from respkv.commands.table import BLOCKING, CONNECTION, READONLY, SCRIPT, WRITE, Argv, Command
+from respkv.commands.table import CONNECTION, READONLY, SCRIPT, WRITE, Argv, Command
 from respkv.keyspace.keyspace import Keyspace
 from respkv.wire.reply import Reply
 
@@ -10,7 +10,7 @@ from respkv.wire.reply import Reply
 @cache
 def without_touch(command: Command) -> Command:
     """Return a read command that records no access; any other command is returned as it is."""
-    is_read = command.flags & (READONLY | WRITE | SCRIPT | CONNECTION | BLOCKING) == READONLY
+    is_read = command.flags & (READONLY | WRITE | SCRIPT | CONNECTION) == READONLY
     if not is_read or command.name.startswith((b"TOUCH", b"OBJECT")):
         return command
 
