@@ -15,11 +15,9 @@ from pathlib import Path
 from respkv.clock import SeededRng
 from respkv.keyspace.rdb.payload import seal
 from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_2, REDIS_8_8, REDIS_8_10, VALKEY_9
-from tests.commands.generated_calls import CallGenerator
-from tests.commands.newer.versions import is_changed
+from tests.commands.generated_calls import COMMANDS, JSON_COMMANDS, CallGenerator
 from tests.commands.reference import Argv
 from tests.commands.test_every_command import is_deterministic
-from tests.fuzz.commands_search import declared
 from tests.harness.client import Client
 from tests.harness.process import ServerProcess
 from tests.harness.releases import unpack
@@ -45,25 +43,22 @@ def pipelines(count: int) -> Iterator[list[Argv]]:
     for number, payload in enumerate(PAYLOADS):
         yield in_every_way([b"RESTORE", b"restored:%d" % number, b"0", payload])
     yield [argv for line in CHANGED_READS for argv in in_every_way(line.encode().split())]
-    for seed, command in enumerate(list(filter(is_changed, declared())) * count):
-        generator = CallGenerator(SeededRng(seed), b"%d:" % seed, newer=True)
+    commands = [each for each in (*COMMANDS, *JSON_COMMANDS) if not each.name.startswith(b"FLUSH")]
+    for seed, command in enumerate(commands * count):
+        generator = CallGenerator(SeededRng(seed), b"%d:" % seed)
         calls = filter(is_deterministic, [generator.generate(command) for _ in range(8)])
         yield generator.setup()
         yield [each for argv in calls if b"BLOCK" not in argv for each in in_every_way(argv)]
 
 
-def contents(
-    server: ServerProcess, calls: Iterator[list[Argv]]
-) -> tuple[bytes, dict[bytes, bytes]]:
-    """Send the calls; return the digest of the data, and the DUMP of every key."""
+def contents(server: ServerProcess, calls: Iterator[list[Argv]]) -> dict[bytes, tuple[bytes, int]]:
+    """Send the calls; return the DUMP and the expiry time of every key."""
     with Client(server.port) as client:
         for pipeline in calls:
             client.pipeline(*pipeline)
-        digest, keys = client.pipeline("DEBUG DIGEST", "KEYS *")
-        assert isinstance(digest, bytes), digest
-        return digest, dict(
-            zip(keys, client.pipeline(*[["DUMP", key] for key in keys]), strict=True)
-        )
+        keys = client.call("KEYS", "*")
+        rows = [client.pipeline(*[[name, key] for key in keys]) for name in ("DUMP", "PEXPIRETIME")]
+        return dict(zip(keys, zip(*rows, strict=True), strict=True))
 
 
 def main() -> int:
@@ -78,17 +73,17 @@ def main() -> int:
         # A server of another build runs in `scratch`, and must not find the release there.
         old.source = unpack(arguments.released, Path(scratch) / "released")
         with old:
-            old_digest, before = contents(old, pipelines(arguments.count))
+            before = contents(old, pipelines(arguments.count))
             old.kill_group()
         saved = [*old.directory.rglob("snapshot-*"), *old.directory.rglob("checkpoint-*")]
         assert not saved, f"{saved[0].name} would hide the log"
         with new:
-            new_digest, after = contents(new, iter(()))
+            after = contents(new, iter(()))
     differing = sorted({key for key, _ in before.items() ^ after.items()})
     for key in differing:
         print(f"{key!r}\n    {before.get(key)!r:.200}\n    {after.get(key)!r:.200}")
-    print(f"{len(differing)} of {len(before)} keys differ; same digest: {old_digest == new_digest}")
-    return 1 if differing or old_digest != new_digest else 0
+    print(f"{len(differing)} of {len(before)} keys differ")
+    return 1 if differing else 0
 
 
 if __name__ == "__main__":

@@ -2,9 +2,10 @@
 
 from respkv.commands.arguments import INT32_MAX, int64_or_none, lookup_string
 from respkv.commands.common.conditions import COMPARISONS, digest_of, satisfies
+from respkv.commands.common.semantics import answers_as_redis_7
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.sizes.rules import LITTLE
-from respkv.commands.strings import StringOptions, store_string
+from respkv.commands.strings import StringOptions, report_expired, store_string
 from respkv.commands.table import DENYOOM, FAST, FREES, READONLY, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, WrongArity
 from respkv.keyspace.event_classes import GENERIC
@@ -71,8 +72,12 @@ def msetex(keyspace: Keyspace, argv: Argv) -> int:
     keys = argv[2:end:2]
     if options.condition and not all(options.allows(keyspace, key) for key in keys):
         return 0
+    is_past = deadline_ms is not None and deadline_ms < keyspace.now_ms
     for key, value in zip(keys, argv[3:end:2], strict=True):
         store_string(keyspace, key, value, deadline_ms, options.keepttl)
-        if deadline_ms is not None and deadline_ms < keyspace.now_ms:
+        if is_past:
             keyspace.abort_watchers(key)  # unlike SET, also if the key was absent
+    if is_past and not answers_as_redis_7(keyspace):
+        for key in dict.fromkeys(keys):
+            report_expired(keyspace, key)
     return 1

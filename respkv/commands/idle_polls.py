@@ -6,7 +6,7 @@ need not log it at once (`replica/core/deferred_calls.py`). In any doubt, a call
 
 from typing import Final
 
-from respkv.commands.common.blocking import parse_timeout
+from respkv.commands.common.blocking import check_timeout, parse_timeout
 from respkv.commands.common.mpop import MultiPopOptions
 from respkv.commands.lists import is_left
 from respkv.commands.streams.ids import format_id, parse_id
@@ -40,7 +40,7 @@ def idle_poll(keyspace: Keyspace, argv: Argv) -> IdlePoll | None:
     try:
         if name in (b"XREAD", b"XREADGROUP"):
             return _idle_read(keyspace, name, argv)
-        poll = _parse_pop(name, argv)
+        poll = _parse_pop(keyspace, name, argv)
         if poll is not None:
             for key in poll.keys:
                 if keyspace.database.contains(key):
@@ -52,16 +52,18 @@ def idle_poll(keyspace: Keyspace, argv: Argv) -> IdlePoll | None:
         stats.hits = hits  # a logged call counts none either
 
 
-def _parse_pop(name: bytes, argv: Argv) -> IdlePoll | None:
+def _parse_pop(keyspace: Keyspace, name: bytes, argv: Argv) -> IdlePoll | None:
     if name in (b"BLPOP", b"BRPOP", b"BZPOPMIN", b"BZPOPMAX"):
-        return IdlePoll(argv, argv[1:-1], parse_timeout(argv[-1]))
+        return IdlePoll(argv, argv[1:-1], parse_timeout(keyspace, argv[-1]))
     if name in (b"BLMOVE", b"BRPOPLPUSH"):
         for side in argv[3:-1]:
             is_left(side)  # checks the syntax
-        return IdlePoll(argv, argv[1:2], parse_timeout(argv[-1]))
+        return IdlePoll(argv, argv[1:2], parse_timeout(keyspace, argv[-1]))
     if name in (b"BLMPOP", b"BZMPOP"):
         first, last = (b"LEFT", b"RIGHT") if name == b"BLMPOP" else (b"MIN", b"MAX")
-        return IdlePoll(argv, MultiPopOptions(argv, 2, first, last).keys, parse_timeout(argv[1]))
+        return IdlePoll(
+            argv, MultiPopOptions(argv, 2, first, last).keys, parse_timeout(keyspace, argv[1])
+        )
     return None
 
 
@@ -69,6 +71,7 @@ def _idle_read(keyspace: Keyspace, name: bytes, argv: Argv) -> IdlePoll | None:
     options = ReadOptions(argv, name == b"XREADGROUP")
     if options.timeout_ms < 0:
         return None
+    check_timeout(keyspace, options.timeout_ms)
     kept_until_ms = keyspace.context.leader_ms + options.timeout_ms + EXPIRY_MARGIN_MS
     ids: list[bytes] = []
     for key, raw_id in zip(options.keys, options.ids, strict=True):

@@ -135,7 +135,7 @@ def smembers(keyspace: Keyspace, argv: Argv) -> Reply:
     set_ = _lookup_any(keyspace, argv[1])
     if set_ is None:
         return SetReply([])
-    if is_long_read(set_, len(set_)) and set_.encoding(keyspace.node.limits) != b"intset":
+    if is_long_read(set_, len(set_)) and not set_.is_intset(keyspace.node.limits):
         whole = reply_of(
             set_, 0, len(set_), lambda members, _: stepped_if_large(SetReply(members), LARGE_BYTES)
         )
@@ -194,7 +194,7 @@ def sintercard(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 @command(arity=-3, flags=WRITE | DENYOOM, group="set",
-         specs=(KeySpec("RW update", (1, 1, 1)), KeySpec("RO access", (2, -1, 1))),
+         specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, -1, 1))),
          size=stores(intersection))  # fmt: skip
 def sinterstore(keyspace: Keyspace, argv: Argv) -> int:
     sets = _smallest_first(keyspace, argv[2:])
@@ -375,12 +375,12 @@ def srandmember(keyspace: Keyspace, argv: Argv) -> Reply:
 @command(arity=-3, flags=READONLY, group="set", keys=(1, 1, 1), access="RO access", tips=VARIES,
          size=SCANNED)  # fmt: skip
 def sscan(keyspace: Keyspace, argv: Argv) -> Reply:
-    options = scan_options(argv)
+    options = scan_options(keyspace, argv)
     set_ = lookup_set(keyspace, argv[1])
     if set_ is None:
         return [b"0", []]
     options.parse(argv, 3)
-    if set_.encoding(keyspace.node.limits) == b"intset":
+    if set_.is_intset(keyspace.node.limits):
         return options.page_reply(0, set_.in_order(keyspace.node.limits))
     options.resume_in(keyspace, argv[1], len(set_))
     return options.reply(set_)

@@ -13,7 +13,7 @@ from respkv.commands.arguments import (
 )
 from respkv.commands.common import long_double
 from respkv.commands.common.conditions import COMPARISONS, satisfies
-from respkv.commands.common.semantics import accepts_newer_option
+from respkv.commands.common.semantics import accepts_newer_option, answers_as_redis_7
 from respkv.commands.common.value_keys import has_reading_option
 from respkv.commands.sizes.rules import LITTLE, SHARED, SMALLER_RANGE, UNPREDICTABLE, SizeRule
 from respkv.commands.sizes.selections import by_index, whole
@@ -31,7 +31,7 @@ from respkv.errors import (
     WrongArity,
     WrongType,
 )
-from respkv.keyspace.event_classes import GENERIC, STRING
+from respkv.keyspace.event_classes import EXPIRED, GENERIC, STRING
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.strings.long_string import LONG_BYTES, LongString, growing
 from respkv.keyspace.types.values import Container
@@ -71,8 +71,18 @@ def set_(keyspace: Keyspace, argv: Argv) -> Reply:
         reply = get(keyspace, argv)
     if options.condition and not options.allows(keyspace, key):
         return reply
-    store_string(keyspace, key, value, deadline_ms, options.keepttl)
+    if deadline_ms is None or deadline_ms >= keyspace.now_ms or answers_as_redis_7(keyspace):
+        store_string(keyspace, key, value, deadline_ms, options.keepttl)
+    elif keyspace.glance(key) is not None:
+        keyspace.delete(key)
+        report_expired(keyspace, key)
     return reply if options.get else OK
+
+
+def report_expired(keyspace: Keyspace, key: bytes) -> None:
+    """Count and notify the expiry of a key that was written with a past time."""
+    keyspace.local.stats.expired += 1
+    keyspace.notify(EXPIRED, b"expired", key)
 
 
 def store_string(
@@ -189,7 +199,7 @@ def mset(keyspace: Keyspace, argv: Argv) -> str:
 
 
 @command(arity=-3, flags=WRITE | DENYOOM, group="string", keys=(1, -1, 2), access="OW insert",
-         tips=("request_policy:multi_shard", "response_policy:agg_min"), size=LITTLE)  # fmt: skip
+         size=LITTLE)  # fmt: skip
 def msetnx(keyspace: Keyspace, argv: Argv) -> int:
     if len(argv) % 2 == 0:
         raise WrongArity(b"msetnx")

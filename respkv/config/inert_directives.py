@@ -23,7 +23,6 @@ _SHARED: Final = """
     lazyfree-lazy-user-del yes-no = no
     lazyfree-lazy-user-flush yes-no = no
     list-compress-depth number 0 int32 = 0
-    list-max-listpack-size number int32-min int32 = -2
     maxmemory-eviction-tenacity number 0 100 = 10
     min-replicas-max-lag number 0 int32 = 10
     min-replicas-to-write number 0 int32 = 0

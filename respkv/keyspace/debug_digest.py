@@ -1,6 +1,6 @@
 """DEBUG DIGEST and DIGEST-VALUE as Redis computes them, so that both servers can be compared.
 
-As in debug.c of Redis 7.0: SHA-1 throughout; ordered parts are mixed in, unordered ones are
+As in Redis: SHA-1 throughout; ordered parts are mixed in, unordered ones are
 combined by XOR. Our own `state_digest` covers more, the order of unordered types included.
 """
 
@@ -10,25 +10,36 @@ from typing import Final
 from respkv.keyspace.key_walk import KeyWalk
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.type_table.base import hashed, mixed
+from respkv.keyspace.type_table.basic import old_zset_digest
 from respkv.keyspace.type_table.table import TYPES
 from respkv.keyspace.types.values import Container, Value, type_name
+from respkv.keyspace.types.zset import ZSet
+from respkv.semantics import ANSWER_SEMANTICS, SEMANTICS
 from respkv.steps import Steps
 
 EMPTY: Final = 0
 
 
-def value_digest(value: Value, has_deadline: bool, digest: int = EMPTY) -> int:
-    """Return the digest of a value, mixed into `digest`."""
+def value_digest(
+    value: Value, has_deadline: bool, digest: int = EMPTY, semantics: int = SEMANTICS
+) -> int:
+    """Return the digest of a value, mixed into `digest`, as all nodes with these semantics do."""
     declared = TYPES[type_name(value)]
     digest = mixed(digest, declared.object_type.to_bytes(4, "big"))
-    digest = declared.digest(digest, value.unpacked() if isinstance(value, Container) else value)
+    whole = value.unpacked() if isinstance(value, Container) else value
+    if semantics < ANSWER_SEMANTICS and isinstance(whole, ZSet):
+        digest = old_zset_digest(digest, whole)
+    else:
+        digest = declared.digest(digest, whole)
     if has_deadline:
         digest ^= hashed(b"!!expire!!")
     return digest
 
 
-def _add_key(totals: dict[int, int], db: int, key: bytes, value: Value, has_deadline: bool) -> bool:
-    digest = value_digest(value, has_deadline, mixed(EMPTY, key))
+def _add_key(
+    totals: dict[int, int], db: int, semantics: int, key: bytes, value: Value, has_deadline: bool
+) -> bool:
+    digest = value_digest(value, has_deadline, mixed(EMPTY, key), semantics)
     totals[db] = totals.get(db, EMPTY) ^ hashed(digest.to_bytes(20, "big"))
     return False
 
@@ -38,7 +49,7 @@ def dataset_digest(keyspaces: list[Keyspace], expired_before_ms: int = 0) -> Ste
     totals: dict[int, int] = {}  # by database number
     new_walk = partial(KeyWalk, expired_before_ms=expired_before_ms, needs_values=True)
     walks = [
-        new_walk(keyspace, db, inspect=partial(_add_key, totals, db))
+        new_walk(keyspace, db, inspect=partial(_add_key, totals, db, keyspace.node.semantics))
         for keyspace in keyspaces
         for db, database in keyspace.databases.items()
         if database.size()

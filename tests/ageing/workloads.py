@@ -9,7 +9,7 @@ import struct
 from respkv.clock import SeededRng
 from respkv.commands.table import BLOCKING
 from tests.ageing.site import Site
-from tests.commands.generated_calls import CHANGED_COMMANDS, COMMANDS, JSON_COMMANDS, CallGenerator
+from tests.commands.generated_calls import COMMANDS, JSON_COMMANDS, CallGenerator
 from tests.harness.client import Client
 from tests.harness.local_cluster import LocalNode, reset
 from tests.harness.ports import listening_port
@@ -103,11 +103,11 @@ def other_ports(site: Site, node: LocalNode) -> None:
 
 def commands(site: Site, node: LocalNode) -> None:
     """Call every data command, also wrongly: alone, in a transaction, and from a script."""
-    generator = CallGenerator(SeededRng(next(_numbers)), b"{k}g", newer=True, json=True)
+    generator = CallGenerator(SeededRng(next(_numbers)), b"{k}g", json=True)
     script = ["EVAL", "return redis.call(unpack(ARGV))", "1", "{k}a"]
     with node.raw_client() as client:
         client.pipeline(*generator.setup())
-        for command in (*COMMANDS, *CHANGED_COMMANDS, *JSON_COMMANDS):
+        for command in (*COMMANDS, *JSON_COMMANDS):
             first, second, *others = [generator.generate(command) for _ in range(5)]
             alone = [] if command.flags & BLOCKING else others
             assert "closed" not in client.pipeline("MULTI", first, "EXEC", script + second, *alone)

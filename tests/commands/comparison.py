@@ -1,4 +1,4 @@
-"""Differential testing: runs commands on redis-server and on respkv, and compares the replies.
+"""Differential testing: runs commands on the references and on respkv, and compares the replies.
 
 A case is a few lines of commands in shell quoting. Replies are compared byte for byte, after
 sorting where Redis does not specify the order. Documentation is compared by structure, not by
@@ -16,7 +16,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from tests.commands.prose import without_prose
-from tests.commands.reference import REDIS_7, Argv, Ours, Reference, Served, split
+from tests.commands.reference import BOTH, Argv, Ours, Reference, Served, split
 from tests.commands.sessions import differences
 
 EXAMPLES: Final = int(os.environ.get("RESPKV_EXAMPLES", "40"))
@@ -56,11 +56,11 @@ class Compared:
     """The cases of one test, by name, and the reference server whose replies they expect."""
 
     cases: dict[str, str]
-    kind: str = REDIS_7
+    kind: str = BOTH
     are_sessions: bool = False
 
 
-def replies_test(cases: dict[str, str], kind: str = REDIS_7) -> Callable[..., None]:
+def replies_test(cases: dict[str, str], kind: str = BOTH) -> Callable[..., None]:
     """Return a test that compares each case's replies with a reference server's, in every mode."""
 
     @pytest.mark.reference
@@ -89,7 +89,7 @@ def sessions_test(scripts: dict[str, str], kind: str) -> Callable[..., None]:
 
 
 def sequences_test(
-    sequences: st.SearchStrategy[list[Argv]], kind: str = REDIS_7
+    sequences: st.SearchStrategy[list[Argv]], kind: str = BOTH
 ) -> Callable[..., None]:
     """Return a test that compares the replies to Hypothesis sequences with a reference server's."""
 
@@ -126,34 +126,45 @@ def check(sequence: list[Argv], resp: int, reference: Reference, ours: Ours | Se
     """Run the commands one by one on both servers, and fail with every reply that differs."""
     different = []
     for argv in sequence:
-        expected, reply = reference.call(argv, resp), ours.call(argv, resp)
-        if reply != expected and comparable(argv, reply, resp) != comparable(argv, expected, resp):
+        expected, reply = reference.replies(argv, resp), ours.call(argv, resp)
+        if not is_among(argv, reply, expected, resp):
             different.append((argv, expected, reply))
     assert different == []
     if isinstance(ours, Ours):
         ours.check_replicas()
 
 
+def is_among(argv: Argv, reply: bytes, expected: list[bytes], resp: int) -> bool:
+    """Return whether a reply is equivalent to that of a reference server."""
+    return reply in expected or comparable(argv, reply, resp) in [
+        comparable(argv, each, resp) for each in expected
+    ]
+
+
 def _run_in_transaction(sequence: list[Argv], reference: Reference, served: Served) -> None:
     replies = []
-    for server in (reference, served):
+    for server in (served, *reference.servers):
         server.call([b"MULTI"])
         for argv in sequence:
             server.call(argv)  # a command refused here aborts the transaction on both servers
         replies.append(server.call([b"EXEC"]))
-    expected, reply = (parse(without_prose(reply)) for reply in replies)
-    if isinstance(expected, list) and isinstance(reply, list):
-        assert len(reply) == len(expected) == len(sequence)
-        for argv, one, other in zip(sequence, reply, expected, strict=True):
-            assert sort_elements(argv, one, 2) == sort_elements(argv, other, 2), argv
-    else:
-        assert reply == expected
+    reply, *expected = (parse(without_prose(reply)) for reply in replies)
+    if not isinstance(reply, list):
+        assert reply in expected
+        return
+    executed = [each for each in expected if isinstance(each, list)]
+    for argv, one, *others in zip(sequence, reply, *executed, strict=True):
+        assert sort_elements(argv, one, 2) in [sort_elements(argv, each, 2) for each in others], (
+            argv
+        )
 
 
 def comparable(argv: Argv, reply: bytes, resp: int) -> Parsed:
     """Normalize a reply, so that equivalent replies compare equal."""
     if argv[:2] == [b"FUNCTION", b"RESTORE"]:  # Redis names any one of several duplicates
         reply = re.sub(rb"^(-ERR (?:Library|Function)) \w+ already", rb"\1 already", reply)
+    if argv == [b"FUNCTION", b"DUMP"] and reply[:1] == b"$":  # each server has its RDB version
+        return parse(reply)[:-10]
     return sort_elements(argv, parse(without_prose(reply)), resp)
 
 

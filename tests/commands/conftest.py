@@ -5,8 +5,8 @@ from contextlib import closing
 
 import pytest
 
-from tests.commands.reference import REDIS_8, VALKEY, Ours, Reference, Served
-from tests.commands.replicated.differences import LEFT_OUT, ON_ONE_NODE, is_among
+from tests.commands.reference import REDIS_8, VALKEY, BothReferences, Ours, Reference, Served
+from tests.commands.replicated.differences import AS_REDIS_7, LEFT_OUT, ON_ONE_NODE, is_among
 from tests.commands.replicated.group import Group
 
 
@@ -31,6 +31,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def _runs_by_default(item: pytest.Item) -> bool:
+    if is_among(item.name, AS_REDIS_7):
+        return False
     if "replicated_group" not in getattr(item, "fixturenames", ()):
         return True
     return not (item.get_closest_marker("in_full") or is_among(item.name, LEFT_OUT))
@@ -41,14 +43,6 @@ def _runs_replicated(item: pytest.Item) -> bool:
     way = next((parameters[name] for name in ("mode", "through", "ours") if name in parameters), "")
     fixtures = {"served", "group", "ours"}.intersection(getattr(item, "fixturenames", ()))
     return bool(fixtures) and not way.startswith("handlers") and not is_among(item.name, LEFT_OUT)
-
-
-@pytest.fixture(scope="session")
-def server(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iterator[Reference]:
-    """A redis-server 7.0.15 for the whole session."""
-    reference = Reference(tmp_path_factory.mktemp("redis"))
-    yield reference
-    reference.close()
 
 
 @pytest.fixture(scope="session")
@@ -106,10 +100,9 @@ def group(replicated_group: Group, request: pytest.FixtureRequest) -> Group:
 
 
 @pytest.fixture
-def reference(server: Reference) -> Reference:
-    """The session's redis-server, with all databases flushed."""
-    server.clear()
-    return server
+def reference(valkey: Reference, redis_8: Reference) -> BothReferences:
+    """Both of the session's reference servers, with all databases flushed."""
+    return BothReferences(valkey, redis_8)
 
 
 @pytest.fixture

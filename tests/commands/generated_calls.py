@@ -4,7 +4,6 @@ The same rng state generates the same calls.
 """
 
 from functools import cache
-from itertools import pairwise
 from typing import Final
 
 import respkv.server.commands  # noqa: F401  (declares all commands)
@@ -12,7 +11,6 @@ from respkv.clock import Rng
 from respkv.commands.introspection.describe import commands, text_of
 from respkv.commands.introspection.syntax import Argument, parse_syntax
 from respkv.commands.table import CONNECTION, INTERNAL, SCRIPT, TABLE, Command
-from tests.commands.newer.versions import is_changed, is_new, is_newer
 from tests.commands.reference import Argv, split
 
 # Commands whose replies differ from Redis by design or depend on time; they have their own tests.
@@ -142,8 +140,7 @@ def _commands() -> list[Command]:
     ]
 
 
-COMMANDS: Final = [command for command in _commands() if not is_new(command)]  # of Redis 7.0
-CHANGED_COMMANDS: Final = list(filter(is_changed, _commands()))  # new, or with new options
+COMMANDS: Final = _commands()
 JSON_COMMANDS: Final = [each for each in commands() if each.group == "json" and each.specs]
 _parsed: Final = cache(parse_syntax)
 
@@ -153,24 +150,15 @@ def _keys_of(group: str) -> Words:
     return Words(KEYS.get(group, ALL_KEYS), ALL_KEYS)
 
 
-def has_newer_form(argv: Argv) -> bool:
-    """Return whether a call is new by its argument count, or by a keyword that is also in JUNK."""
-    if argv[0].startswith(b"XREAD") and b"STREAMS" in argv:  # the error for an odd count changed
-        return b"+" in argv or (len(argv) - argv.index(b"STREAMS")) % 2 == 0
-    count = {b"BITCOUNT": 3, b"ZRANK": 4, b"ZREVRANK": 4}.get(argv[0])
-    return len(argv) == count or (b"AGGREGATE", b"COUNT") in pairwise(argv)
-
-
 class CallGenerator:
     """Generates calls. Every key is prefixed with `tag`, which keeps all keys in one slot.
 
-    Calls have only the commands and options of Redis 7.0, unless `newer` or `json` is set.
+    `generate_any` picks JSON commands only if `json` is set.
     """
 
-    def __init__(self, rng: Rng, tag: bytes = b"", newer: bool = False, json: bool = False) -> None:
+    def __init__(self, rng: Rng, tag: bytes = b"", json: bool = False) -> None:
         self._json = json
         self._own_words: dict[str, Words] = {}  # of the command's group
-        self._newer = newer
         self._rng = rng
         self._tag = tag
         self._keys = Words("x")
@@ -190,26 +178,20 @@ class CallGenerator:
         self._is_lex = b"LEX" in command.name
         argv = command.name.split(b"|")
         argv += self._sequence(_parsed(text_of(command).syntax))
-        argv = self._mutated(argv) if self._rng.below(10) == 0 else argv
-        return argv if self._newer or not has_newer_form(argv) else self.generate(command)
+        return self._mutated(argv) if self._rng.below(10) == 0 else argv
 
     def generate_any(self) -> Argv:
         """Return a random call of a random command."""
-        chosen = CHANGED_COMMANDS if self._newer and self._rng.below(3) == 0 else COMMANDS
-        if self._json and self._rng.below(8) == 0:
-            chosen = JSON_COMMANDS
+        chosen = JSON_COMMANDS if self._json and self._rng.below(8) == 0 else COMMANDS
         return self.generate(chosen[self._rng.below(len(chosen))])
 
-    def _available(self, arguments: list[Argument]) -> list[Argument]:
-        return [each for each in arguments if self._newer or not is_newer(each.since)]
-
     def _sequence(self, arguments: list[Argument]) -> Argv:
-        """Return the words of consecutive arguments; a newer call's counts are mostly right."""
+        """Return the words of consecutive arguments; their counts are mostly right."""
         words: Argv = []
         follows_count = False
-        for argument in self._available(arguments):
+        for argument in arguments:
             added = self._argument(argument)
-            if follows_count and self._newer and self._rng.below(10):
+            if follows_count and self._rng.below(10):
                 words[-1] = b"%d" % (len(added) // max(1, len(argument.arguments)))
             follows_count = bool(added) and argument.name.startswith("num")
             words += added
@@ -229,7 +211,7 @@ class CallGenerator:
         if argument.type == "pure-token":
             return words
         if argument.type == "oneof":
-            parts = self._available(argument.arguments)
+            parts = argument.arguments
             return words + self._argument(parts[self._rng.below(len(parts))])
         if argument.type == "block":
             return words + self._sequence(argument.arguments)

@@ -1,4 +1,4 @@
-"""Masks the prose in replies, so that tests compare only its structure with redis-server.
+"""Masks the prose in replies, so that tests compare only its structure with the references.
 
 respkv documents its commands in its own words. Field names, versions, flags and arguments are
 protocol, and stay in the masked reply. Of HELP, only the heading stays, since no one reference
@@ -7,6 +7,10 @@ server has all subcommands; `syntax_lines` returns the rest.
 
 import re
 from typing import Final
+
+import hiredis
+
+from respkv.wire.reply import Reply, encode
 
 _BULK: Final = rb"\$\d+\r\n[^\r]*\r\n"
 _MASK: Final = b"$5\r\nPROSE\r\n"
@@ -28,6 +32,13 @@ def without_prose(reply: bytes) -> bytes:
     reply = _HELP.sub(_masked_help, reply)
     reply = _HELLO_VERSION.sub(rb"\1" + _MASK, reply)  # respkv reports 7.4.0
     return _LOLWUT.sub(_masked_lolwut, reply)
+
+
+def decoded(reply: bytes | Reply):
+    """Return a RESP3 reply, or a handler's, as Python values with its prose masked."""
+    reader = hiredis.Reader()
+    reader.feed(without_prose(reply if isinstance(reply, bytes) else encode(reply, 3)))
+    return reader.gets()
 
 
 def _masked_help(reply: re.Match[bytes]) -> bytes:

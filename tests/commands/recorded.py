@@ -3,7 +3,7 @@
 python -m tests.commands.recorded --write [TEST_FILE ...]
 
 The default tier compares respkv with the recording, and the `reference` tier compares the
-recording with a real server.
+recording with the real servers.
 """
 
 import argparse
@@ -18,7 +18,16 @@ from pathlib import Path
 
 from tests.commands.cases import declared
 from tests.commands.comparison import comparable
-from tests.commands.reference import Ours, Reference, Server, split
+from tests.commands.reference import (
+    BOTH,
+    REDIS_8,
+    VALKEY,
+    BothReferences,
+    Ours,
+    Reference,
+    Server,
+    split,
+)
 from tests.commands.sessions import replies
 from tests.harness.reference_programs import unpack_reference
 
@@ -61,13 +70,23 @@ class Case:
         texts = map(repr, self.player(self.lines, self.resp, server))
         return [text if len(text) <= REPLY_CHARACTERS_MAX else _digest(text) for text in texts]
 
-    def differences(self, server: Server | Ours) -> list[tuple[str, str, str]]:
-        """Return (line, recorded reply, actual reply) for each reply that differs."""
+    def record(self, reference: Server) -> list[str | list[str]]:
+        """Return the references' reply to each line, or a list of both where they differ."""
+        rows = zip(*map(self.play, reference.servers), strict=True)
+        return [row[0] if len(set(row)) == 1 else list(row) for row in rows]
+
+    def differences(self, server: Server | Ours) -> list[tuple[str, str | list[str], str]]:
+        """Return (line, recorded replies, actual reply) for each reply that is not recorded."""
         recorded = recording(self.module)
         assert self.key in recorded, f"this case is new or has changed: run `{WRITE}`"
         lines = [line.strip() for line in self.lines.strip().splitlines()]
-        rows = zip(lines, recorded[self.key], self.play(server), strict=True)
-        return [row for row in rows if row[1] != row[2]]
+        return [
+            (line, expected, reply)
+            for line, expected, reply in zip(
+                lines, recorded[self.key], self.play(server), strict=True
+            )
+            if reply not in (expected if isinstance(expected, list) else [expected])
+        ]
 
 
 CASES = [
@@ -86,7 +105,7 @@ def recording_path(module: str) -> Path:
 
 
 @functools.cache
-def recording(module: str) -> dict[str, list[str]]:
+def recording(module: str) -> dict[str, list[str | list[str]]]:
     """Return the recorded replies to each case of a test module, by the case's key."""
     path = recording_path(module)
     return json.loads(path.read_text()) if path.exists() else {}
@@ -104,12 +123,13 @@ def main() -> None:
     rows: dict[Path, list[str]] = {}
     with ExitStack() as stack:
         servers = {}
-        for kind in {case.kind for case in cases}:
+        for kind in (VALKEY, REDIS_8):
             scratch = Path(stack.enter_context(tempfile.TemporaryDirectory()))
             servers[kind] = stack.enter_context(closing(Reference(scratch, kind=kind)))
+        servers[BOTH] = BothReferences(servers[VALKEY], servers[REDIS_8])
         for case in cases:
             servers[case.kind].clear()
-            row = f"{json.dumps(case.key)}: {json.dumps(case.play(servers[case.kind]))}"
+            row = f"{json.dumps(case.key)}: {json.dumps(case.record(servers[case.kind]))}"
             rows.setdefault(recording_path(case.module), []).append(row)
     for path, lines in rows.items():
         path.parent.mkdir(parents=True, exist_ok=True)

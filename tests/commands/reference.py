@@ -1,4 +1,4 @@
-"""Targets of the differential tests: redis-server, a respkv server, and in-process handlers."""
+"""Targets of the differential tests: Valkey and Redis, a respkv server, and in-process handlers."""
 
 import contextlib
 import os
@@ -24,7 +24,7 @@ from respkv.wire.run import encode_command
 from tests.harness.client import BytesClient
 from tests.harness.ports import listening_port
 from tests.harness.process import Process, ServerProcess
-from tests.harness.reference_programs import peer_server, reference_server
+from tests.harness.reference_programs import peer_server
 from tests.storage.stored_keyspace import StoredKeyspace
 
 Argv = list[bytes]
@@ -32,7 +32,7 @@ HAS_NO_CACHE = os.environ.get("RESPKV_CACHE_MEMORY") == "0"  # the servers read 
 PAGE_LIMITS = (0, 64)  # without a cache, every collection is paged too
 
 # The reference servers, by the names of their fixtures.
-REDIS_7, VALKEY, REDIS_8 = "reference", "valkey", "redis_8"
+BOTH, VALKEY, REDIS_8 = "reference", "valkey", "redis_8"
 
 
 class Server:
@@ -57,6 +57,15 @@ class Server:
         """Send the commands as one pipeline and return their replies."""
         return self._connections[2].pipeline(*argvs)
 
+    @property
+    def servers(self) -> list["Server"]:
+        """The servers whose replies count as this one's."""
+        return [self]
+
+    def replies(self, argv: Argv, resp: int = 2) -> list[bytes]:
+        """Return the reply of each of `servers`."""
+        return [server.call(argv, resp) for server in self.servers]
+
     def clear(self) -> None:
         """Flush all databases and select database 0."""
         for connection in self._connections.values():
@@ -70,10 +79,10 @@ class Server:
 
 
 class Reference(Server):
-    """A process of redis-server 7.0.15, or of the reference server that `kind` names."""
+    """A process of valkey-server 9.1, or of redis-server 8.8."""
 
-    def __init__(self, directory: Path, *options: str, port: int = 0, kind: str = REDIS_7) -> None:
-        program = reference_server() if kind == REDIS_7 else peer_server(kind.replace("_", "-"))
+    def __init__(self, directory: Path, *options: str, port: int = 0, kind: str = VALKEY) -> None:
+        program = peer_server(kind.replace("_", "-"))
         path = directory / "redis.sock"
         self.port = port
         self._process = Process().spawn(
@@ -83,7 +92,7 @@ class Reference(Server):
             stdout=subprocess.PIPE,
         )
         for line in self._process.process.stdout:
-            if re.search(rb"ready to accept connections at|Ready to accept connections unix", line):
+            if b"Ready to accept connections unix" in line:
                 break
         else:
             raise RuntimeError(f"{program} did not start")
@@ -99,10 +108,36 @@ class Reference(Server):
         self._process.close()
 
 
-class ClusterReference(Reference):
-    """A redis-server process in cluster mode; no slots are assigned to it."""
+class BothReferences(Server):
+    """Valkey and Redis in lockstep. Where they differ, respkv may have the reply of either.
 
-    def __init__(self, directory: Path, *options: str, kind: str = REDIS_7) -> None:
+    Every call goes to both, and returns Valkey's reply. Further connections are Valkey's.
+    """
+
+    def __init__(self, valkey: Reference, redis: Reference) -> None:
+        self._servers = [valkey, redis]
+        self.connect = valkey.connect
+
+    @property
+    def servers(self) -> list[Server]:
+        return self._servers
+
+    def call(self, argv: Argv, resp: int = 2) -> bytes:
+        return self.replies(argv, resp)[0]
+
+    def call_all(self, argvs: list[Argv]) -> list[bytes]:
+        valkeys, _ = [server.call_all(argvs) for server in self._servers]
+        return valkeys
+
+    def clear(self) -> None:
+        for server in self._servers:
+            server.clear()
+
+
+class ClusterReference(Reference):
+    """A reference server in cluster mode; no slots are assigned to it."""
+
+    def __init__(self, directory: Path, *options: str, kind: str = VALKEY) -> None:
         self.bus_port = listening_port()
         cluster = ("--cluster-enabled", "yes", "--cluster-port", str(self.bus_port))
         super().__init__(directory, *cluster, *options, port=listening_port(), kind=kind)

@@ -14,14 +14,16 @@ from tests.harness.client import BytesClient
 
 _LINE = re.compile(r"\s*([abc])(:|>>|>|<)\s?(.*)")
 
-# Server-specific details that are masked: client IDs, addresses, times and buffer sizes.
+# Server-specific details that are masked: client IDs, addresses, times, buffer sizes,
+# the fields of CLIENT LIST that not all servers have in one place, and the modules of HELLO.
 _SERVER_SPECIFIC = [
     (re.compile(rb"(\$2\r\nid\r\n):\d+"), rb"\1:ID"),
     (re.compile(rb"\bid=\d+ addr=\S+ laddr=\S+ fd=-?\d+"), rb"id addr laddr fd"),
     (re.compile(rb"\bage=\d+ idle=\d+"), rb"age idle"),
     (re.compile(rb"\b(qbuf|qbuf-free|argv-mem|multi-mem|rbs|rbp|tot-mem)=\d+"), rb"\1"),
-    (re.compile(rb" (capa=\S* watch=\d+ )?lib-name=\S* lib-ver=\S*"), b""),  # newer than Redis 7.0
-    (re.compile(rb" tot-net-in=\d+ tot-net-out=\d+ tot-cmds=\d+( wait=\S+)?"), b""),  # likewise
+    (re.compile(rb" (capa|watch|omem-\w+|io-thread|read-events|avg-pipeline-\S+|wait)=\S*"), b""),
+    (re.compile(rb" tot-net-in=\d+ tot-net-out=\d+ tot-cmds=\d+"), b""),
+    (re.compile(rb"(\$7\r\nmodules\r\n)\*1\r\n.*?\$4\r\nargs\r\n", re.S), rb"\1"),  # built in
     (re.compile(rb"^([$=])\d+\r\n(txt:)?id addr"), rb"\1SIZE\r\n\2id addr"),
 ]
 
@@ -82,7 +84,7 @@ def replies(script: str, resp: int, *servers: Server) -> Iterator[tuple[str, lis
 
 def differences(
     script: str, resp: int, reference: Server, ours: Server
-) -> list[tuple[str, bytes, bytes]]:
-    """Run a script on both servers; return each line whose replies differ, with both replies."""
-    played = replies(script, resp, reference, ours)
-    return [(line, theirs, reply) for line, (theirs, reply) in played if theirs != reply]
+) -> list[tuple[str, list[bytes], bytes]]:
+    """Run a script on the servers; return each line whose reply no reference has, with all replies."""
+    played = replies(script, resp, *reference.servers, ours)
+    return [(line, theirs, reply) for line, (*theirs, reply) in played if reply not in theirs]

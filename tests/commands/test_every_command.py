@@ -1,7 +1,7 @@
 """Valid and invalid generated calls of every data command.
 
-Replies match redis-server's, an error leaves the digest unchanged (`Ours.call` checks this), and in
-the end three replicas and redis-server hold the same data.
+Replies match those of a reference server, an error leaves the digest unchanged (`Ours.call` checks
+this), and in the end three replicas and that server hold the same data.
 """
 
 from itertools import pairwise
@@ -15,20 +15,25 @@ from respkv.clock import SeededRng
 from respkv.commands.table import BLOCKING, TABLE, Command
 from respkv.keyspace.debug_digest import dataset_digest
 from respkv.steps import finish
-from tests.commands.comparison import EXAMPLES, comparable, shared
+from tests.commands.comparison import EXAMPLES, is_among, shared
 from tests.commands.generated_calls import COMMANDS, CallGenerator
 from tests.commands.reference import Argv, Ours, Reference, Server
 from tests.harness.long_threshold import lowered_threshold
 
 # These give deadlines that depend on timing
 SOON: Final = frozenset(b"1 2 3 5 100 17 GT LT".split())
+NEW_ENTRIES: Final = {b">", b"18446744073709551615-18446744073709551615"}  # alike to XREADGROUP
 
 
 def is_deterministic(argv: Argv) -> bool:
     """Return whether the outcome in Redis depends on neither time nor hash order."""
     name, words = argv[0], {word.upper() for word in argv}
-    if {b"CLAIM", b"0", b">"} <= words:  # the reply has idle times
+    if b"CLAIM" in words and NEW_ENTRIES & words:  # the reply has idle times
         return False
+    if name == b"XIDMPRECORD":  # Redis soon forgets entries this old
+        return b"2-0" not in words
+    if name in (b"HSCAN", b"ZSCAN"):
+        return argv[2:3] == [b"0"]
     if name in (b"MSETEX", b"INCREX"):  # small numbers are their usual arguments
         return not any(word in (b"EX", b"PX") and time in SOON for word, time in pairwise(argv))
     if name.endswith((b"EXPIRE", b"SETEX")) or {b"EX", b"PX", b"BLOCK", b"IDLE"} & words:
@@ -38,9 +43,16 @@ def is_deterministic(argv: Argv) -> bool:
     return name not in (b"SCAN", b"SSCAN") and (name != b"XADD" or b"*" not in words)
 
 
-def _asks_for_encoding(argv: Argv) -> bool:
-    """Return whether the call asks for an encoding, which test_encodings.py covers."""
-    return b"ENCODING" in argv
+def is_comparable(argv: Argv) -> bool:
+    """Return whether a call is deterministic, and the references are not known to mishandle it."""
+    if argv[0] == b"SET" and {b"IFNE", b"IFDEQ", b"IFDNE"} & {*argv}:
+        # Redis accepts a second condition, and replies twice to GET with a malformed digest.
+        is_malformed = b"IFNE" not in argv and not any(
+            word.startswith(b"IFD") and len(digest) == 16 for word, digest in pairwise(argv)
+        )
+        if is_malformed or {b"NX", b"XX"} & {*argv}:
+            return False
+    return is_deterministic(argv)
 
 
 def redis_reply(server: Server, argv: Argv, resp: int, command: Command | None) -> bytes:
@@ -60,9 +72,7 @@ def test_calls_of_a_command(reference: Reference, command: Command, seed: int, r
     generator = CallGenerator(SeededRng(seed))
     calls = [generator.generate(command) for _ in range(12)]
     with lowered_threshold(seed % 2 == 1):
-        check(
-            reference, generator.setup(), [argv for argv in calls if is_deterministic(argv)], resp
-        )
+        check(reference, generator.setup(), list(filter(is_comparable, calls)), resp)
 
 
 @shared
@@ -72,26 +82,30 @@ def test_calls_of_any_command(
 ) -> None:
     generator = CallGenerator(SeededRng(seed))
     calls = [generator.generate_any() for _ in range(40)]
-    deterministic = [
-        argv for argv in calls if is_deterministic(argv) and not _asks_for_encoding(argv)
-    ]
+    chosen = [argv for argv in calls if is_comparable(argv) and b"ENCODING" not in argv]
     with lowered_threshold(incrementally):
-        check(reference, generator.setup(), deterministic, resp)
+        check(reference, generator.setup(), chosen, resp)
 
 
-def check(reference: Reference, setup: list[Argv], calls: list[Argv], resp: int) -> None:
-    """Run the calls on the keys of `setup`, and compare replies and states."""
-    reference.clear()
-    ours = Ours()
-    for argv in setup:
-        assert ours.call(argv) == reference.call(argv)
-    for argv in calls:
-        command = TABLE.get(argv[0])
-        expected, reply = redis_reply(reference, argv, resp, command), ours.call(argv, resp)
-        assert comparable(argv, reply, resp) == comparable(argv, expected, resp), argv
-    reference.call([b"SCAN", b"0", b"COUNT", b"1000"])  # removes expired keys
-    assert redis_digest(ours) == reference.call([b"DEBUG", b"DIGEST"])
-    ours.check_replicas()
+def check(reference: Server, setup: list[Argv], calls: list[Argv], resp: int) -> None:
+    """Run the calls on the keys of `setup`, and compare replies and states.
+
+    After a call in which the references differ their data may too, so the rest starts afresh.
+    """
+    remaining = list(reversed(calls))
+    while remaining:
+        reference.clear()
+        ours, agreeing = Ours(), reference.servers
+        assert [ours.call(argv) for argv in setup] == reference.call_all(setup)
+        while remaining and agreeing == reference.servers:
+            argv = remaining.pop()
+            theirs = {each: redis_reply(each, argv, resp, TABLE.get(argv[0])) for each in agreeing}
+            reply = ours.call(argv, resp)
+            agreeing = [each for each in agreeing if is_among(argv, reply, [theirs[each]], resp)]
+            assert agreeing, (argv, reply, *theirs.values())
+        reference.call([b"SCAN", b"0", b"COUNT", b"1000"])  # removes expired keys
+        assert redis_digest(ours) in [each.call([b"DEBUG", b"DIGEST"]) for each in agreeing], argv
+        ours.check_replicas()
 
 
 def redis_digest(ours: Ours) -> bytes:

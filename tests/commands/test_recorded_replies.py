@@ -35,7 +35,8 @@ def test_sessions_reply_as_recorded(case: Case, served: Served) -> None:
 @pytest.mark.reference
 @pytest.mark.parametrize("case", CASES, ids=KEY)
 def test_the_reference_replies_as_recorded(case: Case, request: pytest.FixtureRequest) -> None:
-    assert case.differences(request.getfixturevalue(case.kind)) == []
+    for server in request.getfixturevalue(case.kind).servers:
+        assert case.differences(server) == []
 
 
 def test_the_recordings_hold_the_cases_and_nothing_else() -> None:

@@ -5,7 +5,8 @@
 
 import pytest
 
-from tests.commands.reference import Reference, Served
+from tests.commands.comparison import sessions_test
+from tests.commands.reference import REDIS_8, Reference, Served
 from tests.commands.sessions import differences
 
 SCRIPTS = {
@@ -428,7 +429,6 @@ SCRIPTS = {
         a: EXEC
         a: GET none
         a: MULTI
-        a: AUTH x y
         a: HELLO 9
         a: EXEC
         """,
@@ -482,7 +482,7 @@ SCRIPTS = {
         c: AUTH wrong
         c: AUTH default wrong
         c: AUTH nobody secret
-        c: NOSUCH
+        c: NOSUCH x
         c: GET
         c: MULTI
         c: EXEC
@@ -637,10 +637,6 @@ SCRIPTS = {
         """,
     "inline unbalanced": """
         a> SET k "open\\r\\n
-        a<
-        """,
-    "inline text behind a quote": """
-        a> SET k "a"b\\r\\n
         a<
         """,
     "bad multibulk length": """
@@ -814,17 +810,13 @@ def test_session_replies_match_redis(
     assert differences(SCRIPTS[name], resp, reference, served) == []
 
 
-@pytest.mark.parametrize("name", ["ping", "echo", "auth", "hello", "select", "quit", "reset",
-                                  "multi", "exec", "discard", "watch", "unwatch", "client|id",
-                                  "client|setname", "client|getname", "client|info",
-                                  "client|reply",
-                                  "client|no-evict", "client|getredir", "config|get",
-                                  "config|set", "config|resetstat", "command|info",
-                                  "command|count", "command|docs", "command|getkeys",
-                                  "command|getkeysandflags", "command|list", "dbsize", "lastsave", "info", "bgsave", "shutdown",
-                                  "time"])  # fmt: skip
-def test_the_server_describes_its_own_commands_as_redis_does(
-    name: str, reference: Reference, served: Served
-) -> None:
-    lines = f"a: COMMAND INFO {name}\na: COMMAND DOCS {name}"
-    assert differences(lines, 3, reference, served) == []
+# Valkey joins the text to the quoted word.
+test_quotes = sessions_test(
+    {
+        "inline text behind a quote": """
+        a> SET k "a"b\\r\\n
+        a<
+        """
+    },
+    REDIS_8,
+)

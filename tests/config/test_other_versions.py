@@ -12,7 +12,7 @@ from respkv.acl.file import parse_acl_file
 from respkv.acl.user import hash_of
 from respkv.config import Config, ConfigError, read_config
 from respkv.node.host.certificates import Certificates
-from tests.commands.newer.versions import decoded
+from tests.commands.prose import decoded
 from tests.commands.reference import REDIS_8, VALKEY, Reference
 from tests.harness.certificates import Authority, openssl
 from tests.harness.dev_cluster import respkv as run_respkv

@@ -38,7 +38,7 @@ class Calls:
 
     def __init__(self, seed: int, prefix: str = "") -> None:
         self._random = Random(seed)
-        self._generator = CallGenerator(SeededRng(seed), prefix.encode(), newer=True, json=True)
+        self._generator = CallGenerator(SeededRng(seed), prefix.encode(), json=True)
         self.setup = self._generator.setup()
         payload = payload_of(("string", b"restored"))
         self._rare = [

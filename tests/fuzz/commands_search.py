@@ -99,7 +99,7 @@ class Search:
             Exception: an internal error, which no client must be able to cause.
         """
         rng = self._rng = Random(seed)
-        calls = CallGenerator(SeededRng(seed), newer=True, json=True)
+        calls = CallGenerator(SeededRng(seed), json=True)
         self._begin(proves=seed % VERIFIED_EVERY == 0)
         with lowered_threshold(True) if seed % INCREMENTAL_EVERY == 0 else nullcontext():
             if seed % RESTORED_EVERY == 0:

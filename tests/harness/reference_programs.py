@@ -1,5 +1,6 @@
-"""Finds the servers that tests compare with (redis-server 7.0.15), and the benchmarks' peers."""
+"""Finds the servers that tests compare with, and the benchmarks' peers."""
 
+import contextlib
 import functools
 import os
 import subprocess
@@ -8,49 +9,58 @@ from pathlib import Path
 
 from tests.tiers.conda_forge import cache_folder, conda_program
 
-VERSION = "7.0.15"
 # By their argument of tests/reference-server: the conda-forge package, and its version.
 CONDA_PEERS = {"valkey": ("valkey-server", "9.1.0"), "redis-8": ("redis-server", "8.8.0")}
 UNPACK = Path(__file__).resolve().parents[1] / "reference-server"
+REDIS_PROGRAMS = ("redis-server", "redis-cli", "redis-benchmark")
 
 
 class NeedsMicromamba(RuntimeError):
     """A server cannot be fetched from conda-forge. A test that needs it is skipped."""
 
 
+def _links() -> Path:
+    """Return the folder of links to REDIS_PROGRAMS. Their own folder would also replace openssl."""
+    return cache_folder() / f"redis-{CONDA_PEERS['redis-8'][1]}"
+
+
 def prefer_unpacked() -> None:
-    """Put the directory into which `tests/reference-server` unpacks first on the PATH."""
-    folder = str(cache_folder() / f"redis-{VERSION}")
-    os.environ["PATH"] = os.pathsep.join([folder, os.environ["PATH"]])
+    """Put the folder in which `reference_server` leaves Redis' programs first on the PATH."""
+    os.environ["PATH"] = os.pathsep.join([str(_links()), os.environ["PATH"]])
 
 
 @functools.cache
 def reference_server() -> str:
-    """Return the name of the redis-server program on the PATH.
-
-    Raises:
-        RuntimeError: the program is missing, or has another version.
-    """
-    try:
-        shown = subprocess.run(["redis-server", "--version"], capture_output=True, text=True).stdout
-    except FileNotFoundError:
-        shown = ""
-    if f"v={VERSION} " not in shown:
-        raise RuntimeError(
-            f"redis-server {VERSION} is needed, and {shown.strip() or 'none'} is here: "
-            "run tests/reference-server, which gets it on Debian 12 and 13"
-        )
-    return "redis-server"
+    """Fetch REDIS_PROGRAMS if needed, and return the server's path; raises like `conda_server`."""
+    server = Path(peer_server("redis-8"))
+    _links().mkdir(exist_ok=True)
+    for name in REDIS_PROGRAMS:
+        with contextlib.suppress(FileExistsError):
+            (_links() / name).symlink_to(server.with_name(name))
+    return str(server)
 
 
 def unpack_reference() -> None:
-    """Download redis-server unless the right version is installed; the script reports failures."""
+    """Fetch both reference servers and put Redis' programs on the PATH, or exit with the reason."""
     prefer_unpacked()
     try:
         reference_server()
-    except RuntimeError:
-        if subprocess.run([UNPACK], stdout=subprocess.DEVNULL).returncode:
-            raise SystemExit(f"put redis-server {VERSION} on the PATH, and try again") from None
+        peer_server("valkey")
+    except RuntimeError as error:
+        raise SystemExit(str(error)) from None
+
+
+@functools.cache
+def redis_7_server() -> str:
+    """Return the path of redis-server 7.0, a source of migrations, downloading it if needed."""
+    return str(_unpacked("redis-7") / "redis-server")
+
+
+def _unpacked(name: str) -> Path:
+    done = subprocess.run([UNPACK, name], stdout=subprocess.PIPE, text=True)
+    if done.returncode:
+        raise RuntimeError(f"`tests/reference-server {name}` failed")
+    return Path(done.stdout.strip())
 
 
 def conda_server(package: str, version: str) -> str:
@@ -62,8 +72,7 @@ def conda_server(package: str, version: str) -> str:
     program = conda_program(package, version, package)
     if program is None:
         raise NeedsMicromamba(
-            f"{package} {version} comes from conda-forge: put micromamba on the PATH. "
-            f"bench runs without {package} if --builds does not name it"
+            f"{package} {version} comes from conda-forge: put micromamba on the PATH"
         )
     return program
 
@@ -79,10 +88,11 @@ def etcd_server() -> str:
     Raises:
         RuntimeError: the download failed; the script has printed the reason.
     """
-    done = subprocess.run([UNPACK, "etcd"], stdout=subprocess.PIPE, text=True)
-    if done.returncode:
-        raise RuntimeError("bench runs without etcd if --builds does not name it")
-    os.environ["PATH"] = os.pathsep.join([done.stdout.strip(), os.environ["PATH"]])
+    try:
+        folder = _unpacked("etcd")
+    except RuntimeError:
+        raise RuntimeError("bench runs without etcd if --builds does not name it") from None
+    os.environ["PATH"] = os.pathsep.join([str(folder), os.environ["PATH"]])
     return "etcd"
 
 

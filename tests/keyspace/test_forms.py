@@ -257,6 +257,7 @@ SET = {
     "extend": lambda v, c: v.extend(v.keeping(sorted(set(c.words())), False)),
     "pop": lambda v, c: v.pop(c.randrange(len(v))),
     "all": lambda v, c: v.all(),
+    "is_intset": lambda v, c: v.is_intset(LIMITS),
     "in_order": lambda v, c: v.in_order(LIMITS),
     "of_remaining": lambda v, c: state(v.of_remaining(v.all()[::2])),
 }

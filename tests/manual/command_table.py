@@ -17,7 +17,7 @@ from typing import Final
 import respkv.server.commands  # noqa: F401  (declares the commands of connections as well)
 from respkv.commands.table import lookup
 from tests.commands.comparison import parse
-from tests.commands.reference import REDIS_7, REDIS_8, VALKEY, Reference
+from tests.commands.reference import REDIS_8, VALKEY, Reference
 from tests.manual.generated import ROOT, print_or_write
 
 PAGE: Final = ROOT / "docs" / "commands.md"
@@ -29,7 +29,6 @@ GROUPS: Final = (
     "scripting connection server cluster array module"
 ).split()
 SERVERS: Final = {
-    REDIS_7: "redis-server 7.0.15",
     VALKEY: "valkey-server 9.1.0",
     REDIS_8: "redis-server 8.8.0",
 }

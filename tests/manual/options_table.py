@@ -35,6 +35,7 @@ KINDS: Final = {  # the unit of a number, or the format of a string; sizes are b
     "cluster-secret-previous": "string",
     "cluster-zone": "string",
     "dbfilename": "file name",
+    "list-max-listpack-size": "entries, or -1 to -5 for 4 to 64 KiB",
     "late-write-ms": "ms",
     "tls-session-cache-timeout": "seconds",
     "shutdown-on-sigint": "words",

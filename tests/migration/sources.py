@@ -5,7 +5,7 @@ from pathlib import Path
 
 from tests.backup.deployment import Deployment
 from tests.harness.process import ServerProcess
-from tests.harness.reference_programs import conda_server, peer_server, reference_server
+from tests.harness.reference_programs import conda_server, peer_server, redis_7_server
 from tests.harness.wait import wait_until
 
 REDIS_6, REDIS_7, REDIS_8, VALKEY = KINDS = ("redis-6", "redis-7", "redis-8", "valkey")
@@ -16,7 +16,7 @@ def program_of(kind: str) -> str:
     """Return the server program, fetching it if needed."""
     if kind == REDIS_6:
         return conda_server("redis-server", OLDEST_VERSION)
-    return reference_server() if kind == REDIS_7 else peer_server(kind)
+    return redis_7_server() if kind == REDIS_7 else peer_server(kind)
 
 
 class Source(ServerProcess):

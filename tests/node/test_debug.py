@@ -169,7 +169,7 @@ def test_object_reports_the_encoding(pair: Pair) -> None:
     for path in pair:
         replies = replies_of(path, ["FLUSHALL", "RPUSH l a", "DEBUG OBJECT l", "DEBUG STRUCTSIZE"])
         assert replies[2][1].startswith(b"+Value at:0x")
-        assert b" refcount:1 encoding:quicklist serializedlength:" in replies[2][1]
+        assert b" refcount:1 encoding:listpack serializedlength:" in replies[2][1]
         assert b"bits:64 robj:" in replies[3][1]
 
 

@@ -18,6 +18,7 @@ from tests.harness.simulated import (
 from tests.harness.wait import wait_until
 
 GROUP_READ = "XREADGROUP GROUP group me BLOCK 1000 STREAMS stream >"
+NO_GROUP = "NOGROUP No such key 'stream' or consumer group 'group' in XREADGROUP with GROUP option"
 ENTRY = [b"1-1", [b"f", b"v"]]
 POLLS = [  # the poll, a write that serves it, and its reply
     ("brpop other jobs 1", "RPUSH jobs a", [b"jobs", b"a"]),
@@ -29,7 +30,7 @@ POLLS = [  # the poll, a write that serves it, and its reply
     ("BZMPOP 1 1 jobs MAX", "ZADD jobs 1 a", [b"jobs", [[b"a", b"1"]]]),
     ("XREAD BLOCK 1000 STREAMS stream new $ $", "XADD new 1-1 f v", [[b"new", [ENTRY]]]),
     (GROUP_READ, "XADD stream 1-1 f v", [[b"stream", [ENTRY]]]),
-    (GROUP_READ, "DEL stream", "UNBLOCKED the stream key no longer exists"),
+    (GROUP_READ, "DEL stream", NO_GROUP),
     ("BLPOP jobs 1", "SET jobs text", None),
     ("BLPOP moved 1", "SELECT 1;RPUSH moved a;SWAPDB 0 1", [b"moved", b"a"]),
 ]

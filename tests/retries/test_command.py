@@ -180,7 +180,7 @@ def test_replicas_store_the_same_reply_to_every_command(
     cluster: SimulatedReplicatedCluster,
 ) -> None:
     """The nodes' encodings differ, so a reply that depends on them would change the digests."""
-    calls = CallGenerator(SeededRng(1), newer=True, json=True)
+    calls = CallGenerator(SeededRng(1), json=True)
     node, other = cluster.followers()
     for kind in ("hash", "zset"):
         assert send(node, f"RESPKV.CONFIG LOCAL {kind}-max-listpack-entries 0") == b"OK"

@@ -39,8 +39,7 @@ class DataWorkload:
         self._world = world
         self._databases = databases
         self._calls = [
-            CallGenerator(world.rng, b"{d%d}" % slot, newer=True, json=True)
-            for slot in range(SLOTS)
+            CallGenerator(world.rng, b"{d%d}" % slot, json=True) for slot in range(SLOTS)
         ]
 
     def burst(self, client: SimulatedClient) -> list[Call]:

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from random import Random
 
 from respkv.keyspace.snapshots.state import state_digest
+from respkv.semantics import ANSWER_SEMANTICS
 from tests.commands.reference import Argv, Ours, split
 from tests.keyspace.forms import change_forms, flatten_some
 from tests.storage.stored_keyspace import StoredKeyspace, check_sizes
@@ -28,6 +29,12 @@ class Pair:
         expected, reply = self._model.call(argv, resp), self._ours.call(argv, resp)
         assert reply == expected or argv[0].upper() in NODE_LOCAL, argv
         return reply
+
+    def run_as_redis_7(self, lines: str) -> None:
+        """Run commands in entries of release 0.8.0."""
+        self._model.semantics = self._ours.semantics = ANSWER_SEMANTICS - 1
+        self.run(lines)
+        del self._model.semantics, self._ours.semantics
 
     def run(self, lines: str) -> None:
         for line in lines.split(";"):

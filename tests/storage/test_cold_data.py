@@ -110,7 +110,7 @@ def keys_in(argv: Argv) -> int:
 
 @pytest.mark.slow
 def test_every_command_reads_and_holds_only_its_own_values(data: ColdData) -> None:
-    generator = CallGenerator(SeededRng(1), newer=True, json=True)
+    generator = CallGenerator(SeededRng(1), json=True)
     for command in ALL_COMMANDS:
         data.reopen()
         for _ in range(3):

@@ -42,7 +42,7 @@ def test_recorded_cases_pass_with_a_cache_that_holds_nothing() -> None:
 @given(SEEDS, CACHE_BYTES, PAGE_LIMITS)
 def test_calls_of_every_command(seed: int, cache_bytes: int, page_limits) -> None:
     pair, writes = Pair(seed, cache_bytes, page_limits), Calls(seed)
-    generator = CallGenerator(SeededRng(seed), newer=True, json=True)
+    generator = CallGenerator(SeededRng(seed), json=True)
     for _ in range(4):
         pair.run("FLUSHDB")
         for argv in writes.setup:

@@ -8,14 +8,9 @@ from glob import glob
 from tests.applications.clients.programs import build_drivers
 from tests.applications.search.packages import install_search_libraries, installed
 from tests.backup.store.seaweedfs import MISSING, find_weed
-from tests.harness.reference_programs import (
-    CONDA_PEERS,
-    NeedsMicromamba,
-    peer_server,
-    unpack_reference,
-)
+from tests.harness.reference_programs import unpack_reference
 from tests.manual.generated import ROOT
-from tests.migration.sources import REDIS_6, program_of
+from tests.migration.sources import REDIS_6, REDIS_7, program_of
 
 DEBIAN_PACKAGES = {  # by tier: a program or a pattern of files, and the package that has it
     "reference": {"openssl": "openssl"},
@@ -44,7 +39,7 @@ DEBIAN_PACKAGES = {  # by tier: a program or a pattern of files, and the package
 
 
 class MissingProgram(SystemExit):
-    """A Debian package is not installed, and could not be."""
+    """A program is not installed, and could not be."""
 
 
 def fetch_for(tier: str) -> None:
@@ -60,9 +55,11 @@ def fetch_for(tier: str) -> None:
     if tier == "system":
         _fetch_seaweedfs()
     if tier in ("reference", "ecosystem"):
+        if not shutil.which("micromamba"):
+            raise MissingProgram("this tier needs micromamba, to fetch Valkey and Redis")
         unpack_reference()
     if tier == "reference":
-        _fetch_newer_references()
+        _fetch_migration_sources()
     if tier == "ecosystem":
         for folder in ("tests/node_client", "tests/applications/search/node"):
             prefix = str(ROOT / folder)
@@ -78,13 +75,10 @@ def _is_installed(name: str) -> bool:
     return bool(glob(name) if os.path.isabs(name) else shutil.which(name, path=path))
 
 
-def _fetch_newer_references() -> None:
+def _fetch_migration_sources() -> None:
     try:
-        for name in CONDA_PEERS:
-            peer_server(name)
         program_of(REDIS_6)
-    except NeedsMicromamba:
-        print("micromamba is missing. Tests with Valkey, Redis 6 or 8 are skipped.", flush=True)
+        program_of(REDIS_7)
     except RuntimeError as error:
         raise SystemExit(str(error)) from None
 

@@ -8,7 +8,17 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from respkv.errors import CommandError
-from respkv.wire.reply import NULL_ARRAY, OK, DoubleText, Push, SetReply, Verbatim, bulk, encode
+from respkv.wire.reply import (
+    NULL_ARRAY,
+    OK,
+    DoubleText,
+    Push,
+    SetReply,
+    Verbatim,
+    bulk,
+    encode,
+    format_double,
+)
 
 scalars = st.one_of(
     st.none(),
@@ -52,7 +62,7 @@ def as_client_sees(reply: Any, resp: int) -> Any:
     if isinstance(reply, bool):
         return reply if resp == 3 else int(reply)
     if isinstance(reply, float):
-        return reply if resp == 3 else b"%.17g" % reply
+        return reply if resp == 3 else format_double(reply)
     if isinstance(reply, str):
         return reply.encode()
     if isinstance(reply, bytearray):
@@ -114,7 +124,15 @@ def test_out_of_band_data_is_a_push_in_resp3_only() -> None:
         (float("inf"), b"inf"),
         (float("-inf"), b"-inf"),
         (float("nan"), b"nan"),
-        (0.1, b"0.10000000000000001"),
+        (0.1, b"0.1"),
+        (-19.99, b"-19.99"),
+        (-0.0, b"-0"),
+        (1798912800.1, b"1798912800.1"),
+        (1798912800.1234567, b"1.7989128001234567e+9"),
+        (0.000012, b"0.000012"),
+        (1e-7, b"1e-7"),
+        (1e17, b"100000000000000000"),
+        (1e23, b"99999999999999990000000"),
     ],
 )
 def test_doubles_are_formatted_as_in_redis(number: float, text: bytes) -> None:

@@ -7,9 +7,9 @@ from itertools import compress
 from typing import Any, Final
 from zlib import crc32
 
-from respkv.commands.arguments import parse_int64
+from respkv.commands.arguments import int64_or_none, parse_int64
 from respkv.commands.common.glob import matcher
-from respkv.commands.common.semantics import semantics_in_use
+from respkv.commands.common.semantics import answers_as_redis_7, semantics_in_use
 from respkv.commands.long_reads import Read, by_position, reply_of
 from respkv.commands.sizes.rules import COUNTED, LOWER_COUNT, MEASURED, Keys, SizeRule
 from respkv.commands.sizes.selections import extrapolated, row_bytes, sampled
@@ -26,7 +26,8 @@ from respkv.steps import Steps, finish
 from respkv.wire.reply import Reply, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS
 
-_CURSOR: Final = re.compile(rb"[+-]?[0-9]{1,40}|")  # as strtoul, which also accepts ""
+_CURSOR: Final = re.compile(rb"[ \t-\r]*[+-]?[0-9]{1,40}")  # as strtoul
+_OLD_CURSOR: Final = re.compile(rb"[+-]?[0-9]{1,40}|")
 _TAGGED_PATTERN: Final = re.compile(rb"[^*?[\\{]*\{[^*?[\\}]+\}")
 _CURSOR_END: Final = 1 << 64
 STEP_MEMBERS: Final = 1_000
@@ -38,13 +39,15 @@ _MARKED: Final = 1 << 30  # the first cursor with a mark; up to 260,000 position
 _OMISSIONS: Final = (b"NOVALUES", b"NOSCORES")
 
 
-def parse_cursor(raw: bytes) -> int:
-    """Parse a SCAN cursor as strtoul does; a negative cursor wraps around.
+def parse_cursor(raw: bytes, as_redis_7: bool = False) -> int:
+    """Parse a SCAN cursor as strtoul does. Redis 7.0 also accepted "" and negative integers.
 
     Raises:
-        InvalidCursor: `raw` is not an integer, or does not fit in 64 bits.
+        InvalidCursor: `raw` is not an integer, is negative, or does not fit in 64 bits.
     """
-    if not _CURSOR.fullmatch(raw):
+    if not (_OLD_CURSOR if as_redis_7 else _CURSOR).fullmatch(raw):
+        raise InvalidCursor
+    if not as_redis_7 and raw[:1] == b"-" and int64_or_none(raw) is not None:
         raise InvalidCursor
     cursor = int(raw or b"0")
     if abs(cursor) >= _CURSOR_END:
@@ -224,18 +227,18 @@ def _with_values(
     return [b"%d" % cursor, found]
 
 
-def scan_options(argv: Argv) -> ScanOptions:
+def scan_options(keyspace: Keyspace, argv: Argv) -> ScanOptions:
     """Return the options of SSCAN, HSCAN or ZSCAN with only the cursor parsed.
 
     Redis looks up the key before it parses the other options, and ignores them if the key is
     missing.
     """
-    return ScanOptions(parse_cursor(argv[2]))
+    return ScanOptions(parse_cursor(argv[2], answers_as_redis_7(keyspace)))
 
 
 def _page(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
     """A value with a compact encoding is one page. A sample tells how much of a page matches."""
-    size, options = sizes.loaded(keys[0]), scan_options(argv)
+    size, options = sizes.loaded(keys[0]), scan_options(sizes.keyspace, argv)
     options.parse([word for word in argv if word.upper() not in _OMISSIONS], 3)
     value = size.value
     if not isinstance(value, IndexedContainer):

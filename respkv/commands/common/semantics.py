@@ -2,7 +2,7 @@
 
 from respkv.errors import NeedsUpgrade
 from respkv.keyspace.keyspace import Keyspace
-from respkv.semantics import NEWER_COMMANDS_SEMANTICS
+from respkv.semantics import ANSWER_SEMANTICS, NEWER_COMMANDS_SEMANTICS
 
 
 def semantics_in_use(keyspace: Keyspace) -> int:
@@ -11,6 +11,14 @@ def semantics_in_use(keyspace: Keyspace) -> int:
     A read goes by the cluster's number: the last entry of a quiet partition may be much older.
     """
     return keyspace.context.semantics if keyspace.context.applying else keyspace.node.semantics
+
+
+def answers_as_redis_7(keyspace: Keyspace) -> bool:
+    """Return whether the running command is from before ANSWER_SEMANTICS.
+
+    Reads ask too: RESPKV.ONCE stores the replies of a transaction, and a legacy script may write them.
+    """
+    return semantics_in_use(keyspace) < ANSWER_SEMANTICS
 
 
 def accepts_newer_option(keyspace: Keyspace) -> bool:

@@ -75,7 +75,7 @@ TEXTS: Final = {
         syntax="filter(ip:port:string@<2.8.12 | new-format([ID client-id:integer@2.8.12] | "
         "[TYPE normal_master_slave_pubsub(NORMAL | MASTER@3.2.0 | SLAVE | REPLICA@5.0.0 | "
         "PUBSUB)@2.8.12] | [USER username] | [ADDR ip:port:string] | "
-        "[LADDR ip:port:string@6.2.0] | [SKIPME yes/no:string] | "
+        "[LADDR ip:port:string@6.2.0] | [SKIPME skipme(YES | NO)] | "
         f"{' | '.join(_NEWER_FILTERS)})...)",
         history=(
             ("2.8.12", "Filters can be given in place of a single address."),
@@ -128,7 +128,7 @@ TEXTS: Final = {
     ),
     "CLIENT|PAUSE": Text(
         "Hold back all commands, or only writes, for a number of milliseconds",
-        since="2.9.50",
+        since="3.0.0",
         syntax="timeout:integer [mode(WRITE | ALL)@6.2.0]",
         history=(("6.2.0", "The pause can be limited to writes (`WRITE`)."),),
     ),

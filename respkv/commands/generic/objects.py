@@ -3,6 +3,7 @@
 from typing import Final
 
 from respkv.commands.arguments import int64_or_none, parse_int64
+from respkv.commands.common.semantics import answers_as_redis_7
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.sizes.rules import LITTLE
 from respkv.commands.table import KEY_ONLY, READONLY, VARIES, Argv, command, container
@@ -15,6 +16,7 @@ from respkv.keyspace.types.values import Container, Unloaded, Value, type_name
 EMBEDDED_BYTES_MAX: Final = 44
 SHARED_INTEGERS: Final = 10_000
 SHARED_REFERENCES: Final = 2_147_483_647
+_OLD_ENCODINGS: Final = {"list": b"quicklist", "set": b"hashtable"}  # Redis 7.0 had no listpack
 
 container("OBJECT", group="generic")
 
@@ -27,7 +29,12 @@ def object_encoding(keyspace: Keyspace, argv: Argv) -> bytes | None:
         if type_name(value) == "string" and len(value) > EMBEDDED_BYTES_MAX:
             return b"raw"
         value = keyspace.database.peek(argv[2])
-    return None if value is None else encoding_of(value, keyspace.node.limits)
+    if value is None:
+        return None
+    encoding = encoding_of(value, keyspace.node.limits)
+    if encoding == b"listpack" and answers_as_redis_7(keyspace):
+        return _OLD_ENCODINGS.get(type_name(value), encoding)
+    return encoding
 
 
 @command(name="OBJECT|FREQ", arity=3, flags=READONLY | KEY_ONLY, group="generic", keys=(2, 2, 1),
@@ -66,7 +73,7 @@ def object_refcount(keyspace: Keyspace, argv: Argv) -> int | None:
     value = keyspace.glance(argv[2], False)
     if value is None:
         return None
-    if isinstance(value, bytes):
+    if isinstance(value, bytes) and answers_as_redis_7(keyspace):
         number = int64_or_none(value)
         if number is not None and 0 <= number < SHARED_INTEGERS:
             return SHARED_REFERENCES

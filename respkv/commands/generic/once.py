@@ -7,7 +7,7 @@ from zlib import crc32
 
 from respkv.commands.common.effects import run_logged
 from respkv.commands.common.lost_values import lost_error, spread_loss
-from respkv.commands.generic.once_replies import settled
+from respkv.commands.generic.once_replies import settled, with_17_digits
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import (
     FAST,
@@ -25,7 +25,7 @@ from respkv.commands.table import (
 from respkv.errors import CommandError, InvariantViolation, NoScript, Refused, RelayedError
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.requests import ONCE_WORDS, Kept, deserialize, serialize, size_of
-from respkv.semantics import PARTS_SEMANTICS
+from respkv.semantics import ANSWER_SEMANTICS, PARTS_SEMANTICS
 from respkv.storage.damage import RecordLost
 from respkv.wire.reply import EncodedReply, Reply, encode, is_error
 from respkv.wire.streamed_reply import is_long
@@ -82,10 +82,10 @@ def once(keyspace: Keyspace, argv: Argv) -> Reply:
             if is_marked and not is_refusal:
                 reply = error_type(reply.text + SCRIPT_MARK)
         if is_logged or not is_refusal:
-            remember(keyspace, argv, checksum, bounded(kept(reply)), is_logged)
+            remember(keyspace, argv, checksum, bounded(kept(keyspace, reply)), is_logged)
         raise error_type(reply.text)
     if is_logged or reply is not None or call[0] != NOTE_COMMAND:
-        remember(keyspace, argv, checksum, bounded(kept(reply)), is_logged)
+        remember(keyspace, argv, checksum, bounded(kept(keyspace, reply)), is_logged)
     return reply
 
 
@@ -169,13 +169,17 @@ def remember(keyspace: Keyspace, argv: Argv, checksum: int, reply: Kept, is_logg
         run_logged(keyspace, [REPLY_COMMAND, argv[1], argv[2], b"%d" % checksum, serialize(reply)])
 
 
-def kept(reply: Reply) -> Kept:
+def kept(keyspace: Keyspace, reply: Reply) -> Kept:
     """Return a reply in a form that is immutable, and independent of the RESP version."""
     if reply is None or isinstance(reply, (bytes, str)) or type(reply) is int:
         return reply
     if isinstance(reply, bytearray):
         return bytes(reply)
-    return _TOO_LARGE if is_long(reply) else (encode(reply, 2), encode(reply, 3))
+    if is_long(reply):
+        return _TOO_LARGE
+    if keyspace.context.semantics < ANSWER_SEMANTICS:
+        reply = with_17_digits(reply)
+    return encode(reply, 2), encode(reply, 3)
 
 
 def bounded(reply: Kept) -> Kept:

@@ -10,6 +10,7 @@ from typing import Any, Final
 from respkv.wire.reply import (
     LARGE_BYTES,
     ArrayInParts,
+    DoubleText,
     MapReply,
     PairMap,
     Pairs,
@@ -17,6 +18,7 @@ from respkv.wire.reply import (
     Reply,
     SetReply,
     SteppedReply,
+    format_17_digits,
     stepped_if_large,
 )
 from respkv.wire.streamed_reply import LONG_ITEMS, is_long
@@ -71,3 +73,24 @@ def _bytes_in(reply: Reply) -> int:
     if isinstance(reply, Pairs):
         return _bytes_in(reply.items) + _bytes_in(reply.values)
     return _bytes_in(reply.items) if isinstance(reply, (SetReply, PairMap)) else 0
+
+
+def with_17_digits(reply: Reply) -> Reply:
+    """Return a reply that is not in steps, with its doubles as stored before ANSWER_SEMANTICS."""
+    if isinstance(reply, float):
+        return DoubleText(format_17_digits(reply))
+    if isinstance(reply, (list, tuple)):
+        return [with_17_digits(item) for item in reply]
+    if isinstance(reply, Pairs):
+        return Pairs(reply.items, [with_17_digits(value) for value in reply.values])
+    if isinstance(reply, dict):
+        return {name: with_17_digits(value) for name, value in reply.items()}
+    if isinstance(reply, MapReply):
+        return MapReply(reply.keys, with_17_digits(reply.values))
+    if isinstance(reply, PerProtocol):
+        return PerProtocol(partial(_built_with_17_digits, reply))
+    return reply
+
+
+def _built_with_17_digits(reply: PerProtocol, resp: int) -> Reply:
+    return with_17_digits(reply.build(resp))

@@ -6,6 +6,7 @@ ALPHA compares bytes, as Redis does in the C locale.
 from typing import Any, Final
 
 from respkv.commands.arguments import INT64_MAX, INT64_MIN, parse_range
+from respkv.commands.common.semantics import answers_as_redis_7
 from respkv.commands.generic.keys import in_cluster
 from respkv.commands.generic.sort_incremental import incremental_sort, sort_without_yielding
 from respkv.commands.generic.sort_keys import (
@@ -116,6 +117,7 @@ def sort_ro(keyspace: Keyspace, argv: Argv) -> Reply:
 
 def _parse_options(keyspace: Keyspace, argv: Argv, may_store: bool) -> Options:
     options = Options()
+    options.as_redis_7 = answers_as_redis_7(keyspace)
     position = 2
     while position < len(argv):
         option = argv[position].upper()

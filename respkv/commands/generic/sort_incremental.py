@@ -48,7 +48,11 @@ def sort_without_yielding(keyspace: Keyspace, elements: list[bytes], options: Op
 
 
 def _keys(by_values: Sequence[bytes | None], options: Options) -> list[Any]:
-    return alpha_keys(by_values, options.store is not None) if options.alpha else numbers(by_values)
+    return (
+        alpha_keys(by_values, options.store is not None)
+        if options.alpha
+        else numbers(by_values, options.as_redis_7)
+    )
 
 
 def incremental_sort(

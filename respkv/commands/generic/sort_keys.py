@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 from typing import Any, Final
 
-from respkv.commands.common.scores import in_range
+from respkv.commands.common.scores import in_range, parse_score
 from respkv.commands.long_reads import at_once, by_position, by_rank, reading
-from respkv.errors import CommandError, WrongType
+from respkv.errors import CommandError, NotAFloat, WrongType
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.collection import Rows
 from respkv.keyspace.types.encoding_limits import DEFAULT_LIMITS
@@ -18,6 +18,7 @@ from respkv.steps import Steps
 
 _PLAIN: Final = b"0123456789.-"  # with only these characters, float() and strtod agree
 _NORMAL_MIN: Final = 2.2250738585072014e-308  # strtod reports underflow below this magnitude
+_NOT_A_NUMBER: Final = b"ERR One or more scores can't be converted into double"
 _PLAIN_BYTES_MAX: Final = 300  # longer numbers may overflow or underflow
 
 
@@ -33,6 +34,7 @@ class Options:
         self.sorts = True  # False if the BY pattern has no star
         self.gets: list[bytes] = []
         self.store: bytes | None = None
+        self.as_redis_7 = False  # see `answers_as_redis_7`
 
 
 def needed_range(value: object, options: Options) -> tuple[int, int]:
@@ -56,7 +58,7 @@ def elements_of(keyspace: Keyspace, value: object, options: Options) -> list[byt
     start, end = needed_range(value, options)
     if isinstance(value, Set):
         set_limits = keyspace.node.limits if options.store is None else DEFAULT_LIMITS
-        is_intset = value.encoding(set_limits) == b"intset"
+        is_intset = value.is_intset(set_limits)
         return value.in_order(set_limits)[start:end] if is_intset else value.rows(start, end)[0]
     if isinstance(value, List):
         elements = value.between(start, end)
@@ -78,7 +80,7 @@ def copy_incrementally(
         WrongType: `value` is not a list, set or sorted set.
     """
     is_ordered = isinstance(value, (List, ZSet))
-    is_intset = isinstance(value, Set) and value.encoding(keyspace.node.limits) == b"intset"
+    is_intset = isinstance(value, Set) and value.is_intset(keyspace.node.limits)
     if isinstance(value, List) or (isinstance(value, (Set, ZSet)) and not is_intset):
         read = _items if isinstance(value, List) else by_rank if is_ordered else by_position
         rows = reading(value, *needed_range(value, options), held, read)
@@ -109,8 +111,8 @@ def _selected(options: Options, size: int) -> tuple[int, int]:
     return first, size if options.count < 0 else min(first + options.count, size)
 
 
-def numbers(strings: Sequence[bytes | None]) -> list[float]:
-    """Parse numeric sort keys as strtod does; a missing value counts as 0.
+def numbers(strings: Sequence[bytes | None], as_redis_7: bool) -> list[float]:
+    """Parse numeric sort keys as scores; a missing value counts as 0.
 
     Raises:
         CommandError: a value is not a number.
@@ -122,14 +124,22 @@ def numbers(strings: Sequence[bytes | None]) -> list[float]:
             return list(map(float, known))
         except ValueError:
             pass  # an empty string, or one like "1-2"
-    return list(map(_number, known))
+    return list(map(_old_number if as_redis_7 else _number, known))
 
 
 def _number(raw: bytes) -> float:
+    try:
+        return parse_score(as_c_string(raw))
+    except NotAFloat:
+        raise CommandError(_NOT_A_NUMBER) from None
+
+
+def _old_number(raw: bytes) -> float:
+    """Parse as Redis 7.0 did, which accepted "" and leading spaces, but no subnormal number."""
     raw = as_c_string(raw)
     number = in_range(raw) if raw else 0.0
     if number is None or 0.0 < abs(number) < _NORMAL_MIN:
-        raise CommandError(b"ERR One or more scores can't be converted into double")
+        raise CommandError(_NOT_A_NUMBER)
     return number
 
 

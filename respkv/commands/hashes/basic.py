@@ -289,7 +289,7 @@ def hrandfield(keyspace: Keyspace, argv: Argv) -> Reply:
 @command(arity=-3, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=VARIES,
          size=SCANNED)  # fmt: skip
 def hscan(keyspace: Keyspace, argv: Argv) -> Reply:
-    options = scan_options(argv)
+    options = scan_options(keyspace, argv)
     hash_ = lookup_hash(keyspace, argv[1])
     if hash_ is None:
         return [b"0", []]

@@ -1,4 +1,4 @@
-"""Replies of COMMAND and its subcommands, in the formats of redis-server 7.0.15.
+"""Replies of COMMAND and its subcommands, in the formats of Redis.
 
 These are pure functions of the command table; the handlers that call them belong to the node.
 """

@@ -40,6 +40,8 @@ class Argument:
     def describe(self) -> Reply:
         """Return this argument's entry of COMMAND DOCS."""
         reply: dict[bytes, Reply] = {b"name": self.name.encode(), b"type": self.type.encode()}
+        if not self.arguments:
+            reply[b"display_text"] = self.name.encode()
         if self.key_spec >= 0:
             reply[b"key_spec_index"] = self.key_spec
         if self.token is not None:

@@ -3,7 +3,7 @@
 from typing import Final
 
 from respkv.commands.arguments import parse_int64
-from respkv.commands.common.semantics import accepts_newer_option
+from respkv.commands.common.semantics import accepts_newer_option, answers_as_redis_7
 from respkv.commands.sizes.rules import Keys, SizeRule
 from respkv.commands.sizes.values import Sizes
 from respkv.commands.streams.idempotency import content_id, record_message
@@ -198,7 +198,7 @@ def xadd(keyspace: Keyspace, argv: Argv) -> bytes | None:
             original = None if stream is None else _count_duplicate(keyspace, stream, options)
             if original is not None or options.is_replayed:
                 return original
-    entry_id = _new_id(last_id, options, keyspace.to_unix_ms(keyspace.now_ms))
+    entry_id = _new_id(keyspace, last_id, options)
     size = 0
     for item in items:
         size += len(item)
@@ -248,19 +248,20 @@ def _count_duplicate(keyspace: Keyspace, stream: Stream, options: TrimOptions) -
     return format_id(record.entry_id)
 
 
-def _new_id(last_id: int, options: TrimOptions, now_ms: int) -> int:
+def _new_id(keyspace: Keyspace, last_id: int, options: TrimOptions) -> int:
     if last_id == MAX_ID:
         raise CommandError(
             b"ERR The stream has exhausted the last possible ID, unable to add more items"
         )
     new_id = options.new_id
     if new_id == AUTOMATIC:
-        new_id = now_ms << 64
+        new_id = keyspace.to_unix_ms(keyspace.now_ms) << 64
         return new_id if new_id > last_id else last_id + 1
     if not options.sequence_given and last_id >> 64 == new_id >> 64:
-        if last_id & SEQUENCE_MASK == SEQUENCE_MASK:
-            raise _too_large()  # Redis gives this error for a sequence overflow too
-        new_id = last_id + 1
+        if last_id & SEQUENCE_MASK != SEQUENCE_MASK:
+            new_id = last_id + 1
+        elif answers_as_redis_7(keyspace):
+            raise _too_large()
     if new_id <= last_id:
         raise CommandError(
             b"ERR The ID specified in XADD is equal or smaller than the target stream top item"

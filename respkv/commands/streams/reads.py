@@ -5,7 +5,13 @@ from itertools import islice
 from typing import Final
 
 from respkv.commands.arguments import INT64_MAX, int64_or_none, parse_int64
-from respkv.commands.common.blocking import NOT_SERVED, block, parse_timeout_ms, serves
+from respkv.commands.common.blocking import (
+    NOT_SERVED,
+    block,
+    check_timeout,
+    parse_timeout_ms,
+    serves,
+)
 from respkv.commands.common.semantics import accepts_newer_option
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.long_reads import serves_many
@@ -74,6 +80,8 @@ class ReadOptions:
             option = argv[at].upper()
             if option == b"BLOCK" and more:
                 self.timeout_ms = parse_timeout_ms(argv[at + 1])
+                if keyspace is not None:
+                    check_timeout(keyspace, self.timeout_ms)
                 at += 2
             elif option == b"COUNT" and more:
                 self.count = max(parse_int64(argv[at + 1]), 0)
@@ -123,6 +131,11 @@ class ReadOptions:
         if self.noack:
             argv.append(b"NOACK")
         return [*argv, b"STREAMS", *self.keys, *ids]
+
+
+def no_such_group(key: bytes, options: ReadOptions) -> NoSuchGroup:
+    """Return XREADGROUP's error for a missing stream or group."""
+    return NoSuchGroup(key, options.group, b" in XREADGROUP with GROUP option")
 
 
 def blocked_claim(argv: Argv) -> tuple[bytes, int]:
@@ -281,8 +294,7 @@ def xreadgroup(keyspace: Keyspace, argv: Argv) -> Reply:
         stream = lookup_stream(keyspace, key)
         group = None if stream is None else stream.groups.get(options.group)
         if stream is None or group is None:
-            where = b" in XREADGROUP with GROUP option"
-            raise NoSuchGroup(key, options.group, where)
+            raise no_such_group(key, options)
         if raw_id == b"$" or (raw_id == b"+" and has_newer_groups(keyspace)):
             raise CommandError(
                 b"ERR The %b ID is meaningless in the context of XREADGROUP: you want to read the "
@@ -351,9 +363,7 @@ def _serve_group_read(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
         return NOT_SERVED
     group = stream.groups.get(options.group)
     if group is None:
-        raise CommandError(
-            b"NOGROUP the consumer group this client was blocked on no longer exists"
-        )
+        raise no_such_group(key, options)
     if stream.horizon:
         _check_group_has_no_gap(keyspace, key, stream, options, NEW)
     if options.min_idle_ms >= 0:

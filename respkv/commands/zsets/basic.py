@@ -8,7 +8,7 @@ from respkv.commands.arguments import glance_at
 from respkv.commands.common.random_picks import parse_picks, pick_one, picks_from
 from respkv.commands.common.scan_options import SCANNED, scan_options
 from respkv.commands.common.scores import LexRange, Range, ScoreRange, parse_score, parse_scores
-from respkv.commands.common.semantics import accepts_newer_option
+from respkv.commands.common.semantics import accepts_newer_option, answers_as_redis_7
 from respkv.commands.long_reads import by_rank, having, is_long_read, members_by_rank, reply_of
 from respkv.commands.sizes.rules import LITTLE
 from respkv.commands.sizes.selections import RANDOM_PICKS
@@ -21,7 +21,7 @@ from respkv.keyspace.types.zset import MemoryZSet, PackedZSet, ZSet, new_packed_
 from respkv.keyspace.types.zset_index import REMOVED_SINGLY
 from respkv.semantics import BULK_REMOVAL_SEMANTICS, NEWER_COMMANDS_SEMANTICS
 from respkv.wire.digits import short_number
-from respkv.wire.reply import NULL_ARRAY, Pairs, Reply, format_double
+from respkv.wire.reply import NULL_ARRAY, Pairs, Reply, format_17_digits, format_double
 
 NX: Final = 1
 XX: Final = 2
@@ -338,7 +338,7 @@ def zrandmember(keyspace: Keyspace, argv: Argv) -> Reply:
 @command(arity=-3, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access",
          tips=VARIES, size=SCANNED)  # fmt: skip
 def zscan(keyspace: Keyspace, argv: Argv) -> Reply:
-    options = scan_options(argv)
+    options = scan_options(keyspace, argv)
     zset = lookup_zset(keyspace, argv[1])
     if zset is None:
         return [b"0", []]
@@ -347,13 +347,18 @@ def zscan(keyspace: Keyspace, argv: Argv) -> Reply:
         raise BadSyntax
     if zset.encoding(keyspace.node.limits) == b"listpack":
         members, scores = zset.order.members(0, len(zset)), zset.order.scores(0, len(zset))
-        return options.page_reply_with_values(0, members, list(scores), listpack_score)
+        render = old_listpack_score if answers_as_redis_7(keyspace) else _listpack_score
+        return options.page_reply_with_values(0, members, list(scores), render)
     options.resume_in(keyspace, argv[1], len(zset))
-    return options.reply_with_values(zset, format_double)
+    return options.reply_with_values(zset, format_17_digits)
 
 
-def listpack_score(score: float) -> bytes:
-    """Format a score as ZSCAN does for a listpack, which prints integers without an exponent."""
+def _listpack_score(score: float) -> bytes:
+    return format_double(score + 0.0)  # a listpack has no negative zero
+
+
+def old_listpack_score(score: float) -> bytes:
+    """Format a score as the ZSCAN of a listpack did in Redis 7.0: integers have no exponent."""
     if abs(score) < 1 << 62 and score.is_integer():
         return b"%d" % int(score)
-    return format_double(score)
+    return format_17_digits(score)

@@ -72,7 +72,7 @@ def bzpopmax(keyspace: Keyspace, argv: Argv) -> Reply:
          size=pops_many(2, b"MIN", b"MAX"))  # fmt: skip
 def bzmpop(keyspace: Keyspace, argv: Argv) -> Reply:
     wanted = MultiPopOptions(argv, 2, b"MIN", b"MAX")
-    timeout_ms = parse_timeout(argv[1])
+    timeout_ms = parse_timeout(keyspace, argv[1])
     return serve_or_block(
         keyspace, argv, wanted.keys, timeout_ms, lambda key: _pop_many(keyspace, wanted, key)
     )
@@ -95,7 +95,7 @@ def _serve_multi_pop(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
 
 
 def _pop_or_block(keyspace: Keyspace, argv: Argv) -> Reply:
-    timeout_ms = parse_timeout(argv[-1])
+    timeout_ms = parse_timeout(keyspace, argv[-1])
     return serve_or_block(
         keyspace, argv, argv[1:-1], timeout_ms, lambda key: _serve_pop(keyspace, argv, key)
     )

@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from itertools import chain, starmap
+from math import isfinite
 from typing import Any, Final
 
 from respkv.clock import shifted_ms
@@ -45,6 +46,7 @@ from respkv.keyspace.types.list import List, MemoryList, PackedList, loading_lis
 from respkv.keyspace.types.set import MemorySet, PackedSet, Set, loading_set
 from respkv.keyspace.types.values import StringValue
 from respkv.keyspace.types.zset import MemoryZSet, PackedZSet, ZSet, loading_zset
+from respkv.number_text import grisu_text
 
 PIECE_ITEMS: Final = 4_000  # even, and far below what `refuse-huge-commands` allows
 
@@ -225,7 +227,7 @@ class ZSetType(_Collection):
 
     def digest(self, digest: int, value: ZSet) -> int:
         for member, score in chain.from_iterable(self._read_parts(value)):
-            digest ^= _pair_digest(member, b"%.17g" % score)
+            digest ^= _pair_digest(member, _digest_text(score))
         return digest
 
     def arguments(self, content: Scored) -> list[bytes]:
@@ -383,3 +385,18 @@ def _pieces(items: Sequence[bytes], width: int) -> Iterator[Sequence[bytes]]:
         if size >= PIECE_BYTES or end - start >= PIECE_ITEMS or end == len(items):
             yield items[start:end]
             start, size = end, 0
+
+
+def _digest_text(score: float) -> bytes:
+    """Unlike in a reply, a large whole number may have an exponent."""
+    if score == 0 or not isfinite(score):
+        return b"%g" % score
+    return grisu_text(score) if score > 0 else b"-" + grisu_text(-score)
+
+
+def old_zset_digest(digest: int, zset: ZSet) -> int:
+    """Mix a sorted set into a digest as the previous release does, with 17 digits for a score."""
+    for start, end in zset.ranges():
+        for member, score in zip(*zset.rows(start, end), strict=True):
+            digest ^= _pair_digest(member, b"%.17g" % score)
+    return digest

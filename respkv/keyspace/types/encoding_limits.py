@@ -13,7 +13,10 @@ class Limits:
     def __init__(self) -> None:
         self.hash_max_listpack_entries: int = 512
         self.hash_max_listpack_value: int = 64
+        self.list_max_listpack_size: int = -2
         self.set_max_intset_entries: int = 512
+        self.set_max_listpack_entries: int = 128
+        self.set_max_listpack_value: int = 64
         self.zset_max_listpack_entries: int = 128
         self.zset_max_listpack_value: int = 64
 
@@ -21,7 +24,10 @@ class Limits:
         """Reload the limits from the configuration; `option` returns a directive's value."""
         self.hash_max_listpack_entries = option("hash-max-listpack-entries")
         self.hash_max_listpack_value = option("hash-max-listpack-value")
+        self.list_max_listpack_size = option("list-max-listpack-size")
         self.set_max_intset_entries = option("set-max-intset-entries")
+        self.set_max_listpack_entries = option("set-max-listpack-entries")
+        self.set_max_listpack_value = option("set-max-listpack-value")
         self.zset_max_listpack_entries = option("zset-max-listpack-entries")
         self.zset_max_listpack_value = option("zset-max-listpack-value")
 

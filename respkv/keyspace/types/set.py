@@ -93,10 +93,22 @@ class Set(IndexedContainer):
 
     def in_order(self, limits: Limits) -> list[bytes]:
         """Return all members; sorted if Redis would keep them in an intset."""
-        return sorted(self.all(), key=int) if self.encoding(limits) == b"intset" else self.all()
+        return sorted(self.all(), key=int) if self.is_intset(limits) else self.all()
+
+    def is_intset(self, limits: Limits) -> bool:
+        """Return whether Redis would keep the members in an intset."""
+        return self.only_integers and self.peak_entries <= limits.set_max_intset_entries
 
     def encoding(self, limits: Limits) -> bytes:
-        return set_encoding(self.peak_entries, self.only_integers, limits)
+        if self.is_intset(limits):
+            return b"intset"
+        longest = limits.set_max_listpack_value
+        fits = (
+            self.peak_entries <= limits.set_max_listpack_entries
+            and self.payload_bytes <= longest * len(self)
+            and max(map(len, self.all()), default=0) <= longest
+        )
+        return b"listpack" if fits else b"hashtable"
 
     def high_water_marks(self) -> tuple[int, int]:
         return 0, 0
@@ -191,13 +203,6 @@ class MemorySet(Set):
         return self.members.free_some(items)
 
 
-def set_encoding(peak_entries: int, only_integers: bool, limits: Limits) -> bytes:
-    """Return the encoding that Redis would use for a set with these high-water marks."""
-    if only_integers and peak_entries <= limits.set_max_intset_entries:
-        return b"intset"
-    return b"hashtable"
-
-
 def is_integer(member: bytes) -> bool:
     """Return whether Redis can store `member` as a 64-bit integer and print it unchanged."""
     digits = member[1:] if member[:1] == b"-" else member
@@ -268,7 +273,7 @@ class PackedSet(Packed):
 
     def in_order(self, limits: Limits) -> list[bytes]:
         members = self._members()
-        if self.encoding(limits) == b"intset":
+        if self.is_intset(limits):
             members.sort(key=int)
         return members
 
@@ -284,8 +289,8 @@ class PackedSet(Packed):
         set_.peak_entries, set_.only_integers = data[1], data[2] != 0
         return set_
 
-    def encoding(self, limits: Limits) -> bytes:
-        return set_encoding(self.data[1], self.data[2] != 0, limits)
+    def is_intset(self, limits: Limits) -> bool:
+        return self.data[2] != 0 and self.data[1] <= limits.set_max_intset_entries
 
     def _dump_head(self) -> bytes:
         return DUMP_HEADER.pack(self.data[0], self.data[1], self.data[2])

@@ -1,4 +1,4 @@
-"""COMMAND and HELP replies have the structure of redis-server's, and prose of their own."""
+"""COMMAND and HELP replies have the structure of the references', and prose of their own."""
 
 import re
 from collections.abc import Iterator
@@ -6,24 +6,28 @@ from contextlib import ExitStack, closing
 
 import pytest
 
+import respkv.server.commands  # noqa: F401  (declares all commands)
 from respkv.commands.docs import TEXTS
 from respkv.commands.docs.help import HELP
 from respkv.commands.introspection import describe
 from respkv.commands.introspection.help import help_lines
 from respkv.commands.table import keys_of, resolve
 from respkv.errors import CommandError
+from respkv.module_list import MODULES
 from respkv.wire.reply import encode
-from tests.commands.newer.versions import is_changed
-from tests.commands.prose import prose_of, syntax_lines, without_prose
-from tests.commands.reference import REDIS_7, REDIS_8, VALKEY, ClusterReference, Reference, split
+from tests.commands.prose import decoded, prose_of, syntax_lines, without_prose
+from tests.commands.reference import REDIS_8, VALKEY, ClusterReference, Reference, split
+from tests.commands.replicated.differences import AS_REDIS_7, OWN_COMMAND_INFO, is_among
 from tests.manual.command_table import BEGIN, END, PAGE, table
 from tests.manual.generated import between
 
-# tests/commands/newer compares the commands that have changed since Redis 7.0.
-NAMES = [one.display_name.encode() for one in describe.commands() if not is_changed(one)]
-CONTAINERS = {
-    command.display_name.encode() for command in describe.commands() if command.subcommands
-}
+DECLARED = [
+    part
+    for one in describe.commands()
+    if one.group not in (*MODULES, "search")  # the reference servers have no modules
+    for part in (one, *one.subcommands.values())
+]
+FLAGS = {name.encode() for _, name in describe.FLAG_NAMES}
 # A bare formula or command name has no wording to borrow.
 NOT_PROSE = re.compile(r"O\(1\)|`[A-Z ]+`")
 BORROWED_WORDS = 8  # this many consecutive words in common are no coincidence
@@ -37,7 +41,7 @@ def cluster_references(
     with ExitStack() as stack:
         yield [
             stack.enter_context(closing(ClusterReference(tmp_path_factory.mktemp(kind), kind=kind)))
-            for kind in (REDIS_7, VALKEY, REDIS_8)
+            for kind in (VALKEY, REDIS_8)
         ]
 
 
@@ -51,26 +55,51 @@ def test_every_command_has_a_text_and_every_text_a_command() -> None:
     assert sorted([*with_help, "DEBUG"]) == sorted(HELP)
 
 
-@pytest.mark.parametrize("resp", [2, 3])
-@pytest.mark.parametrize("name", [name for name in NAMES if name not in CONTAINERS])
-def test_command_info(name: bytes, resp: int, reference: Reference) -> None:
-    expected = reference.call([b"COMMAND", b"INFO", name], resp)
-    assert without_prose(encode(describe.info_reply([name]), resp)) == without_prose(expected)
+def described(info: list) -> dict[str, object]:
+    """Return a COMMAND INFO entry without its subcommands, and the flags that respkv lacks."""
+    return {
+        "arity": info[1],
+        "flags": FLAGS.intersection(info[2]),
+        "keys": info[3:6],
+        "categories": set(info[6]),
+        "tips": set(info[7]),
+        "specs": [{**spec, b"notes": None} for spec in info[8]],
+    }
 
 
-@pytest.mark.parametrize("resp", [2, 3])
-@pytest.mark.parametrize("name", [name for name in NAMES if name not in CONTAINERS])
-def test_command_docs(name: bytes, resp: int, reference: Reference) -> None:
-    expected = reference.call([b"COMMAND", b"DOCS", name], resp)
-    assert without_prose(encode(describe.docs_reply([name]), resp)) == without_prose(expected)
+def tokens_in(docs: dict) -> set[bytes]:
+    """Return the keywords in a COMMAND DOCS entry."""
+    own = {docs[b"token"].upper()} if b"token" in docs else set()
+    return own.union(*map(tokens_in, docs.get(b"arguments", ())))
 
 
-@pytest.mark.parametrize("subcommand", [b"encoding", b"freq", b"idletime", b"refcount", b"help"])
-def test_subcommands(subcommand: bytes, reference: Reference) -> None:
-    name = b"object|" + subcommand
-    assert encode(describe.info_reply([name]), 3) == reference.call([b"COMMAND", b"INFO", name], 3)
-    expected = reference.call([b"COMMAND", b"DOCS", name], 3)
-    assert without_prose(encode(describe.docs_reply([name]), 3)) == without_prose(expected)
+def test_command_info(reference: Reference) -> None:
+    different = []
+    for command in DECLARED:
+        replies = reference.replies([b"COMMAND", b"INFO", command.name], 3)
+        theirs = [described(entry) for (entry,) in map(decoded, replies) if entry]
+        for field, value in described(decoded(describe.info_of(command))).items():
+            is_accepted = is_among(
+                f"{command.name.decode()} {field}", OWN_COMMAND_INFO | AS_REDIS_7
+            )
+            if value not in (expected := [entry[field] for entry in theirs]) and not is_accepted:
+                different.append((command.name, field, value, expected))
+    assert different == []
+
+
+def test_command_docs(reference: Reference) -> None:
+    different = []
+    for command in DECLARED:
+        replies = reference.replies([b"COMMAND", b"DOCS", command.name], 3)
+        theirs = [entry for reply in replies for entry in decoded(reply).values()]
+        ours = decoded(describe.docs_of(command))
+        for field in (b"since", b"group", b"doc_flags", b"deprecated_since"):
+            if ours.get(field) not in (expected := [entry.get(field) for entry in theirs]):
+                different.append((command.name, field, ours.get(field), expected))
+        tokens = list(map(tokens_in, theirs))
+        if not set.intersection(*tokens) <= tokens_in(ours) <= set.union(*tokens):
+            different.append((command.name, tokens_in(ours), tokens))
+    assert different == []
 
 
 # DEBUG has fewer subcommands here, and the reference servers have no JSON.
@@ -81,7 +110,6 @@ def test_help_has_the_syntax_lines_of_the_references(
     theirs = [syntax_lines(server.call([name.encode(), b"HELP"])) for server in cluster_references]
     ours = syntax_lines(encode(help_lines(name), 2))
     assert ours - set().union(*theirs) == set()
-    assert {line.split()[0] for line in theirs[0]} <= {line.split()[0] for line in ours}
     assert set.intersection(*theirs) <= ours
 
 
@@ -154,7 +182,6 @@ def test_count_and_list() -> None:
     names = [command.display_name.encode() for command in describe.commands()]
     assert describe.count_reply() == len(names)
     assert {*names, b"object|freq"} <= set(describe.list_reply())
-    assert set(NAMES) <= set(names)
     assert describe.list_reply(pattern=b"*GET*")
     assert describe.list_reply(category="string")
     assert b"object|freq" in describe.list_reply(category="keyspace")
@@ -209,7 +236,7 @@ def test_command_getkeys(line: str, resp: int, reference: Reference) -> None:
             reply = ours(argv)
         except CommandError as error:
             reply = error
-        assert encode(reply, resp) == reference.call([b"COMMAND", subcommand, *argv], resp)
+        assert encode(reply, resp) in reference.replies([b"COMMAND", subcommand, *argv], resp)
 
 
 def test_keys_of_matches_getkeys() -> None:

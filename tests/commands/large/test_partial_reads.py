@@ -33,7 +33,7 @@ def test_radix_tree_nodes_follow_appends_and_removals(seed: int) -> None:
         pair.run(f"XDEL k {text(random.choice(ids))}; XTRIM k MAXLEN {random.randint(30, 200)}")
         if seed % 3 == 2 and len(ids) > 3 and random.random() < 0.1:
             pair.run(f"XDEL k {text(ids.pop())} {text(ids.pop())}")
-            pair.run(f"XSETID k {text(ids[-1])}")
+            pair.run_as_redis_7(f"XSETID k {text(ids[-1])}")
         if random.random() < 0.6:
             reply = pair.call(split("XINFO STREAM k"))
             nodes = pair.stored.keyspace.database.get(b"k").nodes

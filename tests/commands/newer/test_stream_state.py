@@ -9,7 +9,7 @@ from respkv.keyspace.rdb.payload import seal
 from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_8_6, VALKEY_9
 from respkv.keyspace.snapshots.state import dump_state, load_state
 from respkv.keyspace.type_table.table import dump_value, neutral_of
-from tests.commands.reference import REDIS_7, REDIS_8, VALKEY, Ours, Reference, split
+from tests.commands.reference import REDIS_8, VALKEY, Ours, Reference, split
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 
 GROUP = """XADD s 1 a 1; XADD s 2 a 2; XADD s 3 a 3; XGROUP CREATE s g 0
@@ -141,7 +141,7 @@ def test_payloads_of_valkey_keep_active_times(handlers: Ours, valkey: Reference)
 
 @pytest.mark.reference
 @pytest.mark.parametrize(
-    ("kind", "version"), [(REDIS_7, REDIS_7_0), (VALKEY, VALKEY_9), (REDIS_8, REDIS_8_6)]
+    ("kind", "version"), [(VALKEY, REDIS_7_0), (VALKEY, VALKEY_9), (REDIS_8, REDIS_8_6)]
 )
 def test_older_formats_keep_released_entries_pending(kind, version, handlers, request) -> None:
     server = request.getfixturevalue(kind)

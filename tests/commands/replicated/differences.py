@@ -21,6 +21,23 @@ LEFT_OUT: Final = {
     "*a client in WAIT is blocked*": "WAIT",
     "test_pushes_are_those_of_redis?to itself?": "PUBLISH",
 }
+# Fields of COMMAND INFO in which respkv has the value of neither reference, with the reason.
+OWN_COMMAND_INFO: Final = {
+    "CLUSTER|* flags": "a node answers LOADING until it knows the leaders",
+}
+# Tests, and fields of COMMAND INFO, in which respkv still has the answer of Redis 7.0.
+AS_REDIS_7: Final = {
+    "*[[]hello[,-]*": "HELLO with an invalid option sets the name",
+    "*[[]a password[,-]*": "the text of NOAUTH for HELLO",
+    "*[[]command[,-]*": "the arity of COMMAND GETKEYS",
+    "COMMAND|GETKEYS* arity": "",
+    "ACL|* tips": "",
+    "CLIENT|SETNAME tips": "",
+    "CONFIG|RE* tips": "",
+    "LATENCY|RESET tips": "",
+    "WAIT flags": "",
+    "WAIT categories": "",
+}
 
 
 def is_among(test_id: str, patterns: dict[str, str]) -> bool:

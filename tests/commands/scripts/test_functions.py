@@ -9,7 +9,7 @@ import respkv.server.commands  # noqa: F401 - importing it declares the commands
 from respkv.keyspace.rdb.payload import seal
 from respkv.keyspace.rdb.primitives import pack_string
 from tests.commands.comparison import call, parse, replies_test, sequences_test
-from tests.commands.reference import Ours, Reference, Served
+from tests.commands.reference import REDIS_8, Ours, Reference, Served
 
 GETS: Final = (
     "redis.register_function('f', function(keys, args) return redis.call('GET', keys[1]) end)"
@@ -80,7 +80,7 @@ CASES: Final = {
             "{function_name='f',callback=function() end,flags={{}}}",
         )),
         "redis.register_function('f',function() end) redis.register_function('f',function() end)",
-        "redis.log(redis.LOG_NOTICE,'x')", "redis.foo=1", "redis.foo()", "redis.REDIS_VERSION.x.y()",
+        "redis.foo=1", "redis.foo()", "redis.REDIS_VERSION.x.y()",
         "redis.register_function('f',tostring)", "redis.register_function('f',redis.log)",
     ),
     "lists": "\n".join([
@@ -189,6 +189,10 @@ CASES: Final = {
 }  # fmt: skip
 
 test_replies = replies_test(CASES)
+# This ends valkey-server 9.1.0.
+test_logging = replies_test(
+    {"logs while it loads": _loads("redis.log(redis.LOG_NOTICE,'x')")}, REDIS_8
+)
 
 NAMES: Final = st.sampled_from([b"a", b"b", b"A"])
 CODES: Final = st.builds(

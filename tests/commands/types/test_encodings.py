@@ -1,4 +1,4 @@
-"""OBJECT ENCODING under random writes and thresholds, compared with redis-server."""
+"""OBJECT ENCODING under random writes and thresholds, compared with the reference servers."""
 
 from collections.abc import Iterator
 from typing import Final
@@ -93,14 +93,14 @@ def test_encodings_are_those_of_redis(
             server.call(argv)
         for key in (b"h1", b"h2", b"s1", b"s2", b"z1", b"z2", b"t1", b"t2"):
             asked = [b"OBJECT", b"ENCODING", key]
-            expected, found = [server.call(asked) for server in with_limits]
-            assert found == expected, (sequence[: number + 1], key)
+            expected, (found,) = [server.replies(asked) for server in with_limits]
+            assert found in expected, (sequence[: number + 1], key)
 
 
 def exchange(servers: list[Reference | Served]) -> None:
-    """Restore each server's dumps on both servers."""
-    for server, key in zip(servers, (b"h1", b"z1"), strict=True):
-        dump = server.call([b"DUMP", key])
+    """Restore respkv's dumps on all servers. Neither reference reads those of the other."""
+    for key in (b"h1", b"z1"):
+        dump = servers[-1].call([b"DUMP", key])
         if dump != b"$-1\r\n":
             payload = dump[dump.index(b"\r\n") + 2 : -2]
             for other in servers:

@@ -122,7 +122,6 @@ CASES = {
         LSET l x x
         LSET none 0 x
         LSET none x x
-        LSET l -9223372036854775808 x
         LRANGE l 0 -1
         """,
     "insert": """

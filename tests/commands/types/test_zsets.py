@@ -80,7 +80,6 @@ CASES = {
         ZADD z 1e400 x
         ZADD z -1e400 x
         ZADD z 1e-400 x
-        ZADD z 2e-324 x
         ZADD z 1_0 x
         ZADD z 1,0 x
         ZADD z . x

@@ -8,7 +8,6 @@ import pytest
 import redis
 
 from tests.commands.prose import without_prose
-from tests.commands.reference import Reference
 from tests.harness.client import BytesClient
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
@@ -220,13 +219,6 @@ def test_save_waits_for_the_snapshot_while_others_are_served(sockets: Sockets) -
             assert client.save() is True
             assert client.lastsave() >= before
             assert client.info("persistence")["rdb_bgsave_in_progress"] == 0
-
-
-@pytest.mark.reference
-def test_the_reference_server_has_the_expected_version(tmp_path: Path) -> None:
-    reference = Reference(tmp_path)
-    assert b"redis_version:7.0.15" in reference.call([b"INFO", b"server"])
-    reference.close()
 
 
 def test_clients_that_disconnect_while_paused_are_freed(server: ServerProcess) -> None:

@@ -1,0 +1,71 @@
+"""Commands answer as Valkey and Redis do, but entries of release 0.8.0 keep their effects and replies."""
+
+import pytest
+
+from respkv.commands.generic.once import recaller
+from respkv.entry import Entry
+from respkv.keyspace.keyspace import Keyspace
+from respkv.replica.apply.replay import apply_entry
+from respkv.semantics import ANSWER_SEMANTICS
+from respkv.wire.reply import encode
+from respkv.wire.run import encode_command
+from tests.commands.comparison import replies_test, sessions_test
+from tests.commands.reference import VALKEY, split
+
+LOWEST = -(1 << 63)
+# By name: commands, and a part of the last one's reply in release 0.8.0.
+CHANGES = {
+    "a score": ("ZADD z 0.1 a; ZINCRBY z 0 a", b"0.10000000000000001"),
+    "popped scores": ("ZADD z 0.1 a; ZPOPMIN z 2", b"0.10000000000000001"),
+    "scores of a multi-pop": ("ZADD z 0.1 a; ZMPOP 1 z MIN", b"0.10000000000000001"),
+    "an ID below a deleted one": (
+        "XADD x 5-0 f v; XADD x 5-1 f v; XDEL x 5-1; XSETID x 5-0",
+        b"OK",
+    ),
+    "the last sequence": (f"XADD x 1-{(1 << 64) - 1} f v; XADD x 1-* f v", b"too large"),
+    "the lowest count": (f"RPUSH l a; LREM l {LOWEST} a", b":1"),
+    "the lowest rank": (f"RPUSH l a; LPOS l a RANK {LOWEST}", b":0"),
+    "an infinite timeout": ("BLPOP l inf", b"is negative"),
+    "a timeout beyond the clock": ("RPUSH l a; BLPOP l 9223372036854775", b"$1\r\na"),
+    "a timeout that rounds to zero": ("RPUSH l a; BLPOP l -0.0001", b"is negative"),
+    "a read beyond the clock": (f"XADD x 1 f v; XREAD BLOCK {-LOWEST - 1} STREAMS x 0", b"1-0"),
+    "sorting an empty string": ('RPUSH l ""; SORT l STORE sorted', b":1"),
+    "the range of a missing bitmap": ("BITCOUNT none 0 1 WORD", b":0"),
+    "the start in a missing bitmap": ("BITPOS none 0 x", b":0"),
+    "a negative cursor": ("SSCAN none -1", b"*0"),
+    "a scanned score": ("ZADD z 0.1 a; ZSCAN z 0", b"0.10000000000000001"),
+    "a small set": ("SADD s a; OBJECT ENCODING s", b"hashtable"),
+    "a short list": ("RPUSH l a; OBJECT ENCODING l", b"quicklist"),
+    "a small integer": ("INCR k; OBJECT REFCOUNT k", b"2147483647"),
+}
+CASES = {name: lines.replace("; ", "\n") for name, (lines, _) in CHANGES.items()}
+test_replies = replies_test(CASES)
+
+PAST_TIMES = """
+    a: CONFIG SET notify-keyspace-events EA
+    b: PSUBSCRIBE __keyevent@0__:*
+    a: SET k v PXAT 1
+    a: SET k v
+    b<
+    a: SET k w GET PXAT 1
+    b<
+    a: MSETEX 1 k v PXAT 1
+    b<
+    b<
+    b<
+    a: EXISTS k
+    a: CONFIG SET notify-keyspace-events ""
+    b: PING
+    """
+test_events = sessions_test({"a past time": PAST_TIMES}, VALKEY)
+
+
+@pytest.mark.parametrize("name", CHANGES)
+def test_an_older_entry_stores_the_older_reply(name):
+    keyspace, (lines, expected) = Keyspace(), CHANGES[name]
+    *setup, last = map(split, lines.split("; "))
+    call = [b"RESPKV.ONCE", b"client", b"1", *last]
+    payload = b"".join(map(encode_command, [*setup, call]))
+    apply_entry(keyspace, Entry(1, 1, 1_798_000_000_000, payload, semantics=ANSWER_SEMANTICS - 1))
+    repeated = recaller(b"ERR no reply is stored")(keyspace, call)
+    assert expected in encode(repeated, 2)
