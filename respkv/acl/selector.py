@@ -110,6 +110,7 @@ class Selector:
     def __init__(self) -> None:
         self.commands: set[bytes] = set()  # names
         self._granted_by_name: set[bytes] = set()
+        self._written: list[bytes] = []  # the command rules since the last +@all or -@all
         self.later_commands = False  # also allow commands added by later releases
         # Commands allowed only with these first arguments
         self.first_arguments: dict[bytes, list[bytes]] = {}
@@ -137,10 +138,10 @@ class Selector:
             self.channels, self.all_channels = [], False
         elif word in (b"allcommands", b"+@all"):
             self.commands, self.later_commands = set(all_names()), True
-            self.first_arguments = {}
+            self.first_arguments, self._written = {}, []
         elif word in (b"nocommands", b"-@all"):
             self.commands, self.later_commands = set(), False
-            self.first_arguments = {}
+            self.first_arguments, self._written = {}, []
         elif rule[:1] in (b"~", b"%"):
             self._add_keys(rule)
         elif rule[:1] == b"&":
@@ -150,14 +151,25 @@ class Selector:
             if category is None:
                 raise BadRule(UNKNOWN)
             self._change(category.affected, word[:1] == b"+")
+            self._note_written(word)
         elif word[:1] == b"-":
             self._change(_with_subcommands(_command(word[1:])), allowed=False)
+            self._note_written(word)
         elif word[:1] == b"+":
             self._allow(word[1:])
+            self._note_written(word)
         elif word == b"resetdbs" or word.startswith(b"db="):
             raise BadRule(OF_DATABASES)
         elif rule and word != b"alldbs":  # Valkey writes that for every user
             raise BadRule(SYNTAX)
+
+    def _note_written(self, rule: bytes) -> None:
+        """Append a command rule, and drop the earlier ones for its name and its subcommands."""
+        name = rule[1:]
+        kept = [
+            each for each in self._written if name not in (each[1:], each[1:].partition(b"|")[0])
+        ]
+        self._written = [*kept, rule]
 
     def _change(self, names: set[bytes] | list[bytes], allowed: bool) -> None:
         if allowed:
@@ -307,6 +319,19 @@ class Selector:
         return b"&*" if self.all_channels else b" ".join([b"&" + each for each in self.channels])
 
     def command_rules(self) -> bytes:
+        """Return the command rules as they were given, unless stored rules would read them otherwise.
+
+        See `newer_commands.py` for that reading.
+        """
+        words = [b"+@all" if self.later_commands else b"-@all", *self._written]
+        again = Selector()
+        for word in words:
+            again.apply(word)
+        if again.commands == self.commands and not again.revoke_unintended():
+            return b" ".join(words)
+        return self._normalized_rules()
+
+    def _normalized_rules(self) -> bytes:
         """Return rules that allow the same commands: categories first, then the exceptions."""
         everything = all_names()
         granted = set(everything) if self.later_commands else set()

@@ -31,13 +31,14 @@ class User:
     def __init__(self, rules: bytes = b"") -> None:
         self.is_on = False
         self.without_password = False  # `nopass`: any password is accepted
-        self.sanitizing = b""  # the last sanitize-payload rule; stored but ignored
+        self.sanitizing = b"sanitize-payload"  # the last sanitize-payload rule; stored but ignored
         self.passwords: list[bytes] = []  # as SHA-256 in hexadecimal digits
         self.root = Selector()
         self.selectors: list[Selector] = []
         for rule in joined_selectors(rules.split()):
             self.apply(rule)
-        self.revoked_count = sum(map(Selector.revoke_unintended, (self.root, *self.selectors)))
+        for selector in (self.root, *self.selectors):
+            selector.revoke_unintended()
 
     def apply(self, rule: bytes) -> None:
         """Apply one ACL rule.
@@ -136,7 +137,7 @@ class User:
         flags = [b"on" if self.is_on else b"off"]
         if self.without_password:
             flags.append(b"nopass")
-        return [*flags, *filter(None, [self.sanitizing])]
+        return [*flags, self.sanitizing]
 
     def describe(self) -> bytes:
         """Return rules that recreate this user, as ACL LIST shows them."""
@@ -162,10 +163,13 @@ def user_of(rules: bytes) -> User:
         return User()
 
 
+@lru_cache(maxsize=10_000)
 def literal_rules(stored: bytes) -> bytes:
     """Return stored rules in a form that grants the same through ACL SETUSER or an ACL file."""
-    user = user_of(stored)
-    return user.describe() if user.revoked_count else decode_hotkeys(stored)
+    try:
+        return User(stored).describe()
+    except (BadRule, Unmatched):  # a later release has stored them
+        return decode_hotkeys(stored)
 
 
 def joined_selectors(words: list[bytes]) -> list[bytes]:

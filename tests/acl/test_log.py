@@ -1,4 +1,4 @@
-"""Denials and ACL LOG entries of generated users match those of redis-server 7.0.15."""
+"""Denials and ACL LOG entries of generated users match those of the reference server."""
 
 import random
 from contextlib import closing

@@ -7,7 +7,6 @@ import hiredis
 import pytest
 
 import respkv.server.commands  # noqa: F401 - importing it declares the commands
-from respkv.acl.denial import CHANNEL, COMMAND, KEY
 from respkv.acl.selector import BadRule, all_names, categories
 from respkv.acl.user import Unmatched, User, joined_selectors, user_of
 from respkv.commands.table import resolve
@@ -42,11 +41,6 @@ migrate h 1 ac 0 1; migrate h 1 "" 0 1 keys a1 b; zunionstore b 2 a1 ac; lmove a
 georadius a1 1 1 1 m store b; lmpop 2 a1 b left; fcall f 1 b; xgroup create b g 0; sintercard 1 a1
 acl whoami; acl setuser x; client kill 1; flushall; keys *; memory usage a1; watch a1 b
 """
-DENIAL_MESSAGES = {
-    COMMAND: b"This user has no permissions to run the '%b' command",
-    KEY: b"This user has no permissions to access the '%b' key",
-    CHANNEL: b"This user has no permissions to access the '%b' channel",
-}
 
 
 def shared_commands(reference: Reference) -> list[bytes]:
@@ -93,7 +87,7 @@ def ours(user: User, rules: list[bytes]) -> bytes:
 def dry_run(user: User, argv: list[bytes]) -> bytes:
     """Return the reply of ACL DRYRUN."""
     refusal = user.denial(resolve(argv), argv)
-    return b"OK" if refusal is None else DENIAL_MESSAGES[refusal.kind] % refusal.target
+    return b"OK" if refusal is None else refusal.explanation(b"t")
 
 
 @pytest.mark.reference

@@ -17,7 +17,7 @@ from tests.replica.one_voter import OneVoter, RecordingClient
 from tests.replica.test_forwarding import Follower
 
 OK = b"+OK\r\n"
-NO_KEY = b"-NOPERM this user has no permissions to access one of the keys used as arguments\r\n"
+NO_KEY = b"-NOPERM No permissions to access a key\r\n"
 SETS = b"return redis.call('SET', ARGV[1], 1)"
 
 

@@ -7,7 +7,7 @@ from typing import Final
 from respkv.acl.denial import CHANNEL, COMMAND, KEY
 
 PASSWORD: Final = 3
-CERTIFICATE: Final = 4
+CERTIFICATE: Final = 5
 REASONS: Final = {
     COMMAND: b"command",
     KEY: b"key",

@@ -1,4 +1,4 @@
-"""The ACL command: manages users and their permissions (as in Redis 7.0)."""
+"""The ACL command: manages users and their permissions."""
 
 import logging
 import secrets
@@ -6,7 +6,6 @@ from collections.abc import Callable
 from typing import Final
 
 from respkv.acl.commands import ORDERED, load_command
-from respkv.acl.denial import CHANNEL, COMMAND, KEY
 from respkv.acl.file import parse_acl_file
 from respkv.acl.other_versions import with_all_channels
 from respkv.acl.selector import Selector, has_whitespace
@@ -44,11 +43,6 @@ logger = logging.getLogger("respkv")
 
 _ALWAYS: Final = CONNECTION | NOSCRIPT | LOADING | STALE
 _ADMIN: Final = _ALWAYS | ADMIN
-_DRY_RUN: Final = {
-    COMMAND: b"This user has no permissions to run the '%b' command",
-    KEY: b"This user has no permissions to access the '%b' key",
-    CHANNEL: b"This user has no permissions to access the '%b' channel",
-}
 _NO_FILE: Final = (
     b"ERR This Redis instance is not configured to use an ACL file. You may want to specify users via "
     b"the ACL SETUSER command and then issue a CONFIG REWRITE (assuming you have a Redis "
@@ -84,7 +78,6 @@ def _change(session: ClientSession, argv: Argv, finish: Callable[[], Reply]) -> 
     node = session.node
     if node.loading:
         raise CommandError(node.readiness.loading_error)
-    is_load = argv[0] == b"RESPKV.LOADUSERS"
     change = node.runtime.rng.below(1 << 30)
 
     def refresh_peers(has_ended: bool, then: Callable[[], None]) -> None:
@@ -111,9 +104,7 @@ def _change(session: ClientSession, argv: Argv, finish: Callable[[], Reply]) -> 
     def end(reply: Reply) -> None:
         node.router.answer(session, reply)
         session.login.changes_users = False
-        is_replaced = is_load and reply is OK and session.login.user_name != DEFAULT
-        stays = node.users.may_stay(session) and not is_replaced
-        node.call_soon(wait.end if stays else session.quit)
+        node.call_soon(wait.end if node.users.may_stay(session) else session.quit)
 
     wait = session.inbox.begin_wait(reasons.COMMAND)
     refresh_all(False, submit)  # nodes also learn which logins precede a password change
@@ -174,7 +165,7 @@ def dryrun(session: ClientSession, argv: Argv) -> Reply:
     refusal = user.denial(found, called)
     if refusal is None and found.flags & INDEXED:
         refusal = session.node.search.denial(user, called)
-    return OK if refusal is None else _DRY_RUN[refusal.kind] % refusal.target
+    return OK if refusal is None else refusal.explanation(argv[2])
 
 
 @command(name="ACL|GENPASS", arity=-2, flags=_ALWAYS, group="server")

@@ -65,7 +65,7 @@ class Writer:
                 self.acknowledged[self._collection_key] = count
             self._call("SETEX", f"app:{rng.getrandbits(60)}", 86_400, rng.randbytes(FILLER_BYTES))
         # After a lost connection, the client reports the refusal as an unknown outcome.
-        with pytest.raises(redis.RedisError, match="no permissions to access"):
+        with pytest.raises(redis.RedisError, match="No permissions to access"):
             self._call("JSON.SET", "forbidden", "$", "1")
 
     def verify(self) -> str:

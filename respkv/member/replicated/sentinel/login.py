@@ -80,7 +80,7 @@ class Login:
         denial = user.denial(resolve([b"FAILOVER"]), [b"FAILOVER"])
         if denial is not None:
             users.log_sentinel_denial(denial.kind, denial.target, name, client)
-            raise CommandError(denial.message())
+            raise CommandError(denial.message(name))
 
     def _is_sentinel_password(self, hashed: bytes) -> bool:
         expected = hash_of(to_bytes(self._node.config["sentinel-password"]))
