@@ -17,7 +17,6 @@ from respkv.commands.table import (
     INDEXED,
     MAY_STORE,
     NO_MULTI,
-    PUBSUB,
     READONLY,
     SCRIPT,
     WRITE,
@@ -75,10 +74,6 @@ class Multi:
         # The transactions of the last pipeline whose SELECT or CLIENT TRACKING the session already
         # reflects, each with the database to return to if it does not run.
         self.assumed: list[tuple[Transaction, int]] | None = None
-        # A transaction that changes subscriptions, until it is answered. Once it runs, the client's
-        # messages wait in `_pushes`: with RESP2, one would be taken for the reply to EXEC.
-        self._subscribing: Transaction | None = None
-        self._pushes: list[bytes] | None = None
         self._node = node
         self._name_sizes: NameSizes | None = None
         self.has_watched = False  # a WATCH was submitted for `watches`, and may be in flight
@@ -102,7 +97,6 @@ class Multi:
         """Drop the queued commands and the watched keys, for DISCARD or after EXEC."""
         if session.transaction is not None:
             session.transaction.uncount(self._node.command_stats)
-            self._subscribing = None
         session.transaction = None
         self.queued_bytes = 0
         self._raws = []
@@ -121,7 +115,7 @@ class Multi:
 
     def close(self, session: Session) -> None:
         """Drop all references to a closed client."""
-        self.assumed = self._subscribing = None
+        self.assumed = None
         self.end(session)
 
     def name_bytes(self, session: Session) -> int:
@@ -214,8 +208,6 @@ class Multi:
                 self._publishes = True
             elif flags & (AFTER_REPLIES | DIVIDES) or command.name == b"CLIENT|REPLY":
                 self.runs_alone = True
-                if flags & PUBSUB:
-                    self._subscribing = transaction
             transaction.has_scripts |= flags & SCRIPT != 0
             if local:
                 self._note_local(transaction, command.name)
@@ -321,21 +313,6 @@ class Multi:
         if is_awaited and not (session.is_waiting or session.closing):
             session.inbox.begin_wait(reasons.TRANSACTION)
             session.when_answered(partial(self._settle_after, session, transaction))
-        else:
-            self._release_pushes(session)
-
-    def holds_push(self, message: bytes) -> bool:
-        """Return whether a message must follow the reply to EXEC, and keep it if so."""
-        if self._subscribing is None or not self._subscribing.ran:
-            return False
-        self._pushes = self._pushes or []
-        self._pushes.append(message)
-        return True
-
-    def _release_pushes(self, session: Session) -> None:
-        pushes, self._pushes, self._subscribing = self._pushes, None, None
-        if pushes is not None:
-            session.push(b"".join(pushes))
 
     def _shares_outcome(self, session: Session, transaction: Transaction, argv: Argv) -> bool:
         """Return whether the rest of the pipeline joins the transaction's batch or read round.
@@ -368,7 +345,6 @@ class Multi:
             self.assumed = [(transaction, db) for transaction, _ in self.assumed]
 
     def _settle_after(self, session: Session, transaction: Transaction) -> None:
-        self._release_pushes(session)
         self.settle(session)
         if self._selects and transaction.last_db >= 0:  # a new ACL may have denied a SELECT
             session.db = transaction.last_db

@@ -139,12 +139,17 @@ class PubSub:
         self._leaving: dict[tuple[Kind, bytes], set[Subscriber]] = {}  # see `begin_leaving`
         self.event_subscriptions = 0  # the channels and patterns for which `may_match_events`
         self.remote_subscribers = RemoteSubscribers()  # empty except in replicated mode
+        self.subscriber_batch = 0  # replicated mode: the last batch with a subscriber's command
         self._relay = relay
 
     @property
     def is_ordered(self) -> bool:
         """Whether all nodes deliver the messages in one order, as in replicated mode."""
         return self._relay().orders_messages
+
+    def note_subscriber_batch(self, serial: int) -> None:
+        """Note a subscriber's last batch, whose messages must not overtake its replies."""
+        self.subscriber_batch = max(self.subscriber_batch, serial)
 
     def subscribe(self, client: Subscriber, kind: Kind, name: bytes) -> Push:
         """Subscribe, and return the confirmation.

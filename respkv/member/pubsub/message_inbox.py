@@ -4,6 +4,7 @@ from collections.abc import Callable
 from heapq import heappop, heappush
 from typing import Final
 
+from respkv.consensus.raft import LEADER
 from respkv.member.pubsub.term_changes import TermChanges
 from respkv.pubsub.broker import PubSub
 from respkv.pubsub.peer_streams import START_SHIFT
@@ -34,8 +35,8 @@ class MessageInbox:
 
     - The replica has yet to apply `index`, the last that a node may have acknowledged when the
       leader ordered the message.
-      Keyspace notifications and invalidations of earlier writes then come first. Without either
-      nothing waits.
+      Keyspace notifications and invalidations of earlier writes then come first, and so does the
+      reply to a subscriber's forwarded command that has published it. Without these nothing waits.
     - Its term is not open yet. The previous leader's last messages come over another link. Those
       that arrive even later are dropped.
 
@@ -98,7 +99,11 @@ class MessageInbox:
             self._pubsub.deliver(channel, text)
 
     def _has_notified(self, index: int) -> bool:
-        return index <= self._replica.applied_index or not self._replica.watches_changes
+        replica = self._replica
+        if index <= replica.applied_index:
+            return True
+        owes_reply = self._pubsub.subscriber_batch > replica.proposals.done_serial
+        return not (replica.watches_changes or (owes_reply and replica.raft.role != LEADER))
 
     def release(self) -> None:
         """Deliver the held messages that are due."""

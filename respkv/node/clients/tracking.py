@@ -190,11 +190,13 @@ class TrackingTable:
         if client.tracking is None or not _tracks(client.tracking, command):
             return handler
 
+        is_script = command.flags & SCRIPT != 0
+
         def tracking_of(argv: Argv, key: bytes | None) -> Track:
-            keys = keys_of(command, argv) if key is None else [key]
+            keys = [key] if key is not None else [] if is_script else keys_of(command, argv)
             return partial(self._track_keys, client, keys)
 
-        return TrackedRead(handler, command.flags & SCRIPT != 0, tracking_of)
+        return TrackedRead(handler, is_script, tracking_of)
 
     def _track_keys(self, client: Session, keys: list[bytes]) -> None:
         if not client.is_tracking:

@@ -1,6 +1,7 @@
 """Cluster mode: runs scripts without keys, which belong to no partition, on an empty keyspace."""
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Final
 
 from respkv.keyspace.cluster_wide.functions import Libraries
@@ -29,6 +30,7 @@ class KeylessScripts:
         cluster_time: ClusterTime,
         environment: NodeEnvironment,
         answer: Callable[[Session, Reply], None],
+        call_in_order: Callable[[Session, Callable[[], None]], None],
         libraries: Callable[[], Libraries],
         users: Callable[[], dict[bytes, bytes]],
     ) -> None:
@@ -36,6 +38,7 @@ class KeylessScripts:
         self._cluster_time = cluster_time
         self._environment = environment
         self._answer = answer
+        self._call_in_order = call_in_order
         self._libraries = libraries
         self._users = users
         self.running: list[Task[Reply]] = []
@@ -67,6 +70,8 @@ class KeylessScripts:
         runtime = self._runtime
         keyspace = self.keyspace()
         keyspace.libraries = libraries or keyspace.libraries
+        own: list[bytes] = []  # the client's copies of the script's messages
+        keyspace.context.publish = partial(self._publish, client, own)
         began_ms = [runtime.monotonic_ms()]
         task = Task(
             lambda: _execute(client, handler, keyspace, argv),
@@ -74,6 +79,7 @@ class KeylessScripts:
         )
         if task.resume():
             self._answer(client, _reply_of(task))
+            self._push_after_reply(client, own)
             return True
         self.running.append(task)
         client.inbox.put_back(following)
@@ -86,10 +92,23 @@ class KeylessScripts:
                 if task.resume():
                     self.running.remove(task)
                     client.finish(wait, _reply_of(task))
+                    self._push_after_reply(client, own)
                     return
 
         runtime.run_steps(run_to_completion())
         return False
+
+    def _publish(
+        self, client: Session, own: list[bytes], channel: bytes, text: bytes, to_shard: bool
+    ) -> None:
+        client.hold_pushes()
+        self._runtime.notifier.publish(channel, text, to_shard)
+        if pushes := client.take_pushes():
+            own.append(pushes)
+
+    def _push_after_reply(self, client: Session, own: list[bytes]) -> None:
+        if own:
+            self._call_in_order(client, partial(client.push, b"".join(own)))
 
 
 def _execute(

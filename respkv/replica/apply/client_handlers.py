@@ -24,6 +24,7 @@ class TrackedRead:
     """Wraps a read or a script of a client with CLIENT TRACKING.
 
     `tracking_of` returns the call that tracks one key for a command, or for None its declared keys.
+    For a script that call tracks nothing, and only tells a follower whose reads come next.
     """
 
     def __init__(
@@ -45,12 +46,12 @@ class TrackedRead:
 
 
 class _ScriptReads:
-    """Tracks the keys that a script reads, as Valkey does, and its declared ones, as Redis 7.0."""
+    """Tracks the keys that a script reads, whichever it declares."""
 
     def __init__(self, keyspace: Keyspace, tracking_of: Callable[[bytes | None], Track]) -> None:
         self._keyspace = keyspace
         self._tracking_of = tracking_of
-        self._track_declared = tracking_of(None)
+        self._mark_reader = tracking_of(None)
         self._tracked: set[bytes] = set()  # since the script's last write
         self._changes_seen = -1
         self._bytes = 0
@@ -61,7 +62,7 @@ class _ScriptReads:
             return
         if len(changes) != self._changes_seen:
             self._tracked.clear()
-            track_in_order(self._keyspace, self._track_declared)
+            track_in_order(self._keyspace, self._mark_reader)
         for key in keys:
             if key not in self._tracked:
                 self._tracked.add(key)

@@ -41,6 +41,7 @@ def _subscribe(session: ClientSession, kind: Kind, names: list[bytes]) -> Reply:
     pubsub = session.node.pubsub
     if session.id not in session.node.clients:
         return Several([])  # the client disconnected before EXEC ran
+    session.hold_pushes()  # with RESP2, a message would be taken for the reply to EXEC
     confirmations = [pubsub.subscribe(session, kind, name) for name in names]
     session.node.mode.await_counts(session)
     return Several(confirmations)
@@ -87,6 +88,7 @@ def publish(session: ClientSession, argv: Argv) -> Reply:
     """Publish a message; return the number of receivers (in cluster mode, on this node only)."""
     if _is_published(session, argv):
         return session.node.pubsub.receivers(argv[1], False)
+    session.hold_pushes()
     return session.node.pubsub.publish(argv[1], argv[2], session)
 
 
@@ -147,6 +149,7 @@ def sunsubscribe(session: ClientSession, argv: Argv) -> Reply:
 def _spublish_here(session: ClientSession, argv: Argv) -> Reply:
     if _is_published(session, argv):
         return session.node.pubsub.receivers(argv[1], True)
+    session.hold_pushes()
     return session.node.pubsub.publish_to_shard(argv[1], argv[2], session)
 
 
