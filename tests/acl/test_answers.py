@@ -65,7 +65,7 @@ def test_acl_load_closes_only_clients_that_lose_their_user_or_channel(tmp_path):
         assert [each.received for each in listeners if not each.is_closed] == [[b"after"]] * 6
 
 
-def test_acl_log_tells_channels_from_certificates_and_records_what_exec_denies():
+def test_acl_log_records_denied_channels_and_what_exec_denies():
     with SimulatedServer() as server:
         admin, client = server.leader(), server.leader().raw_client()
         admin.pipeline("ACL SETUSER shop on >pw +@all ~*")
