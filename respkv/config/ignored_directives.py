@@ -68,12 +68,6 @@ _DIRECTIVES: Final = """
     repl-mptcp no
     repl-rdb-channel yes
     replica-full-sync-buffer-limit 0
-<<<<<<< HEAD
-    set-max-listpack-entries 128
-    set-max-listpack-value 64
-=======
-    server-cpulist ""
->>>>>>> bf240795 (Answer as Valkey 9.1 and Redis 8.8, and compare only with them)
     slot-migration-max-failover-repl-bytes 0
     slowlog-entry-max-argc 32
     slowlog-entry-max-string-len 128
