@@ -70,10 +70,7 @@ def common_names(servers: Servers) -> set[bytes]:
     """Return the parameters that both references have, also those that no pattern matches."""
     named = [name.encode() for name in (*OPTIONS, *ALIASES, *IGNORED)]
     valkeys, redises = (values_of(server, b"*", *named) for server in servers[:2])
-    return valkeys.keys() & redises.keys() - {
-        b"set-max-listpack-entries",
-        b"set-max-listpack-value",
-    }
+    return valkeys.keys() & redises.keys()
 
 
 def test_every_parameter_of_both_references_is_known(servers: Servers) -> None:
