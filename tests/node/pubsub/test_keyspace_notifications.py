@@ -1,13 +1,14 @@
 """Keyspace notifications match redis-server 7.0.15, for every command that changes a key."""
 
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 
 import pytest
 import redis
 
-from tests.commands.reference import Reference, split
+from tests.commands.reference import REDIS_8, Reference, split
 from tests.harness.client import BytesClient
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.process import ServerProcess
@@ -19,13 +20,15 @@ COMMANDS = (Path(__file__).parent / "notified.txt").read_text().strip().splitlin
 
 
 @pytest.fixture(scope="module")
-def pair(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iterator[list[Path]]:
-    """The Unix sockets of redis-server and respkv."""
-    directory = tmp_path_factory.mktemp("pair")
-    reference = Reference(directory)
-    with ServerProcess(directory / "data", "--unixsocket", str(directory / "ours.sock")):
-        yield [directory / "redis.sock", directory / "ours.sock"]
-    reference.close()
+def sockets(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iterator[list[Path]]:
+    """The Unix sockets of respkv, Valkey and Redis."""
+    directory, other = tmp_path_factory.mktemp("valkey"), tmp_path_factory.mktemp("redis")
+    with (
+        closing(Reference(directory)),
+        closing(Reference(other, kind=REDIS_8)),
+        ServerProcess(directory / "data", "--unixsocket", str(directory / "ours.sock")),
+    ):
+        yield [directory / "ours.sock", directory / "redis.sock", other / "redis.sock"]
 
 
 def events(connect: Callable[[], BytesClient], classes: str) -> list[tuple[str, list[bytes]]]:
@@ -51,9 +54,9 @@ def events(connect: Callable[[], BytesClient], classes: str) -> list[tuple[str, 
 
 
 @pytest.mark.parametrize("classes", ["KA", "EAn", "Kg$z", "Elsht", "A"])
-def test_each_command_notifies_as_in_redis(pair: list[Path], classes: str) -> None:
-    reference, ours = [events(partial(BytesClient, path), classes) for path in pair]
-    assert ours == reference
+def test_each_command_notifies_as_in_redis(sockets: list[Path], classes: str) -> None:
+    found = [events(partial(BytesClient, path), classes) for path in sockets]
+    assert [each for each in zip(*found, strict=True) if each[0] not in each[1:]] == []
 
 
 def test_expiry_and_eviction_are_notified(server: ServerProcess) -> None:
