@@ -10,6 +10,8 @@ from tests.commands.reference import split
 from tests.harness.client import BytesClient
 
 Sockets = tuple[Path, Path]
+# Each reference lists one built-in module in HELLO.
+_OWN_MODULE = re.compile(rb"(\$7\r\nmodules\r\n)\*1\r\n.*?\$4\r\nargs\r\n", re.S)
 SCRIPTS = [
     script
     for name in ("node_scripts.txt", "users_scripts.txt")
@@ -50,7 +52,7 @@ def play(open_one: Callable[[], BytesClient], script: str, resp: int) -> list[tu
                     reply += answer
                     answer = connection.reply()
             else:
-                reply = without_prose(connection.call(argv))
+                reply = _OWN_MODULE.sub(rb"\1", without_prose(connection.call(argv)))
             if "CLIENT" in script:
                 reply = re.sub(rb"(?<![$*~>])\b%d\b" % number, b"<ID>", reply)
             replies.append((line, reply))

@@ -40,4 +40,5 @@ def test_command_list_names_subcommands_as_well(
     valkey, ours, redis = [_names(path, pattern) for path in (*sockets, redis_socket)]
     containers = {name.partition("|")[0] for name in ours if "|" in name}
     assert {"client", "config"} <= containers
-    assert {name for name in valkey & redis if name.partition("|")[0] in containers} <= ours
+    common = (valkey & redis) - {"cluster|syncslots"}  # their own protocols for moving slots
+    assert {name for name in common if name.partition("|")[0] in containers} <= ours
