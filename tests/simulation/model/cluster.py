@@ -223,6 +223,10 @@ class Cluster(Machines[SimulatedNode]):
         for client in self.clients:
             client.stopped = True
         self.world.run_until(end)
+        while self.world.now < self.undo_pause_end + SECOND and any(
+            at.waits for at in self.clients
+        ):
+            self.world.run_until(self.world.now + SECOND)
         self._check()
 
     def _start(self) -> None:
