@@ -1,5 +1,6 @@
 """Per-node command statistics: call counts, failures and latency histograms."""
 
+from collections import deque
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final
 
@@ -12,6 +13,7 @@ STEPS: Final = 32  # histogram buckets per power of two
 MICROSECOND: Final = 1_000
 SECOND: Final = 1_000_000_000  # longer durations share the last bucket
 SLOW_NEVER: Final = 1e9
+SCRIPT_CALLS_MAX: Final = 128  # slow calls that wait for the end of their scripts
 SPELLINGS_MAX: Final = 1_024  # of command names, cached for handlers that are wrapped
 
 # Gets a call, its duration, its client, and whether it has kept this node's other clients waiting.
@@ -82,6 +84,10 @@ class CommandStats:
         self.counts_durations = False
         self.total_calls: i64 = 0
         self._slow_seconds = SLOW_NEVER
+        self.reports_all = False  # the threshold is 0
+        self._script_calls: deque[tuple[list[bytes], list[bytes], float]] = deque(
+            maxlen=SCRIPT_CALLS_MAX
+        )
         self._on_slow_call: SlowCallHook = lambda *_: None
         # Receives calls, their replies and their client; None unless large replies are logged.
         self.on_replies: Callable[[list[list[bytes]], list[Any], object], None] | None = None
@@ -100,6 +106,18 @@ class CommandStats:
     def report_slow_calls(self, seconds: float, report: SlowCallHook) -> None:
         """Pass each call that is this slow to `report`."""
         self._slow_seconds, self._on_slow_call = seconds, report
+        self.reports_all = not seconds
+
+    def note_script_call(self, script: list[bytes], argv: list[bytes], seconds: float) -> None:
+        """Keep a slow call until its script is reported, because only then is the client known."""
+        if seconds >= self._slow_seconds:
+            self._script_calls.append((script, argv, seconds))
+
+    def pop_script_calls(self, script: list[bytes]) -> list[tuple[list[bytes], float]]:
+        """Return the slow calls of this EVAL or FCALL, with their seconds."""
+        calls = self._script_calls
+        self._script_calls = deque([each for each in calls if each[0] is not script], calls.maxlen)
+        return [(argv, seconds) for caller, argv, seconds in calls if caller is script]
 
     def call(self, number: i64, calls: i64 = 1) -> None:
         """Count calls of the command with this number."""
@@ -157,7 +175,7 @@ class CommandStats:
                 [unwrapped(argv) for argv in argvs[:calls]], replies or [], client, now - began
             )
         spent = self._times_of(handler, argvs[0])
-        reported = calls - 1 if has_blocked and not self._slow_seconds else calls
+        reported = calls - 1 if has_blocked and self.reports_all else calls
         if ends:
             for position, end in enumerate(ends):
                 if self._add(spent, 1, end - began) and position < reported:
@@ -212,7 +230,7 @@ class CommandStats:
             self.record_slices(self.name_of(None, argv), argv, seconds, client, True)
             return
         self._times_of(None, argv).seconds += seconds
-        if not self._slow_seconds:
+        if self.reports_all:
             self._report_slow(argv, seconds, client)
 
     def _report_slow(self, argv: list[bytes], seconds: float, client: object) -> None:

@@ -134,7 +134,7 @@ def tables() -> str:
             "",
             ", ".join(aliases) + ".",
             "",
-            "### Ignored Redis 7.0 parameters",
+            "### Ignored parameters",
             "",
             "`respkv server --help` lists them, and the server logs once which are set. CONFIG validates",
             "and stores those that both Redis 8.8 and Valkey 9.1 have.",

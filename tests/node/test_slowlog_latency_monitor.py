@@ -1,4 +1,4 @@
-"""SLOWLOG, MONITOR and LATENCY report commands as redis-server 7.0.15 does."""
+"""SLOWLOG, MONITOR and LATENCY report commands as Valkey does."""
 
 import re
 from collections.abc import Iterator
@@ -8,7 +8,7 @@ import pytest
 import redis
 
 from tests.commands.comparison import parse
-from tests.commands.reference import Reference, split
+from tests.commands.reference import VALKEY, Reference, split
 from tests.harness.client import BytesClient
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
@@ -53,9 +53,9 @@ UNSUBSCRIBE channel
 
 @pytest.fixture(scope="module")
 def pair(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iterator[list[Path]]:
-    """The Unix sockets of redis-server and respkv."""
+    """The Unix sockets of Valkey and respkv."""
     directory = tmp_path_factory.mktemp("pair")
-    reference = Reference(directory)
+    reference = Reference(directory, kind=VALKEY)
     with ServerProcess(directory / "data", "--unixsocket", str(directory / "ours.sock")):
         yield [directory / "redis.sock", directory / "ours.sock"]
     reference.close()
@@ -102,8 +102,7 @@ def slow(path: Path) -> list[object]:
 
 def test_the_slow_log_matches_redis(pair: list[Path]) -> None:
     reference, ours = map(slow, pair)
-    called_by_script = ([b"$INCR", b"$key"], b"$")  # its time counts towards the script's
-    assert ours == [entry for entry in reference if entry != called_by_script]
+    assert ours == reference
 
 
 def test_the_slow_log_hides_users_and_passwords(server: ServerProcess) -> None:
@@ -149,6 +148,17 @@ def test_the_one_slow_call_in_a_pipeline_is_named(server: ServerProcess) -> None
         # Any call is slow if the server is descheduled during it, so take the best of three.
         assert [b"SUNIONSTORE copy:large large"] in (named() for _ in range(3))
         client.config_set("slowlog-log-slower-than", 10_000)
+
+
+def test_a_scripts_slow_call_is_logged_before_the_script(server: ServerProcess) -> None:
+    with redis.Redis(port=server.port, client_name="joe") as client:
+        client.sadd("many", *range(50_000))
+        client.config_set("slowlog-log-slower-than", 1_000)
+        client.eval("redis.call('SUNIONSTORE', 'copy', 'many')", 0)
+        script, call = client.slowlog_get(2)
+        client.config_set("slowlog-log-slower-than", 10_000)
+        assert (call["command"], call["client_name"]) == (b"SUNIONSTORE copy many", b"joe")
+        assert script["duration"] >= call["duration"]
 
 
 def test_latency_counts_calls_and_records_slow_ones(server: ServerProcess) -> None:

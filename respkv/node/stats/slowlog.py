@@ -196,6 +196,9 @@ class SlowCommandRecorder:
         command, session, runtime = lookup(argv[0]), _session_of(client), self._runtime
         if command is None or command.flags & SKIP_SLOWLOG:
             return
+        for call, spent in self._stats.pop_script_calls(argv) if command.flags & SCRIPT else []:
+            if session is not None:
+                self._add(SLOW, int(spent * 1e6), call, session)
         if is_span and seconds >= SPAN_SECONDS_MIN:
             spans = self.script_spans if command.flags & SCRIPT else self.command_spans
             spans.add(int(seconds * 1000), [runtime.now_ms(), int(seconds * 1000)])
