@@ -101,7 +101,7 @@ CASES: Final = {
     "what functions see": _calls(
         "function(keys, args) return {keys, args} end", "function(...) return {select('#', ...), ...} end",
         "function() return x end", "function() x = 1 end", "function() return KEYS end", "function() return ARGV end",
-        "function() local r = {} for k in pairs(_G) do r[#r+1] = k ~= [[server]] and k ~= [[os]] and k or nil end table.sort(r) return r end",
+        "function() local r = {} for k in pairs(_G) do r[#r+1] = k ~= [[server]] and k or nil end table.sort(r) return r end",
         "function() local r = {} for k in pairs(redis) do r[#r+1] = k ~= [[SERVER_NAME]] and k or nil end table.sort(r) return r end",
         "function() redis.register_function('g', function() end) end", "function() string.x = 1 end",
         "function() _G.x = 1 end", "function() return _G.redis == redis end", "function() rawset(_G, 'x', 1) end",
