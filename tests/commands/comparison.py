@@ -163,13 +163,13 @@ def comparable(argv: Argv, reply: bytes, resp: int) -> Parsed:
     """Normalize a reply, so that equivalent replies compare equal."""
     if argv[:2] == [b"FUNCTION", b"RESTORE"]:  # Redis names any one of several duplicates
         reply = re.sub(rb"^(-ERR (?:Library|Function)) \w+ already", rb"\1 already", reply)
-    if argv == [b"FUNCTION", b"DUMP"] and reply[:1] == b"$":  # each server has its RDB version
-        return parse(reply)[:-10]
     return sort_elements(argv, parse(without_prose(reply)), resp)
 
 
 def sort_elements(argv: Argv, reply: Parsed, resp: int) -> Parsed:
     """Sort the unordered elements of the reply to `argv`; a scan's cursor stays in front."""
+    if argv == [b"FUNCTION", b"DUMP"] and reply[:1] == b"$":  # each server has its RDB version
+        return reply[:-10]
     name = argv[0].upper()
     if name not in UNORDERED:
         return reply
