@@ -140,15 +140,24 @@ def test_an_edit_wins_over_a_shared_password(kind) -> None:
         assert settled(cluster) == ["new"]
 
 
-def test_an_edit_wins_over_an_aclfile_until_that_is_loaded_again(cluster, tmp_path: Path) -> None:
-    (file := tmp_path / "acl").write_text("user default on >other ~* &* +@all\n")
+@pytest.mark.parametrize("login", [">other", "nopass"])
+def test_an_edit_wins_over_an_aclfile_until_that_has_other_passwords(cluster, tmp_path, login):
+    line = "user default on {} ~* &* +@all -flushall\n"
+    (file := tmp_path / "acl").write_text(line.format(login))
     restart(*cluster.nodes, aclfile=str(file))
-    assert settled(cluster) == ["other"]
-    restart(*cluster.nodes, requirepass="new")
+    assert "other" in settled(cluster)
+    for node in cluster.nodes:
+        restart(node, requirepass="new")
+        assert settled(cluster) == ["new"]
+    assert call(node, "ACL LOAD", "new") == b"OK"
     assert settled(cluster) == ["new"]
-    assert call(cluster.nodes[0], "ACL LOAD", "new") == b"OK"
+    file.write_text(line.format(login) + "user reports on >x +ping\n")
     restart(*cluster.nodes)
-    assert settled(cluster) == ["other"]
+    assert settled(cluster) == ["new"]
+    assert b"reports" in call(node, "ACL USERS", "new")
+    file.write_text(line.format(">old"))
+    assert call(node, "ACL LOAD", "new") == b"OK"
+    assert settled(cluster) == ["old"]
 
 
 @pytest.mark.system

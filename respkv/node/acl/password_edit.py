@@ -6,16 +6,21 @@ the configured password, and of each password that `default` has lost since the 
 
 A configuration that now has one of the lost passwords was edited while that password was in use,
 as in a rotation. Its removal came later, and wins.
+
+A file that declares `default` still has the replaced passwords after an edit. The record has their
+digest too, so that loading the file does not revive them.
 """
 
 from typing import Final
 
-from respkv.acl.user import User, hash_of, user_of
+from respkv.acl.file import AclFile
+from respkv.acl.user import DEFAULT, User, hash_of, user_of
 from respkv.config import Config
 from respkv.config.tokenizer import to_bytes
 
 _DIGEST_LENGTH: Final = 16
 _NO_PASSWORD: Final = b"-"
+_BEFORE_STALE: Final = b" file "
 
 
 class PasswordEdit:
@@ -26,14 +31,23 @@ class PasswordEdit:
         self._config = config
         self._earlier = _NO_PASSWORD  # the digest of the last configured password that is no edit
         self._lost: list[bytes] = []
+        self._stale = b""  # the digest of the passwords that the file had at the last edit
 
-    def find(self, record: bytes, stored: bytes | None, is_open: bool, has_changed: bool) -> None:
+    def find(
+        self,
+        record: bytes,
+        stored: bytes | None,
+        file: AclFile | None,
+        is_open: bool,
+        has_changed: bool,
+    ) -> None:
         """Compare the configuration with the record that the previous process has left.
 
         `stored` has that process's rules of `default`, and `is_open` says whether the user now needs
         no password. Without a record, `has_changed` is the verdict of the shared options' file.
         """
         hashed = self._configured()
+        record, _, self._stale = record.partition(_BEFORE_STALE)
         if record:
             self._earlier, *lost = record.split()
             has_changed = _digest(hashed) != self._earlier
@@ -43,6 +57,23 @@ class PasswordEdit:
         known = [*lost, *map(_digest, user_of(stored or b"").passwords)]
         if hashed and has_changed and (is_open or _digest(hashed) not in known):
             self.pending = hashed
+        if hashed and has_changed and file is not None and DEFAULT in file.rules:
+            declared = user_of(file.rules[DEFAULT])
+            self._stale = b"" if hashed in declared.passwords else _digest_of_all(declared)
+
+    def keep_passwords(self, file: AclFile, current: User) -> None:
+        """Give the file's `default` the current passwords, if it still has those before an edit."""
+        declared = User(file.rules.get(DEFAULT, b""))
+        if DEFAULT not in file.rules or _digest_of_all(declared) != self._stale:
+            self._stale = b""
+        elif current.passwords:
+            for rule in b"resetpass", *[b"#" + each for each in current.passwords]:
+                declared.apply(rule)
+            file.rules[DEFAULT] = declared.describe()
+
+    def note_saved(self) -> None:
+        """Note that the file has the current passwords again."""
+        self._stale = b""
 
     def rules(self) -> list[bytes]:
         """Return the ACL rules that apply the pending edit."""
@@ -67,7 +98,8 @@ class PasswordEdit:
         # A start that has forgotten the option must not make the next one look like an edit.
         if not self.pending and (hashed or default.without_password):
             self._earlier = _digest(hashed)
-        return b" ".join([self._earlier, *dict.fromkeys(self._lost)])
+        record = b" ".join([self._earlier, *dict.fromkeys(self._lost)])
+        return record + _BEFORE_STALE + self._stale if self._stale else record
 
     def _configured(self) -> bytes:
         password = self._config.configured.get("requirepass")
@@ -76,3 +108,9 @@ class PasswordEdit:
 
 def _digest(hashed: bytes) -> bytes:
     return hashed[:_DIGEST_LENGTH] or _NO_PASSWORD
+
+
+def _digest_of_all(user: User) -> bytes:
+    return _digest(
+        hash_of(b"nopass" if user.without_password else b" ".join(sorted(user.passwords)))
+    )

@@ -9,7 +9,7 @@ from respkv.acl.commands import ORDERED, load_command
 from respkv.acl.file import parse_acl_file
 from respkv.acl.other_versions import with_all_channels
 from respkv.acl.selector import Selector, has_whitespace
-from respkv.acl.user import DEFAULT
+from respkv.acl.user import DEFAULT, User
 from respkv.commands.arguments import parse_int64
 from respkv.commands.introspection.describe import find_called, list_reply
 from respkv.commands.introspection.help import declare_help
@@ -121,6 +121,7 @@ def save_users(session: ClientSession, lines: list[bytes], write: Callable[[], R
     def finish() -> Reply:
         reply = write()
         if reply is OK:
+            session.node.users.password_edit.note_saved()
             session.node.users.record_file(digest)
         return reply
 
@@ -221,11 +222,13 @@ def load(session: ClientSession, argv: Argv) -> Reply:
         raise CommandError(to_bytes(message)) from None
     if file.errors:
         raise CommandError(_NOT_LOADED % file.errors)
+    users = session.node.users
+    users.password_edit.keep_passwords(file, users.find(DEFAULT) or User())
 
     def finish() -> Reply:
         if file.is_empty:
             logger.warning(EMPTY_FILE, config.acl_path)
-        session.node.users.record_file(file.digest)
+        users.record_file(file.digest)
         return OK
 
     return _change(session, load_command(file, ORDERED, session.node.semantics_in_use()), finish)
