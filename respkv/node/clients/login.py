@@ -21,6 +21,7 @@ class Login:
     def __init__(self) -> None:
         self.user_name = b"default"
         self.authenticated = False
+        self.is_peer_only = False  # protected mode allows it only requests signed with the secret
         self.was_authenticated = False  # before a RESET
         self.password = b""  # hash of the password that the client authenticated with
         self.certificate_names: list[bytes] | None = None  # if they chose the user, or `default`

@@ -228,3 +228,18 @@ def test_bit_flips_between_nodes_close_connections_and_change_nothing(
     assert written
     for key, value in proxied.values().items():
         assert value in (b"value of " + key, b"x" * 999)
+
+
+def test_in_protected_mode_another_host_can_only_send_requests_with_the_secret(tmp_path):
+    with LocalCluster(tmp_path, "--cluster-secret", SECRET) as local_cluster:
+
+        def reply_to(request: bytes) -> bytes:
+            address = "127.0.0.1", local_cluster.nodes[0].port
+            with socket.create_connection(address, 30, ("127.0.0.5", 0)) as remote:
+                remote.sendall(request + b"\r\nGET a\r\n")
+                return remote.makefile("rb").read()
+
+        for request in b"PING", b"AUTH default x", b"HELLO 3 AUTH default x", b"RESET", b"MULTI":
+            assert reply_to(request).startswith(b"-DENIED")
+        first, second = reply_to(b"RESPKV.FORM STATUS a b c").splitlines()
+        assert (b"secret" in first, second[:7]) == (True, b"-DENIED")
