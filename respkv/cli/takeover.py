@@ -30,6 +30,9 @@ def run_takeover(
 ) -> dict[str, Any]:
     """Show the plan and, once it is confirmed, carry it out; raises like `run_subcommand`."""
     plan = plan_takeover(target, time.monotonic() + options.timeout)
+    for node in plan["survivors"]:  # a node that grew from a standalone server may lack its host
+        if node["address"].startswith(":"):
+            node["address"] = shown_address(target.host, int(node["address"][1:]))
     for line in _plan_lines(plan):
         show(line)
     verdict = MAY_BE_LOST if plan["doubts"] else NOTHING_LOST

@@ -76,6 +76,16 @@ def unknown_outcome(line: str) -> Exception:
     return exceptions.ConnectionError(f"An earlier attempt may have run. The last one got: {line}")
 
 
+def add_server_advice(error: BaseException) -> None:
+    """redis-py replaces the server's refusal of CLUSTER SLOTS, which names the option to set."""
+    if isinstance(error, exceptions.RedisClusterException):
+        cause = error.__cause__ or error.__context__
+        while isinstance(cause, exceptions.RedisClusterException):
+            cause = cause.__cause__ or cause.__context__
+        if "report-cluster" in str(cause or ""):
+            error.args = (str(cause),)
+
+
 def is_transient(error: object) -> bool:
     """Return whether an error may pass with a failover or a restart."""
     if isinstance(error, exceptions.RedisClusterException) and error.__cause__ is not None:

@@ -12,7 +12,7 @@ from redis import exceptions
 
 from respkv.client.blocking import BlockingCall
 from respkv.client.commands import SCRIPTS, Kind, kind_of
-from respkv.client.errors import MARKED_ID_SUFFIX, is_transient
+from respkv.client.errors import MARKED_ID_SUFFIX, add_server_advice, is_transient
 from respkv.client.real_time import real_seconds
 
 RETRY_SECONDS: Final = 30.0  # from the first failure
@@ -133,7 +133,9 @@ class Request:
         self.is_running = True
         return self
 
-    def __exit__(self, *_: object) -> None:
+    def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
+        if error is not None:
+            add_server_advice(error)
         self.is_running = False
         _current.reset(self._token)
         if self._identity is not None and not self._expired_steps:

@@ -3,7 +3,7 @@
 from collections.abc import Collection
 from typing import Final
 
-from respkv.errors import REFUSAL_PREFIXES, CommandError, RelayedError
+from respkv.errors import DISCARDED, REFUSAL_PREFIXES, CommandError, RelayedError
 from respkv.node.stats.samples import Samples
 
 ERROR_NAMES_MAX: Final = 1_000
@@ -47,8 +47,9 @@ class NodeStats:
         name = error_name(error.text, self.errors)
         self.errors[name] = self.errors.get(name, 0) + 1
         self.error_replies += 1
-        if error.text.startswith(REFUSAL_PREFIXES) and not isinstance(error, RelayedError):
-            self.refusals[error_name(error.text, ())] += 1
+        reason = error.text.removeprefix(DISCARDED)
+        if reason.startswith(REFUSAL_PREFIXES) and not isinstance(error, RelayedError):
+            self.refusals[error_name(reason, ())] += 1
 
 
 def error_name(message: bytes, known: Collection[str]) -> str:

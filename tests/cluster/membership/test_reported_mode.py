@@ -1,9 +1,12 @@
 """Whether replicated mode answers as a cluster changes only on request."""
 
+import asyncio
 import json
 
 import pytest
+from redis.exceptions import RedisClusterException
 
+from respkv import Cluster, connect, connect_async
 from respkv.log.files import replace_file
 from respkv.semantics import SEMANTICS
 from respkv.simulation.machine import DIRECTORY
@@ -128,3 +131,12 @@ def test_a_grown_server_answers_as_a_plain_one_until_the_option_is_set(tmp_path)
         assert advice in respkv("cluster", "shard", "--dry-run", *port).stdout
         assert server.ask(advice.encode()) == b"+OK\r\n"
         assert is_taken_for_a_cluster(server)
+
+
+@pytest.mark.system
+def test_our_cluster_client_names_the_option_that_it_needs():
+    with Cluster(replicated=True) as cluster:
+        with pytest.raises(RedisClusterException, match="CONFIG SET report-cluster slots"):
+            connect(cluster.url, cluster=True)
+        with pytest.raises(RedisClusterException, match="CONFIG SET report-cluster slots"):
+            asyncio.run(connect_async(cluster.url, cluster=True))
