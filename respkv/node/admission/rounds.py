@@ -81,9 +81,8 @@ class Rounds:
             return
         self._is_full, self._full_ms = True, now_ms
         for replica in self._replicas():
-            proposals = replica.proposals
-            serial = proposals.current.serial - (0 if proposals.current.items else 1)
-            if serial > proposals.done_serial and replica not in self._overdue:
+            serial = replica.proposals.last_serial
+            if serial > replica.proposals.done_serial and replica not in self._overdue:
                 self._serials[replica] = serial
 
     def _is_answered(self, now_ms: int) -> bool:
@@ -102,8 +101,10 @@ def fails_commands(replica: Replica) -> bool:
 
 
 def _unanswered(serials: dict[Replica, int]) -> dict[Replica, int]:
+    """BUSY may have emptied the current batch, which then never ends."""
     return {
         replica: serial
         for replica, serial in serials.items()
-        if replica.proposals.done_serial < serial and not fails_commands(replica)
+        if replica.proposals.done_serial < min(serial, replica.proposals.last_serial)
+        and not fails_commands(replica)
     }
