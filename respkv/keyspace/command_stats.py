@@ -198,12 +198,19 @@ class CommandStats:
         return now
 
     def record_forwarded(
-        self, handler: Any, argv: list[bytes], seconds: float, client: object, reply: object
+        self,
+        handler: Any,
+        argv: list[bytes],
+        seconds: float,
+        client: object,
+        reply: object,
+        has_blocked: bool = False,
     ) -> None:
-        """Record a call that the leader has run for a client of this node."""
+        """Record a call that the leader has run for a client of this node; see `record`."""
         if self.on_calls is not None:
             self.on_calls([unwrapped(argv)], [reply], client, seconds)
-        if self._add(self._times_of(handler, argv), 1, seconds):
+        is_slow = self._add(self._times_of(handler, argv), 1, seconds)
+        if is_slow and (self._slow_seconds or not has_blocked):
             self._on_slow_call(unwrapped(argv), seconds, client, False)
 
     def note_run_for_peer(self, argv: list[bytes], seconds: float) -> None:

@@ -59,10 +59,10 @@ def test_a_pattern_that_is_too_long_is_refused(cluster: SimulatedCluster) -> Non
 
 
 def test_a_cursor_is_read_as_redis_reads_it(cluster: SimulatedCluster) -> None:
-    wrong = [b"9" * 5_000, b"%d" % (1 << 64), b"x", b"1 "]
-    replies = cluster.nodes[0].pipeline(*[[b"SCAN", cursor] for cursor in [*wrong, b"", b"+0"]])
-    assert [str(error) for error in replies[:4]] == ["ERR invalid cursor"] * 4
-    assert replies[4] == replies[5]
+    wrong = [b"9" * 5_000, b"%d" % (1 << 64), b"x", b"1 ", b""]
+    replies = cluster.nodes[0].pipeline(*[[b"SCAN", cursor] for cursor in [*wrong, b"0", b"+0"]])
+    assert [str(error) for error in replies[:5]] == ["ERR invalid cursor"] * 5
+    assert replies[5] == replies[6]
 
 
 @pytest.mark.slow

@@ -104,11 +104,11 @@ def test_resp2_subscriber_can_redirect_tracking_to_itself() -> None:
         assert client.reply() == [b"message", b"__redis__:invalidate", [b"k"]]
 
 
-def test_script_cannot_pass_block_after_claim() -> None:
+def test_a_script_does_not_block_with_claim() -> None:
     read = "XREADGROUP GROUP g c CLAIM 1 BLOCK 0 STREAMS s >".split()
     with SimulatedReplicatedCluster() as cluster:
-        [reply] = cluster.nodes[0].pipeline(["EVAL", "redis.call(unpack(ARGV))", "0", *read])
-        assert "not allowed with BLOCK" in str(reply)
+        call = ["EVAL", "return redis.call(unpack(ARGV))", "0", *read]
+        assert cluster.nodes[0].pipeline("XGROUP CREATE s g 0 MKSTREAM", call) == [b"OK", None]
 
 
 def test_only_the_leader_counts_the_keys_of_a_slot() -> None:
