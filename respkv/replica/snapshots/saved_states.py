@@ -82,6 +82,7 @@ class SavedStates:
         self.base = base  # the log begins after it, once the WAL's record of that is durable
         self.durable_index = base.index  # of the last such record whose segments are recycled
         self.pinned: list[int] = []  # the indexes of the states that are being read
+        self.abandoned: dict[int, SnapshotName] = {}  # checkpoints that only a pin keeps
         self.file_set = file_set
         self.is_closed = False
         self.is_suspect = False  # a reader has met damage, which the scrubber will locate
@@ -156,6 +157,16 @@ class SavedStates:
         self.pinned.remove(index)
         if index < self.durable_index:
             self.remove_older()
+        if index in self.abandoned:
+            self.remove_unless_used(self.abandoned.pop(index))
+
+    def remove_unless_used(self, state: SnapshotName) -> None:
+        """Remove a checkpoint that has not become the base, once it is not pinned."""
+        if state.index > self.base.index:
+            if state.index in self.pinned:
+                self.abandoned[state.index] = state
+            else:
+                self.file_set.remove_manifest(state.checkpoint)
 
     def with_snapshot(self, state: SnapshotName, then: Callable[[bool], None]) -> None:
         """Call `then` with whether a snapshot file exists or could be written; it may open it."""
