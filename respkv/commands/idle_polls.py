@@ -85,7 +85,7 @@ def _idle_read(keyspace: Keyspace, name: bytes, argv: Argv) -> IdlePoll | None:
             return None
         check_no_gap(keyspace, key, stream, after)
         ids.append(raw_id if options.has_group else format_id(after))
-    poll = IdlePoll(options.blocked_argv(name, ids), options.keys, options.timeout_ms)
+    poll = IdlePoll(options.blocked_argv(keyspace, name, ids), options.keys, options.timeout_ms)
     if options.has_group:
         poll.consumers = [
             consumer_id(keyspace, key, options.group, options.consumer) for key in options.keys

@@ -69,3 +69,13 @@ def test_an_older_entry_stores_the_older_reply(name):
     apply_entry(keyspace, Entry(1, 1, 1_798_000_000_000, payload, semantics=ANSWER_SEMANTICS - 1))
     repeated = recaller(b"ERR no reply is stored")(keyspace, call)
     assert expected in encode(repeated, 2)
+
+
+@pytest.mark.parametrize(
+    ("semantics", "left"), [(ANSWER_SEMANTICS - 1, b"urgent"), (ANSWER_SEMANTICS, b"later")]
+)
+def test_a_woken_call_pops_from_its_first_key(semantics, left):
+    keyspace, lines = Keyspace(), "BLPOP urgent later 0; MULTI; RPUSH later a; RPUSH urgent b; EXEC"
+    payload = b"".join(encode_command(split(line)) for line in lines.split("; "))
+    apply_entry(keyspace, Entry(1, 1, 1, payload, semantics=semantics))
+    assert [key for key in (b"urgent", b"later") if keyspace.contains(key)] == [left]

@@ -45,6 +45,8 @@ def is_deterministic(argv: Argv) -> bool:
 
 def is_comparable(argv: Argv) -> bool:
     """Return whether a call is deterministic, and the references are not known to mishandle it."""
+    if argv[0] == b"LSET" and b"-9223372036854775808" in argv:
+        return False  # both truncate the index to 32 bits, and overwrite the first element
     if argv[0] == b"SET" and {b"IFNE", b"IFDEQ", b"IFDNE"} & {*argv}:
         # Redis accepts a second condition, and replies twice to GET with a malformed digest.
         is_malformed = b"IFNE" not in argv and not any(

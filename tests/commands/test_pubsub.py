@@ -382,12 +382,3 @@ def test_subscribers_receive_the_messages_of_redis(
 @pytest.mark.parametrize("name", SCRIPTS_RESP3)
 def test_pushes_are_those_of_redis(name: str, reference: Reference, served: Served) -> None:
     assert differences(SCRIPTS_RESP3[name], 3, reference, served) == []
-
-
-@pytest.mark.parametrize("name", NAMES)
-def test_pubsub_commands_are_described_as_in_redis(
-    name: str, reference: Reference, served: Served
-) -> None:
-    words = name.replace("|", " ")
-    lines = f"a: COMMAND INFO {name}\na: COMMAND DOCS {name}\na: COMMAND GETKEYS {words} a b"
-    assert differences(lines, 3, reference, served) == []

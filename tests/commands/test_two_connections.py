@@ -20,7 +20,7 @@ TIMED = (b"TTL", b"PTTL")
 names = st.sampled_from(["a", "b"])
 calls = commands.filter(lambda argv: argv[0] not in TIMED)
 refused = st.sampled_from(
-    [[b"GET"], [b"NOSUCH"], [b"MULTI"], [b"WATCH", b"a"], [b"EXEC", b"x"], [b"OBJECT", b"X"]]
+    [[b"GET"], [b"NOSUCH", b"x"], [b"MULTI"], [b"WATCH", b"a"], [b"EXEC", b"x"], [b"OBJECT", b"X"]]
 )
 
 
@@ -34,13 +34,13 @@ class TwoConnections(RuleBasedStateMachine):
         self._open = contextlib.ExitStack()
         self._pairs: dict[str, list[BytesClient]] = {}
         for name, resp in (("a", 2), ("b", 3)):
-            self._pairs[name] = [server.connect(resp) for server in (reference, served)]
+            self._pairs[name] = [server.connect(resp) for server in (*reference.servers, served)]
             for connection in self._pairs[name]:
                 self._open.callback(connection.close)
 
     def _send(self, name: str, argv: Argv) -> None:
-        expected, reply = [connection.call(argv) for connection in self._pairs[name]]
-        assert reply == expected, argv
+        *expected, reply = [connection.call(argv) for connection in self._pairs[name]]
+        assert reply in expected, argv
 
     @rule(name=names, argv=calls)
     def command(self, name: str, argv: Argv) -> None:

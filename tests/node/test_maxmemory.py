@@ -7,7 +7,7 @@ import pytest
 import redis
 
 from respkv.commands.table import TABLE
-from tests.commands.reference import Reference, split
+from tests.commands.reference import REDIS_8, Reference, split
 from tests.harness.client import BytesClient
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
@@ -69,7 +69,7 @@ SCRIPT = """
 1> DEL l
 1> EXPIRE a 100
 1> LPUSH
-1> NOSUCH
+1> NOSUCH x
 2> EXEC
 2> GET b
 3> EXEC
@@ -97,7 +97,7 @@ SCRIPT = """
 @pytest.mark.reference
 def test_the_same_commands_are_refused_over_the_limit_as_in_redis(tmp_path: Path) -> None:
     replies = []
-    reference = Reference(tmp_path)
+    reference = Reference(tmp_path, kind=REDIS_8)
     with ServerProcess(tmp_path / "data", "--unixsocket", str(tmp_path / "ours.sock")):
         for path in ("ours.sock", "redis.sock"):
             connections = [BytesClient(tmp_path / path) for _ in range(3)]

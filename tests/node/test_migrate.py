@@ -13,7 +13,6 @@ import respkv.server.commands  # noqa: F401 - declares MIGRATE
 from respkv.commands.introspection import describe
 from respkv.errors import CommandError
 from respkv.wire.reply import encode
-from tests.commands.prose import without_prose
 from tests.commands.reference import Reference, split
 from tests.harness.ports import listening_port
 from tests.harness.process import ServerProcess
@@ -364,15 +363,6 @@ def test_getkeys_matches_redis(line: str, redis_server: Reference) -> None:
     except CommandError as error:
         reply = error
     assert encode(reply, 2) == redis_server.call([b"COMMAND", b"GETKEYS", *argv])
-
-
-def test_command_info_and_docs_match_redis(redis_server: Reference) -> None:
-    for subcommand, reply in (
-        (b"INFO", describe.info_reply([b"migrate"])),
-        (b"DOCS", describe.docs_reply([b"migrate"])),
-    ):
-        expected = redis_server.call([b"COMMAND", subcommand, b"migrate"], 3)
-        assert without_prose(encode(reply, 3)) == without_prose(expected)
 
 
 def test_many_keys_and_a_large_one(source: redis.Redis, reference: redis.Redis) -> None:

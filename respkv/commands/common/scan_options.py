@@ -55,6 +55,11 @@ def parse_cursor(raw: bytes, as_redis_7: bool = False) -> int:
     return cursor % _CURSOR_END
 
 
+def tagged_slot(pattern: bytes) -> int | None:
+    """Return the slot of a pattern's hash tag, unless a wildcard comes before its end."""
+    return slot_of(pattern) if _TAGGED_PATTERN.match(pattern) else None
+
+
 class ScanOptions:
     """The cursor and options of a scan; `matches` and `type_name` are None for no filter."""
 
@@ -101,7 +106,7 @@ class ScanOptions:
 
     def only_slot(self) -> int | None:
         """Return the slot of all keys that match, if the pattern begins with a fixed hash tag."""
-        return slot_of(self._pattern) if _TAGGED_PATTERN.match(self._pattern) else None
+        return tagged_slot(self._pattern)
 
     def resume(self, generation: int, size: int) -> None:
         """Make `cursor` a position. One of another generation is void, so the scan starts over.

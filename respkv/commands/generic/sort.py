@@ -6,6 +6,7 @@ ALPHA compares bytes, as Redis does in the C locale.
 from typing import Any, Final
 
 from respkv.commands.arguments import INT64_MAX, INT64_MIN, parse_range
+from respkv.commands.common.scan_options import tagged_slot
 from respkv.commands.common.semantics import answers_as_redis_7
 from respkv.commands.generic.keys import in_cluster
 from respkv.commands.generic.sort_incremental import incremental_sort, sort_without_yielding
@@ -33,6 +34,7 @@ from respkv.commands.table import (
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.event_classes import GENERIC, LIST
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.slots import slot_of
 from respkv.keyspace.types.collection import IndexedContainer
 from respkv.keyspace.types.list import List, MemoryList
 from respkv.keyspace.types.set import Set
@@ -139,16 +141,27 @@ def _parse_options(keyspace: Keyspace, argv: Argv, may_store: bool) -> Options:
             if b"*" not in as_c_string(options.by):
                 options.sorts = False
             elif in_cluster(keyspace):
-                raise CommandError(b"ERR BY option of SORT denied in Cluster mode.")
+                _check_slot(keyspace, argv[1], option, options.by)
             position += 1
         elif option == b"GET" and left >= 1:
             if in_cluster(keyspace):
-                raise CommandError(b"ERR GET option of SORT denied in Cluster mode.")
+                _check_slot(keyspace, argv[1], option, argv[position])
             options.gets.append(argv[position])
             position += 1
         else:
             raise BadSyntax
     return options
+
+
+def _check_slot(keyspace: Keyspace, key: bytes, option: bytes, pattern: bytes) -> None:
+    """Raise a CommandError unless every key that a pattern forms is in the slot of `key`."""
+    denied = b"ERR %b option of SORT denied in Cluster mode" % option
+    if answers_as_redis_7(keyspace):
+        raise CommandError(denied + b".")
+    is_plain = len(pattern.translate(None, b"*?[\\")) == len(pattern)
+    slot = slot_of(pattern) if is_plain else tagged_slot(pattern)
+    if pattern != b"#" and slot != slot_of(key):
+        raise CommandError(denied + b" when keys formed by the pattern may be in different slots.")
 
 
 def _sort(keyspace: Keyspace, key: bytes, options: Options) -> Reply:

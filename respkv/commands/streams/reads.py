@@ -12,7 +12,7 @@ from respkv.commands.common.blocking import (
     parse_timeout_ms,
     serves,
 )
-from respkv.commands.common.semantics import accepts_newer_option
+from respkv.commands.common.semantics import accepts_newer_option, answers_as_redis_7
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.long_reads import serves_many
 from respkv.commands.sizes.rules import (
@@ -121,9 +121,10 @@ class ReadOptions:
             raise CommandError(b"ERR min-idle-time must be a positive integer")
         self.min_idle_ms = min_idle_ms
 
-    def blocked_argv(self, name: bytes, ids: list[bytes]) -> Argv:
+    def blocked_argv(self, keyspace: Keyspace, name: bytes, ids: list[bytes]) -> Argv:
         """Return the argv to store with a blocked call; `ids` must already have "$" resolved."""
-        argv = [name, b"COUNT", b"%d" % self.count if self.count else BLOCKED_COUNT]
+        is_limited = not self.count and answers_as_redis_7(keyspace)
+        argv = [name, b"COUNT", BLOCKED_COUNT if is_limited else b"%d" % self.count]
         if self.min_idle_ms >= 0:  # first, where `BlockedCalls` looks for it
             argv[1:1] = [b"CLAIM", b"%d" % self.min_idle_ms]
         if self.has_group:
@@ -256,7 +257,7 @@ def xread(keyspace: Keyspace, argv: Argv) -> Reply:
         raw_id if raw_id == b"+" else format_id(last)
         for raw_id, last in zip(options.ids, after, strict=True)
     ]
-    blocked = options.blocked_argv(b"XREAD", ids)
+    blocked = options.blocked_argv(keyspace, b"XREAD", ids)
     return block(keyspace, blocked, options.keys, options.timeout_ms)
 
 
@@ -330,7 +331,7 @@ def xreadgroup(keyspace: Keyspace, argv: Argv) -> Reply:
         return PairMap(found)
     if options.timeout_ms < 0:
         return NULL_ARRAY
-    blocked = options.blocked_argv(b"XREADGROUP", options.ids)
+    blocked = options.blocked_argv(keyspace, b"XREADGROUP", options.ids)
     return block(keyspace, blocked, options.keys, options.timeout_ms, bound=True)
 
 
@@ -343,8 +344,10 @@ def _serve_read(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
     if stream is None or (stream.last_entry_id() if raw_id == b"+" else stream.last_id) <= last:
         return NOT_SERVED
     check_no_gap(keyspace, key, stream, last)
+    if stream.last_entry_id() <= last and not answers_as_redis_7(keyspace):
+        return NOT_SERVED  # the new entries have been deleted again
     delivered, at = _for_blocked(keyspace, stream, options), -1
-    while at < stream.nodes.count and (left := options.count - delivered.count):
+    while at < stream.nodes.count and (left := (options.count or ALL) - delivered.count):
         entries, at = stream.range_part(last + 1, MAX_ID, left, at, READ_BYTES)
         delivered.add_new(last + 1, entries)
     return PairMap([(key, delivered.reply())])

@@ -257,7 +257,7 @@ CASES = {
         c?
         b: LRANGE k1 0 -1
         """,
-    "a transaction that fills several keys serves in their order": """
+    "a transaction that fills several keys serves the first of a call": """
         a: BLPOP k1 k2 k3 0
         c: BRPOP k1 k2 k3 0
         d: BLMPOP 0 2 k1 k3 LEFT COUNT 2

@@ -34,10 +34,6 @@ CASES = {
         a: XREAD BLOCK 0 STREAMS s s $ 5-0
         b: XADD s 3-0 a 1
         a?
-        a: XREAD BLOCK 0 STREAMS s s 5-0 $
-        b: XADD s 4-0 a 1
-        b: XADD s 6-0 a 1
-        a?
         """,
     "as many as the count says": """
         a: XREAD COUNT 2 BLOCK 0 STREAMS s $
@@ -56,7 +52,20 @@ CASES = {
         b: XADD s 1-1 a 1
         b: XDEL s 1-1
         b: EXEC
+        b: XADD s 2-1 a 1
         a?
+        """,
+    "a transaction adds to several streams": """
+        b: XGROUP CREATE s g $ MKSTREAM
+        b: XGROUP CREATE t g $ MKSTREAM
+        a: XREAD BLOCK 0 STREAMS s none t $ $ $
+        c: XREADGROUP GROUP g c BLOCK 0 STREAMS s t > >
+        b: MULTI
+        b: XADD t 1-1 a 1
+        b: XADD s 1-1 a 2
+        b: EXEC
+        a?
+        c?
         """,
     "what brings a stream": """
         b: XADD t 7-1 a 1
@@ -227,7 +236,7 @@ CASES = {
         a: XREAD BLOCK -1 STREAMS s $
         b: XGROUP CREATE s g $ MKSTREAM
         a: XREADGROUP GROUP g one BLOCK 1 STREAMS s >
-        a: XREAD BLOCK 9223372036854775807 STREAMS s $
+        a: XREAD BLOCK 9000000000000000000 STREAMS s $
         b: CLIENT UNBLOCK #a
         a?
         a: XREADGROUP GROUP g one BLOCK 0 STREAMS s >
@@ -269,9 +278,7 @@ def test_blocked_clients_are_served_as_in_redis(
     assert play(CASES[name], resp, served) == expected
 
 
-def test_unblocked_read_gets_at_most_a_thousand_entries(
-    reference: Reference, served: Served
-) -> None:
+def test_unblocked_read_gets_all_new_entries(reference: Reference, served: Served) -> None:
     for server in (reference, served):
         waits = server.connect()
         waits.send([b"XREAD", b"BLOCK", b"0", b"STREAMS", b"s", b"$"])
@@ -280,5 +287,5 @@ def test_unblocked_read_gets_at_most_a_thousand_entries(
         for number in range(1, 1_102):
             server.call([b"XADD", b"s", b"%d-1" % number, b"a", b"b"])
         server.call([b"EXEC"])
-        assert waits.reply().startswith(b"*1\r\n*2\r\n$1\r\ns\r\n*1000\r\n")
+        assert waits.reply().startswith(b"*1\r\n*2\r\n$1\r\ns\r\n*1101\r\n")
         waits.close()

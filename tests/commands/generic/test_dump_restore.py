@@ -140,7 +140,7 @@ def test_payloads_load_in_both_directions(name: str, reference: Reference, handl
     assert handlers.call([b"RESTORE", b"k", b"0", theirs, b"REPLACE"]) == b"+OK\r\n"
     assert content(handlers) == expected
     encoding = [b"OBJECT", b"ENCODING", b"k"]
-    assert handlers.call(encoding) == reference.call(encoding)
+    assert handlers.call(encoding) in reference.replies(encoding)
     handlers.check_replicas()
 
 
@@ -150,7 +150,7 @@ def test_payloads_of_short_strings_are_the_same_bytes(
 ) -> None:
     fill(reference, VALUES[name])
     fill(served, VALUES[name])
-    assert dumped(served) == dumped(reference)
+    assert dumped(served)[:-10] == dumped(reference)[:-10]  # without the version and the checksum
 
 
 def test_payload_round_trips_through_a_server_process(reference: Reference, served: Served) -> None:

@@ -220,7 +220,7 @@ def _unordered(argv: Argv) -> bool:
 def cluster(
     tmp_path_factory: pytest.TempPathFactory, redis_programs: None
 ) -> Iterator[ClusterReference]:
-    """A redis-server in cluster mode that serves every slot."""
+    """A reference server in cluster mode that serves every slot."""
     reference = ClusterReference(tmp_path_factory.mktemp("cluster"))
     reference.call([b"CLUSTER", b"ADDSLOTSRANGE", b"0", b"16383"])
     wait_until(lambda: b"cluster_state:ok" in reference.call([b"CLUSTER", b"INFO"]))
@@ -231,9 +231,12 @@ def cluster(
 @pytest.mark.parametrize(
     "line",
     ["SORT l", "SORT l BY x*", "SORT l BY nosort", "SORT l GET #", "SORT_RO l GET x", "SORT l BY * x",
-     "SORT l ALPHA STORE l", "SORT l NOSUCH GET x", "SORT l LIMIT x 1"],
+     "SORT l ALPHA STORE l", "SORT l NOSUCH GET x", "SORT l LIMIT x 1", "SORT l BY {l}* GET {l}*->f GET #",
+     "SORT l BY {m}*", "SORT l GET *{l}", "SORT l GET {}{l}*", "SORT l GET l", "SORT l BY {l}* STORE {l}s"],
 )  # fmt: skip
-def test_patterns_are_refused_in_cluster_mode(line: str, cluster: ClusterReference) -> None:
+def test_patterns_must_stay_in_the_slot_in_cluster_mode(
+    line: str, cluster: ClusterReference
+) -> None:
     keyspace = Keyspace(databases=1)
     keyspace.begin_entry(1, 1, 1)
     keyspace.context.applying = True

@@ -2,12 +2,13 @@
 
 import re
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from tests.commands.comparison import parse
-from tests.commands.reference import Reference, Served, Server
+from tests.commands.reference import REDIS_8, Reference, Served, Server
 from tests.harness.client import BytesClient
 from tests.harness.wait import wait_until
 
@@ -22,7 +23,7 @@ BUSY = (
 @pytest.fixture(params=[pytest.param("redis-server", marks=pytest.mark.reference), "respkv"])
 def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Server]:
     """redis-server or respkv: both must pass the same tests."""
-    kind = Reference if request.param == "redis-server" else Served
+    kind = partial(Reference, kind=REDIS_8) if request.param == "redis-server" else Served
     server = kind(tmp_path, "--busy-reply-threshold", "100")
     yield server
     server.close()
