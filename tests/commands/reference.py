@@ -135,9 +135,9 @@ class BothReferences(Server):
 
 
 class ClusterReference(Reference):
-    """A reference server in cluster mode; no slots are assigned to it."""
+    """A reference server in cluster mode, by default Redis; no slots are assigned to it."""
 
-    def __init__(self, directory: Path, *options: str, kind: str = VALKEY) -> None:
+    def __init__(self, directory: Path, *options: str, kind: str = REDIS_8) -> None:
         self.bus_port = listening_port()
         cluster = ("--cluster-enabled", "yes", "--cluster-port", str(self.bus_port))
         super().__init__(directory, *cluster, *options, port=listening_port(), kind=kind)

@@ -12,7 +12,7 @@ from respkv.errors import ProtocolError
 from respkv.wire.inline import split_inline
 from respkv.wire.reply import encode
 from respkv.wire.request import RequestParser
-from tests.commands.reference import VALKEY, Reference
+from tests.commands.reference import REDIS_8, VALKEY, Reference
 
 NO_AUTH = b"-NOAUTH Authentication required.\r\n"
 
@@ -39,8 +39,8 @@ class RedisServer(Reference):
             return received
 
 
-def serve(directory: Path, *options: str, **kind: str) -> Iterator[RedisServer]:
-    server = RedisServer(directory, *options, **kind)
+def serve(directory: Path, *options: str, kind: str = REDIS_8) -> Iterator[RedisServer]:
+    server = RedisServer(directory, *options, kind=kind)
     try:
         yield server
     finally:

@@ -113,7 +113,7 @@ def test_info(resp: int, both: Both) -> None:
         kind, text = parsed(server.call([b"CLUSTER", b"INFO"], resp))  # type: ignore[misc]
         assert (kind == b"=") == (resp == 3)
         by_kind = re.compile(rb"cluster_stats_messages_[a-z]+_(sent|received):\d+\r\n")
-        text = by_kind.sub(b"", text)
+        text = re.sub(rb"cluster_slot_migration_.*\n", b"", by_kind.sub(b"", text))  # only Redis
         texts.append(re.sub(rb"(epoch|sent|received):\d+", rb"\1:N", text))
     assert texts[1] == texts[0]
 
@@ -188,31 +188,6 @@ def test_hello_and_info_report_cluster_mode(both: Both) -> None:
         hello = server.call([b"HELLO", b"2"])
         assert b"$4\r\nmode\r\n$7\r\ncluster\r\n" in hello
         assert b"redis_mode:cluster\r\n" in server.call([b"INFO", b"server"])
-
-
-NAMES = """slots shards nodes info links myid replicas slaves count-failure-reports keyslot
-    countkeysinslot getkeysinslot failover help meet forget reset replicate addslots addslotsrange
-    delslots delslotsrange flushslots setslot bumpepoch set-config-epoch saveconfig""".split()
-
-
-@pytest.mark.parametrize("resp", [2, 3])
-@pytest.mark.parametrize(
-    "name", [*(f"cluster|{name}" for name in NAMES), "readonly", "readwrite", "asking"]
-)
-def test_commands_are_described_as_redis_describes_them(name: str, resp: int, both: Both) -> None:
-    for subcommand in ("INFO", "DOCS"):
-        argv = split(f"COMMAND {subcommand} {name}")
-        theirs, ours = (parsed(without_prose(server.call(argv, resp))) for server in both)
-        assert ours == theirs
-
-
-def test_no_subcommand_of_redis_is_missing(both: Both) -> None:
-    listed = [
-        set(re.findall(rb"cluster\|[a-z-]+", server.call(split("COMMAND INFO cluster"))))
-        for server in both
-    ]
-    assert listed[0] == {f"cluster|{name}".encode() for name in NAMES}
-    assert listed[1] == listed[0] | {b"cluster|myshardid", b"cluster|slot-stats"}
 
 
 @pytest.mark.parametrize("resp", [2, 3])

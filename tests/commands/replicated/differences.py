@@ -28,7 +28,6 @@ OWN_COMMAND_INFO: Final = {
 # Tests, and fields of COMMAND INFO, in which respkv still has the answer of Redis 7.0.
 AS_REDIS_7: Final = {
     "*[[]hello[,-]*": "HELLO with an invalid option sets the name",
-    "*[[]a password[,-]*": "the text of NOAUTH for HELLO",
     "*[[]command[,-]*": "the arity of COMMAND GETKEYS",
     "COMMAND|GETKEYS* arity": "",
     "ACL|* tips": "",

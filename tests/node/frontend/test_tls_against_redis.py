@@ -79,7 +79,8 @@ def negotiated(server: TlsServer, ciphers: str, wanted: dict[str, ssl.TLSVersion
             connection.sendall(b"PING\r\n")
             return f"{connection.version()} {connection.cipher()} {connection.recv(99)!r}"
     except ssl.SSLError as error:
-        return str(error.reason)
+        # Redis brings its own OpenSSL, whose versions differ in the alert for a gap in the protocols.
+        return str(error.reason).replace("INTERNAL_ERROR", "PROTOCOL_VERSION")
 
 
 def answer(client: "redis.Redis[str]", *argv: str) -> str:
