@@ -35,6 +35,7 @@ def test_the_printed_command_migrates_redis_data(tmp_path: Path, password: str) 
                 client.save()
         server = ServerProcess(directory, "--requirepass", password)
         server.options += ("--cluster-peers", f"127.0.0.1:{server.port}")
+        server.options += ("--cluster-secret-optional", "yes")
         server.launch()
         assert server.process.wait(WAIT_TIMEOUT_SECONDS) == 1
         log = server.log.read_text()

@@ -6,7 +6,7 @@ from contextlib import closing
 import pytest
 
 from tests.commands.reference import REDIS_8, VALKEY, BothReferences, Ours, Reference, Served
-from tests.commands.replicated.differences import AS_REDIS_7, LEFT_OUT, ON_ONE_NODE, is_among
+from tests.commands.replicated.differences import LEFT_OUT, ON_ONE_NODE, is_among
 from tests.commands.replicated.group import Group
 
 
@@ -31,8 +31,6 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def _runs_by_default(item: pytest.Item) -> bool:
-    if is_among(item.name, AS_REDIS_7):
-        return False
     if "replicated_group" not in getattr(item, "fixturenames", ()):
         return True
     return not (item.get_closest_marker("in_full") or is_among(item.name, LEFT_OUT))

@@ -172,11 +172,11 @@ def test_limits_are_lifted_after_auth_in_the_same_chunk(
 @pytest.mark.parametrize("beginning", [b"ECHO ", b"*", b"*1\r\n$", b"*2\r\n$1\r\na\r\n$"])
 @pytest.mark.parametrize("length", [100, 65_000, 100_000])
 def test_long_unterminated_line_is_refused(
-    redis_server: RedisServer, beginning: bytes, length: int
+    valkey_server: RedisServer, beginning: bytes, length: int
 ) -> None:
     """The limit is 64 KiB; redis-server accepts a longer line that ends within the same read."""
     stream = ECHO + beginning + b"1" * length
-    assert our_answers(stream) == redis_server.answers(stream)
+    assert our_answers(stream) == valkey_server.answers(stream)
 
 
 @pytest.mark.parametrize(

@@ -222,7 +222,10 @@ def test_a_node_that_is_down(
             shards = (
                 server.call([b"CLUSTER", b"SHARDS"], resp) for server in (redis_cluster[0], ours)
             )
-            theirs, shown = (in_order(parsed(reply)) for reply in shards)
+            # Only the nodes: unlike Valkey, Redis 8.8 lists no slots for a failed one.
+            theirs, shown = (
+                sorted(repr(shard[-1]) for _, shard in parsed(reply)[1]) for reply in shards
+            )
             assert shown == theirs
         for line in (b"cluster_slots_ok:10240\r\n", b"cluster_slots_fail:6144\r\n"):
             assert line in ours.call([b"CLUSTER", b"INFO"])

@@ -17,7 +17,7 @@ from respkv.module_list import MODULES
 from respkv.wire.reply import encode
 from tests.commands.prose import decoded, prose_of, syntax_lines, without_prose
 from tests.commands.reference import REDIS_8, VALKEY, ClusterReference, Reference, split
-from tests.commands.replicated.differences import AS_REDIS_7, OWN_COMMAND_INFO, is_among
+from tests.commands.replicated.differences import OWN_COMMAND_INFO, is_among
 from tests.manual.command_table import BEGIN, END, PAGE, table
 from tests.manual.generated import between
 
@@ -79,9 +79,7 @@ def test_command_info(reference: Reference) -> None:
         replies = reference.replies([b"COMMAND", b"INFO", command.name], 3)
         theirs = [described(entry) for (entry,) in map(decoded, replies) if entry]
         for field, value in described(decoded(describe.info_of(command))).items():
-            is_accepted = is_among(
-                f"{command.name.decode()} {field}", OWN_COMMAND_INFO | AS_REDIS_7
-            )
+            is_accepted = is_among(f"{command.name.decode()} {field}", OWN_COMMAND_INFO)
             if value not in (expected := [entry[field] for entry in theirs]) and not is_accepted:
                 different.append((command.name, field, value, expected))
     assert different == []

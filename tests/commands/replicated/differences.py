@@ -1,5 +1,6 @@
 """The differences that the comparison accepts. Each names its entry in docs/differences.md."""
 
+import re
 from fnmatch import fnmatchcase
 from typing import Final
 
@@ -24,18 +25,11 @@ LEFT_OUT: Final = {
 # Fields of COMMAND INFO in which respkv has the value of neither reference, with the reason.
 OWN_COMMAND_INFO: Final = {
     "CLUSTER|* flags": "a node answers LOADING until it knows the leaders",
-}
-# Tests, and fields of COMMAND INFO, in which respkv still has the answer of Redis 7.0.
-AS_REDIS_7: Final = {
-    "*[[]hello[,-]*": "HELLO with an invalid option sets the name",
-    "*[[]command[,-]*": "the arity of COMMAND GETKEYS",
-    "COMMAND|GETKEYS* arity": "",
-    "ACL|* tips": "",
-    "CLIENT|SETNAME tips": "",
-    "CONFIG|RE* tips": "",
-    "LATENCY|RESET tips": "",
-    "WAIT flags": "",
-    "WAIT categories": "",
+    **dict.fromkeys(
+        ("ACL|* tips", "CLIENT|SETNAME tips", "CONFIG|RE* tips", "LATENCY|RESET tips"),
+        "as in Redis 7.0",
+    ),
+    "WAIT *": "it waits for the replicas, and not for a key as blocking commands do",
 }
 
 
@@ -57,6 +51,7 @@ def as_standalone(argv: Argv, reply: bytes) -> bytes:
     """Return a reply without the details in which a node may differ from one server."""
     if argv[:1] == [b"WAIT"] and reply in (b":1\r\n", b":2\r\n"):
         return b":0\r\n"
+    reply = re.sub(rb"; for a cluster client, run [^\r]*", b"", reply)
     if reply.startswith(b"-ERR the nodes elect their leader"):
         if argv == [b"FAILOVER"]:
             return b"-ERR FAILOVER requires connected replicas.\r\n"

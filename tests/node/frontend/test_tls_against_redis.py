@@ -62,7 +62,7 @@ def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[TlsServer, 
 
 
 def negotiated(server: TlsServer, ciphers: str, wanted: dict[str, ssl.TLSVersion]) -> str:
-    """Return protocol and cipher of a connection, or the error that its client sees."""
+    """Return protocol and cipher of a connection, or "refused"."""
     context = ssl.create_default_context(cafile=server.authority.cert)
     context.load_cert_chain(server.client.cert, server.client.key)
     if ciphers:
@@ -78,9 +78,8 @@ def negotiated(server: TlsServer, ciphers: str, wanted: dict[str, ssl.TLSVersion
         ):
             connection.sendall(b"PING\r\n")
             return f"{connection.version()} {connection.cipher()} {connection.recv(99)!r}"
-    except ssl.SSLError as error:
-        # Redis brings its own OpenSSL, whose versions differ in the alert for a gap in the protocols.
-        return str(error.reason).replace("INTERNAL_ERROR", "PROTOCOL_VERSION")
+    except ssl.SSLError:  # the alert depends on the version of OpenSSL, and Redis brings its own
+        return "refused"
 
 
 def answer(client: "redis.Redis[str]", *argv: str) -> str:

@@ -300,6 +300,7 @@ class SentinelSession:
                 "sentinel_masters": 1,
                 "sentinel_tilt": 0,
                 "sentinel_tilt_since_seconds": -1,
+                "sentinel_total_tilt": 0,
                 "sentinel_running_scripts": 0,
                 "sentinel_scripts_queue_length": 0,
                 "sentinel_simulate_failure_flags": 0,
