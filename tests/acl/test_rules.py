@@ -1,4 +1,4 @@
-"""Users with generated rules have the same permissions as on redis-server 7.0.15."""
+"""Users with generated rules have the same permissions as on valkey-server."""
 
 import random
 from pathlib import Path

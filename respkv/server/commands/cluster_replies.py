@@ -1,4 +1,4 @@
-"""The replies of CLUSTER SLOTS, SHARDS, NODES, INFO and LINKS, in redis-server 7.0.15's shapes.
+"""The replies of CLUSTER SLOTS, SHARDS, NODES, INFO and LINKS, in Redis' shapes.
 
 Each node is shown once, as a master of the ranges that it leads and without replicas: every node
 leads some partitions and follows others, and clients keep only one role per address. CLUSTER SLOTS

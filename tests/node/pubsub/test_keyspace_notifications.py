@@ -1,4 +1,4 @@
-"""Keyspace notifications match redis-server 7.0.15, for every command that changes a key."""
+"""Keyspace notifications match a reference server, for every command that changes a key."""
 
 from collections.abc import Callable, Iterator
 from contextlib import closing
