@@ -22,6 +22,7 @@ from respkv.commands.table import (
     INDEXED,
     LOADING,
     NOSCRIPT,
+    ON_ALL_NODES,
     STALE,
     command,
     container,
@@ -128,7 +129,9 @@ def save_users(session: ClientSession, lines: list[bytes], write: Callable[[], R
     return _change(session, [b"RESPKV.SAVEUSERS", digest], finish)
 
 
-@command(name="ACL|DELUSER", arity=-3, flags=_ADMIN | AFTER_REPLIES, group="server")
+@command(
+    name="ACL|DELUSER", arity=-3, flags=_ADMIN | AFTER_REPLIES, group="server", tips=ON_ALL_NODES
+)
 def deluser(session: ClientSession, argv: Argv) -> Reply:
     names = dict.fromkeys(argv[2:])
     if DEFAULT in names:
@@ -137,7 +140,9 @@ def deluser(session: ClientSession, argv: Argv) -> Reply:
     return _change(session, [b"RESPKV.DELUSER", *names], lambda: len(known))
 
 
-@command(name="ACL|SETUSER", arity=-3, flags=_ADMIN | AFTER_REPLIES, group="server")
+@command(
+    name="ACL|SETUSER", arity=-3, flags=_ADMIN | AFTER_REPLIES, group="server", tips=ON_ALL_NODES
+)
 def setuser(session: ClientSession, argv: Argv) -> Reply:
     name = argv[2]
     if not name:  # the empty name denotes the unrestricted internal principal
@@ -234,7 +239,7 @@ def load(session: ClientSession, argv: Argv) -> Reply:
     return _change(session, load_command(file, ORDERED, session.node.semantics_in_use()), finish)
 
 
-@command(name="ACL|SAVE", arity=2, flags=_ADMIN | DIVIDES, group="server")
+@command(name="ACL|SAVE", arity=2, flags=_ADMIN | DIVIDES, group="server", tips=ON_ALL_NODES)
 def save(session: ClientSession, argv: Argv) -> Reply:
     config, users = session.node.config, session.node.users
     if not config["aclfile"]:

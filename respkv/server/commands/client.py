@@ -15,6 +15,7 @@ from respkv.commands.table import (
     IN_ORDER,
     LOADING,
     NOSCRIPT,
+    ON_ALL_NODES,
     STALE,
     command,
     container,
@@ -42,7 +43,7 @@ def client_id(session: ClientSession, argv: Argv) -> Reply:
     return session.id
 
 
-@command(name="CLIENT|SETNAME", arity=3, flags=_ALWAYS, group="connection")
+@command(name="CLIENT|SETNAME", arity=3, flags=_ALWAYS, group="connection", tips=ON_ALL_NODES)
 def client_setname(session: ClientSession, argv: Argv) -> Reply:
     """Set the connection's name, which CLIENT LIST shows."""
     session.name = checked_name(argv[2])
@@ -57,7 +58,7 @@ def client_getname(session: ClientSession, argv: Argv) -> Reply:
 
 
 @command(name="CLIENT|SETINFO", arity=4, flags=_ALWAYS, group="connection",
-         tips=("request_policy:all_nodes", "response_policy:all_succeeded"))  # fmt: skip
+         tips=ON_ALL_NODES)  # fmt: skip
 def client_setinfo(session: ClientSession, argv: Argv) -> Reply:
     """Record the client library's name or version (from Redis 7.2; current clients send it)."""
     attribute = argv[2].lower()

@@ -139,7 +139,7 @@ def latency_doctor(session: ClientSession, argv: Argv) -> Reply:
 
 
 @command(name="LATENCY|RESET", arity=-2, flags=_LATENCY, group="server",
-         tips=(_ALL_NODES, "response_policy:all_succeeded"))  # fmt: skip
+         tips=(_ALL_NODES, "response_policy:agg_sum"))  # fmt: skip
 def latency_reset(session: ClientSession, argv: Argv) -> Reply:
     """Clear the given latency events, or all."""
     return session.node.slow_calls.latency.reset([to_text(name) for name in argv[2:]])

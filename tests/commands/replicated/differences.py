@@ -25,10 +25,6 @@ LEFT_OUT: Final = {
 # Fields of COMMAND INFO in which respkv has the value of neither reference, with the reason.
 OWN_COMMAND_INFO: Final = {
     "CLUSTER|* flags": "a node answers LOADING until it knows the leaders",
-    **dict.fromkeys(
-        ("ACL|* tips", "CLIENT|SETNAME tips", "CONFIG|RE* tips", "LATENCY|RESET tips"),
-        "as in Redis 7.0",
-    ),
     "WAIT *": "it waits for the replicas, and not for a key as blocking commands do",
 }
 
