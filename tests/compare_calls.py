@@ -130,6 +130,7 @@ MODULE_CALLS: Final = """
     JSON.FORGET j $.n
     JSON.GET j
     JSON.MGET j j2 $.s
+    LOLWUT
     BF.RESERVE f 0.001 2 EXPANSION 3
     BF.ADD f a
     BF.MADD f a b c

@@ -21,7 +21,6 @@ _HISTORY: Final = re.compile(rb"\$7\r\nhistory\r\n[*~]\d+\r\n(?:\*2\r\n%b%b)+" %
 _CHANGE: Final = re.compile(rb"(\*2\r\n%b)\$\d+\r\n([^\r]+)\r\n" % _BULK)
 _HELP: Final = re.compile(rb"\*\d+\r\n(\+[A-Z]+ <subcommand> .*?\+HELP\r\n\+ [^\r]*\r\n)", re.S)
 _DESCRIPTION: Final = re.compile(rb"(?:\+ {4,6}\S[^\r]*\r\n)+")  # deeper: a wrapped syntax line
-_LOLWUT: Final = re.compile(rb"^([$=])\d+\r\n(txt:)?[^\r\n]*Redis ver\. [\d.]+\n\r\n$")
 _HELLO_VERSION: Final = re.compile(rb"(\$7\r\nversion\r\n)\$\d\r\n[\d.]+\r\n")
 
 
@@ -30,8 +29,7 @@ def without_prose(reply: bytes) -> bytes:
     reply = _FIELD.sub(rb"\1" + _MASK, reply)
     reply = _HISTORY.sub(lambda history: _CHANGE.sub(rb"\1" + _MASK, history[0]), reply)
     reply = _HELP.sub(_masked_help, reply)
-    reply = _HELLO_VERSION.sub(rb"\1" + _MASK, reply)  # respkv reports 7.4.0
-    return _LOLWUT.sub(_masked_lolwut, reply)
+    return _HELLO_VERSION.sub(rb"\1" + _MASK, reply)  # respkv reports 7.4.0
 
 
 def decoded(reply: bytes | Reply):
@@ -48,11 +46,6 @@ def _masked_help(reply: re.Match[bytes]) -> bytes:
 def syntax_lines(reply: bytes) -> set[bytes]:
     """Return the lines of a HELP reply that are not descriptions."""
     return set(_DESCRIPTION.sub(b"", reply).splitlines()[1:])
-
-
-def _masked_lolwut(reply: re.Match[bytes]) -> bytes:
-    (kind, encoding), version = reply.groups(b""), b"Redis ver.\n\r\n"
-    return b"%b%d\r\n%b%b" % (kind, len(encoding + version) - 2, encoding, version)
 
 
 def prose_of(reply: bytes) -> list[str]:

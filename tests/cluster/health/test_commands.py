@@ -211,7 +211,9 @@ def test_hung_disks_are_named_and_make_no_quorum(operate, capsys):
     other.hang_disk(3600)
     operator.asked.connect().sendall(b"SET key value\r\n")
     operator.cluster.advance(5)
-    assert "has a hung disk, so it counts as down" in operator.run("copies 2", 1, seconds=1)
+    assert "has a hung disk, so it counts as down" in operator.run(
+        "replication-factor 2", 1, seconds=1
+    )
     assert "health down" in operator.run("status", status=1)
 
 
