@@ -247,7 +247,8 @@ class Multi:
             raise CommandError(b"ERR Command not allowed inside a transaction")
         if router.holds_queued(session, command, argv):
             return True
-        if node.memory.refusal and command.flags & DENYOOM:
+        may_grow = command.flags & DENYOOM or command.flags & (SCRIPT | READONLY) == SCRIPT
+        if node.memory.refusal and may_grow:  # EXEC runs whatever is queued
             raise CommandError(node.memory.refusal)
         # A client that is not idle may be waiting for its own script.
         if node.runtime.may_be_busy and not command.flags & ALLOW_BUSY and router.is_idle(session):

@@ -63,9 +63,9 @@ def test_blocking_commands_need_keys_of_one_slot(cluster: SimulatedCluster) -> N
     assert [each.reply() for each in waits] == [
         [tag + b"2", [b"a"]],
         b"b",
-        [tag + b"4", b"c"],  # tag4 became ready before BLMOVE made tag3 ready
+        [tag + b"3", b"b"],  # the first of its keys that has data
     ]
-    assert connection.pipeline([b"LRANGE", tag + b"3", b"0", b"-1"]) == [[b"b"]]
+    assert connection.pipeline([b"LRANGE", tag + b"4", b"0", b"-1"]) == [[b"c"]]
     connection.close()
 
 
