@@ -25,6 +25,7 @@ class ScanGenerations:
     def __init__(self) -> None:
         self.counters: dict[int, int] = {}
         self.removed: dict[bytes, set[bytes] | None] = {}  # by the current entry; None: any
+        self.has_flush = False  # the current entry has flushed a database
 
     def of_database(self, db: int) -> int:
         """Return the generation of a database's keys."""

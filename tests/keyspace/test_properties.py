@@ -1,7 +1,7 @@
 """Properties of the keyspace under any sequence of changes."""
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from respkv.keyspace.iteration import scan_keys
@@ -77,6 +77,7 @@ def check(keyspace: Keyspace) -> None:
 @pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @given(before=steps, after=steps)
+@example(before=[("time", KEYS[0], 1), ("swap", KEYS[0], 0)], after=[("time", KEYS[0], 0)])
 def test_loaded_dump_behaves_exactly_like_the_original(
     before: list[tuple[str, bytes, int]], after: list[tuple[str, bytes, int]]
 ) -> None:
