@@ -252,7 +252,8 @@ class ReplicatedNodes(RespkvNodes):
     forwards_writes = True
 
     def __init__(self, build: Build, home: Path, *more: str, count: int = NODES) -> None:
-        super().__init__(build, home, "--cluster-enabled", "no", *more, count=count)
+        mode = "--cluster-enabled", "no", "--report-role", "actual"  # `leader` reads the roles
+        super().__init__(build, home, *mode, *more, count=count)
 
     def leader(self) -> Node | None:
         """Return the leader; None if there is none, the nodes disagree, or one is loading."""

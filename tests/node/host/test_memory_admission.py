@@ -104,6 +104,11 @@ def test_large_fields_members_and_entries_among_small_ones_are_estimated():
         for number, item in enumerate(ITEMS, 1):
             client.pipeline().hset("h", f"b{number}", item).sadd("s", item).execute()
             client.pipeline().zadd("z", {item: 1}).xadd("x", {"f": item}, f"2-{number}").execute()
+        middle = {}
+        for key in "hsz":
+            middle[key] = 0
+            for _ in range(150):
+                middle[key] = int(run(client, f"{key}SCAN {key} {middle[key]} COUNT 10")[0])
         client.hset("one", "f", ITEMS[0])
         client.xgroup_create("x", "old", 0)
         while client.xreadgroup("g", "c", {"x": ">"}, count=20):
@@ -113,7 +118,7 @@ def test_large_fields_members_and_entries_among_small_ones_are_estimated():
             ("HMGET h {}", listed("b{}"), listed("{}")),
             ("HMGET one {}", listed("f"), listed("{}")),
             ("HGETDEL h FIELDS 100 {}", listed("b{}"), listed("none")),
-            *[(f"{key}SCAN {key} {{}} COUNT 100", 0, 500) for key in "hsz"],
+            *[(f"{key}SCAN {key} {{}} COUNT 100", 0, middle[key]) for key in "hsz"],
             ("XRANGE x {} + COUNT 100", 2, 1),
             ("XREVRANGE x {} - COUNT 100", 2, 1),
             ("XREAD COUNT 100 STREAMS x {}", 2, 1),
