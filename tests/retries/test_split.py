@@ -56,7 +56,10 @@ def test_a_refusal_after_sharding_leaves_the_outcome_unknown(is_transaction, pai
 @pytest.mark.slow
 def test_a_scan_after_sharding_covers_all_nodes():
     keys = {b"%d" % number for number in range(30)}
-    with SimulatedReplicatedCluster() as nodes, connect(nodes, [], cluster=True) as client:
+    with (
+        SimulatedReplicatedCluster("--report-cluster", "slots") as nodes,
+        connect(nodes, [], cluster=True) as client,
+    ):
         first_leader = nodes.leader()
         first_leader.pipeline(*[("SET", key, key) for key in keys])
         shard(nodes)
