@@ -367,8 +367,8 @@ async def test_compose_replicated_nodes_share_all_keys(tmp_path: Path) -> None:
                 assert await client.mset({"one": number, "other": number})
                 values = [await each.mget("one", "other") for each in clients]
                 assert values == [[b"%d" % number] * 2] * 3
-                reported = await client.config_get("report-*")
-                assert reported == {"report-cluster": "no", "report-role": "master"}
+                assert await client.config_get("report-cluster") == {"report-cluster": "no"}
+                assert (await client.info("replication"))["role"] == "master"
             for client in clients:
                 await client.aclose()
     finally:
