@@ -74,14 +74,43 @@ def test_reducers(client):
     ("stages", "rows"),
     [
         ("LIMIT 0 2 SORTBY 2 @n ASC", "[[n 2] [n 3]]"),
-        ("LIMIT 1 1 FILTER @n>0 SORTBY 2 @n ASC", "[[n 3]]"),
+        ("LIMIT 0 2 FILTER @n>2 SORTBY 2 @n ASC", "[[n 3]]"),
+        ("SORTBY 2 @n ASC FILTER @n>2 LIMIT 0 2", "[[n 3]]"),
+        ("SORTBY 2 @n ASC MAX 1 LIMIT 1 2", "[[n 3] [n 10]]"),
+        ("LIMIT 1 3 SORTBY 2 @n ASC MAX 1", "[[n 3]]"),
+        ("SORTBY 2 @n ASC LIMIT 0 1 LIMIT 2 1", "[[n 10]]"),
+        ("FILTER exists(@n) LIMIT 0 1 APPLY -@n AS m SORTBY 2 @m DESC", "[[n 2 m -2]]"),
         ("GROUPBY 1 @n LIMIT 0 1 SORTBY 2 @n ASC", "[[n 2]]"),
         ("LIMIT 0 1 GROUPBY 1 @n SORTBY 2 @n ASC", "[[n 10]]"),
         ("SORTBY 2 @n ASC LIMIT 0 2 SORTBY 2 @n DESC", "[[n 3] [n 2]]"),
     ],
 )
-def test_a_limit_before_the_first_sort_pages_the_sorted_rows(client, stages, rows):
+def test_sortby_max_and_limit_are_one_step(client, stages, rows):
     assert text_of(client(f"FT.AGGREGATE idx * {stages}")[1:]) == rows
+
+
+def test_sortby_keeps_ten_rows_unless_it_is_given_a_count(client):
+    client.pipeline(*[f"HSET doc:{n} n {n}" for n in range(20)])
+    for stages, count in {"": 10, "MAX 0": 10, "MAX 15": 15, "LIMIT 0 99": 24}.items():
+        total, *rows = client(f"FT.AGGREGATE idx * SORTBY 1 @n {stages}")
+        assert (total, len(rows)) == (24, count), stages
+    reply = client("FT.AGGREGATE idx * SORTBY 1 @n GROUPBY 0 REDUCE COUNT 0 AS c")
+    assert text_of(reply) == "[1 [c 10]]"
+
+
+def test_only_exists_reads_a_field_that_a_document_lacks(client):
+    client("FT.CREATE json ON JSON SCHEMA $.n AS n NUMERIC")
+    client("""JSON.SET a $ '{"n":10}'""")
+    client("""JSON.SET b $ '{"n":null}'""")
+    for load in "", "LOAD 1 @n":
+        assert text_of(client(f"FT.AGGREGATE json * {load} FILTER @n==10")) == "[1 [n 10]]"
+    client("JSON.SET c $ {}")
+    for start in "idx *", "idx * LOAD *", "idx * LOAD 3 extra AS n", "json *", "json * LOAD 1 @n":
+        for stage in "APPLY @n==1 AS x", "FILTER !@n", "APPLY upper(@n) AS x":
+            reply = client(f"FT.AGGREGATE {start} {stage}")
+            assert reply.endswith("consider using EXISTS if applicable for n"), (start, stage)
+        assert client(f"FT.AGGREGATE {start} FILTER exists(@n)&&@n==7") == [0]
+        assert client(f"FT.AGGREGATE {start} GROUPBY 1 @n FILTER @n==7") == [0]
 
 
 def test_stages(client):

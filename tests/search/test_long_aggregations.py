@@ -53,7 +53,7 @@ def test_no_later_write_changes_the_rows(kind, cache):
             "APPLY substr(@t,0,2) AS p GROUPBY 1 @p REDUCE COUNT 0 AS c": "[2 [p T1 c 100] [p T2 c 100]]",
             "APPLY @n%2 AS n SORTBY 2 @n DESC LIMIT 1 2 LOAD 1 @t": "[200 [t T103 n 1] [t T105 n 1]]",
             "FILTER @n>149 SORTBY 2 @t DESC MAX 1": "[150 [n 299 t T299]]",
-            "LOAD 1 @t LIMIT 30 100 LIMIT 1 1": "[200 [t T131]]",
+            "LOAD 1 @t LIMIT 31 1": "[200 [t T131]]",
         }.items():
             assert text_of(client(f"FT.AGGREGATE idx * {stages}")) == due
         assert client("FT.SEARCH idx * RETURN 1 t LIMIT 0 200")[2::2] == ROWS

@@ -50,6 +50,10 @@ mail ##
 "red run" ## b
 @title:'shoes red' ## ab
 @title:'shoes red' # DIALECT 2 # b
+@title:$p # PARAMS 2 p Runs # ab
+@title:$p # PARAMS 2 p red,running #
+@title:$p # PARAMS 2 p e-mail # c
+@title:$p # PARAMS 2 p e\-mail # c
 @body:notes.mi* # DIALECT 2 # a
 @body:("notes.mira") ## a
 @body:"" ## d

@@ -30,6 +30,24 @@ _PRECEDENCE: Final = {
 _UNARY: Final = 6
 
 
+class _Field:
+    """Reads a field of a row. Only `exists` may ask for one that the document lacks."""
+
+    def __init__(self, name: bytes) -> None:
+        self._name = name
+
+    def __call__(self, row: Row) -> Value:
+        if self._name not in row:
+            raise invalid(
+                "Could not find the value for a parameter name, consider using EXISTS if "
+                f"applicable for {quoted(self._name)[1:-1]}"
+            )
+        return row[self._name]
+
+    def exists(self, row: Row) -> float:
+        return float(row.get(self._name) is not None)
+
+
 class ExpressionParser:
     """Afterwards, `fields` has the names that the expression reads, and `size` counts its parts."""
 
@@ -89,7 +107,7 @@ class ExpressionParser:
         self._advance()
         if kind == "field":
             self.fields.append(name := unescape(token))
-            return lambda row: row.get(name)
+            return _Field(name)
         if kind == "name" and token.upper() != b"NULL":
             return self._call(token.lower())
         if kind != "symbol":
@@ -127,6 +145,8 @@ class ExpressionParser:
         function, fewest, most = functions.FUNCTIONS.get(name, (None, 3, 3))
         if not fewest <= len(arguments) <= most:
             raise invalid(f"the function {quoted(name)} takes {fewest} to {most} arguments")
+        if name == b"exists" and isinstance(arguments[0], _Field):
+            return arguments[0].exists
         if function is None:
             return lambda row: arguments[1 if arguments[0](row) else 2](row)
         return partial(_apply, function, arguments, name in functions.TAKING_NULL)

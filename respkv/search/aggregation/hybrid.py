@@ -3,7 +3,7 @@
 from copy import copy
 from typing import Final
 
-from respkv.search.aggregation.request import KEY, SCORE, Aggregation
+from respkv.search.aggregation.request import KEY, PAGE_ROWS, SCORE, Aggregation
 from respkv.search.arguments import (
     Arguments,
     invalid,
@@ -20,7 +20,6 @@ from respkv.search.schema import WEIGHT_MAX, Schema
 
 _ALIAS: Final = "YIELD_SCORE_AS"
 _PAIRS_MAX: Final = 16
-_DEFAULT_ROWS: Final = b"10"
 _OF_AGGREGATE: Final = frozenset(
     "LOAD APPLY FILTER GROUPBY REDUCE SORTBY MAX LIMIT PARAMS TIMEOUT DIALECT".split()
 )
@@ -55,9 +54,9 @@ class Hybrid(Aggregation):
         self.vector_side = self._vector_query()
         if not self._loaded and not self.loads_all:
             self._loaded = {KEY: KEY} if "COMBINE" in self.aliases else {KEY: KEY, SCORE: SCORE}
-        options = [option for option, _ in self._steps if option in ("GROUPBY", "LIMIT", "MAX")]
+        options = [option for option, _ in self._steps if option in ("GROUPBY", "LIMIT")]
         if options[-1:] in ([], ["GROUPBY"]):
-            self._add_stage("LIMIT", [b"0", _DEFAULT_ROWS])
+            self._add_stage("LIMIT", [b"0", b"%d" % PAGE_ROWS])
 
     def needed_fields(self) -> set[bytes]:
         return super().needed_fields() | Query.needed_fields(self.vector_side)

@@ -24,8 +24,26 @@ STAGES_MAX: Final = 256
 FIELDS_MAX: Final = 64  # of one GROUPBY or SORTBY
 CURSOR_ROWS: Final = 1_000
 IDLE_MS_MAX: Final = 300_000
+PAGE_ROWS: Final = 10  # of a SORTBY without MAX or LIMIT
 
 Step = tuple[str, list[bytes]]  # the option of a stage, and its arguments
+
+
+class _Page:
+    """A SORTBY and its LIMIT; either may be absent."""
+
+    def __init__(self) -> None:
+        self.order: list[bytes] = []
+        self.offset = 0
+        self.count: int | None = None
+
+    def steps(self) -> Iterator[Step]:
+        count = self.count
+        if self.order:
+            yield "SORTBY", self.order
+            count = PAGE_ROWS if count is None else count
+        if count is not None:
+            yield "LIMIT", [b"%d" % self.offset, b"%d" % count]
 
 
 class Aggregation(Query):
@@ -47,7 +65,7 @@ class Aggregation(Query):
         # PARAMS may come last, so a first pass only collects the stages' arguments.
         self._steps: list[Step] = []
         super().__init__(items, schema, stopwords)
-        self._steps = _with_limits_after_sorts(self._steps)
+        self._steps = _with_pages(self._steps)
         for option, words in self._steps:
             self._add_stage(option, words)
 
@@ -104,7 +122,7 @@ class Aggregation(Query):
             case "SORTBY":
                 words = arguments.counted(option, 2 * FIELDS_MAX)
             case "MAX":
-                words = [b"0", arguments.take(option)]
+                words = [arguments.take(option)]
             case _:
                 super()._parse_option(option, arguments, schema)
                 return
@@ -149,13 +167,11 @@ class Aggregation(Query):
             self._read(parser.fields)
             self._made.update(words[1:])
             self._computed.update(words[1:])
-        elif option in ("LIMIT", "MAX"):
-            offset, count = [parse_count(word, option) for word in words]
-            if count or option == "LIMIT":
-                limit = Limit(offset, count)
-                if self.stages and isinstance(self.stages[-1], Sort):
-                    self.stages[-1].limit = limit
-                self.stages.append(limit)
+        elif option == "LIMIT":
+            limit = Limit(int(words[0]), int(words[1]))
+            if self.stages and isinstance(self.stages[-1], Sort):
+                self.stages[-1].limit = limit
+            self.stages.append(limit)
         elif option == "SORTBY":
             order = _parse_order(Arguments(words))
             self._read(names := [name for name, _ in order])
@@ -195,21 +211,36 @@ class Aggregation(Query):
                 self._needed[name] = None
 
 
-def _with_limits_after_sorts(steps: list[Step]) -> list[Step]:
-    """In Redis, a LIMIT before the first SORTBY of the documents or the groups pages sorted rows."""
-    ordered: list[Step] = []
-    limit_at, is_sorted = None, False
-    for step in steps:
-        ordered.append(step)
-        if step[0] == "GROUPBY":
-            limit_at, is_sorted = None, False
-        elif step[0] == "LIMIT" and not is_sorted:
-            limit_at = len(ordered) - 1
-        elif step[0] == "SORTBY":
-            if limit_at is not None:
-                ordered.append(ordered.pop(limit_at))
-            limit_at, is_sorted = None, True
-    return ordered
+def _with_pages(steps: list[Step]) -> list[Step]:
+    """Return the steps in the order in which Redis runs them, with each MAX as a LIMIT.
+
+    The SORTBY, MAX and LIMIT of the documents, or of one GROUPBY's rows, are a single step there. It
+    runs at the place of the first of them, and the last count holds. Redis refuses a second SORTBY,
+    and one that needs a later APPLY. Here the former begins a new step, and the latter moves it.
+    """
+    plan: list[Step | _Page] = []
+    page, applied = None, set[bytes]()  # the fields that APPLY has made since the page
+    for option, words in steps:
+        if option not in ("SORTBY", "MAX", "LIMIT"):
+            plan.append((option, words))
+            if option == "GROUPBY":
+                page = None
+            elif option == "APPLY":
+                applied.add(words[1])
+            continue
+        if page is None or (option == "SORTBY" and page.order):
+            page, applied = _Page(), set()
+            plan.append(page)
+        if option == "SORTBY":
+            page.order = words
+            if applied.intersection([word.removeprefix(b"@") for word in words]):
+                plan.remove(page)
+                plan.append(page)
+        elif option == "LIMIT":
+            page.offset, page.count = [parse_count(word, option) for word in words]
+        else:
+            page.count = parse_count(words[0], option) or page.count
+    return [step for each in plan for step in (each.steps() if isinstance(each, _Page) else [each])]
 
 
 def _parse_order(arguments: Arguments) -> list[tuple[bytes, bool]]:

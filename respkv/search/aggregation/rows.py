@@ -11,7 +11,7 @@ from respkv.search.documents import View
 CHUNK_ROWS: Final = 256
 HELD_BYTES_MAX: Final = 512 << 20
 
-Row = dict[bytes, Value]
+Row = dict[bytes, Value]  # without the fields that its document lacks; None is null
 Chunks = Iterator[list[Row]]  # a chunk may be empty; a stage yields at least one for each it gets
 
 

@@ -150,7 +150,7 @@ class Queries:
             keys = [key for field in fields for key in corpus.having(field, has_phrase)]
             return {key: sum(each[key] for each in scores) for key in keys}
 
-        return Query(scope + self._value(phrase, f'"{phrase}"'), matches)
+        return Query(f'{scope}"{phrase}"', matches)
 
     def _tags(self) -> Query:
         tags = self._rng.sample(COLORS, self._rng.randint(1, 2))

@@ -112,7 +112,8 @@ class Aggregation(Search):
     def _call(self, rng: Random, text: str, options: list[list[Any]]) -> list[Any]:
         self._sort_by, self._lowest = "", rng.choice((None, None, -3, 3))
         self._group_by, self._count = rng.choice(("", "color", "n")), rng.choice((2, 100))
-        stages: list[Any] = ["LOAD", 2, "@__key", "@n", "APPLY", "1 + 2 * @n", "AS", "m"]
+        stages: list[Any] = ["LOAD", 2, "@__key", "@n"]
+        stages += ["APPLY", "case(exists(@n), 1 + 2 * @n, NULL)", "AS", "m"]
         if self._lowest is not None:
             stages += ["FILTER", f"@m >= {self._lowest}"]
         if self._group_by:
