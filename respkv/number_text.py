@@ -6,18 +6,20 @@ servers use Grisu2 (Loitsch, "Printing Floating-Point Numbers Quickly and Accura
 would differ there.
 """
 
-from functools import cache
 from math import ceil, copysign, floor, frexp, isfinite, ldexp, log10
 from typing import Final
 
 INTEGER_MAX: Final = 1 << 62  # whole numbers up to here have all their digits
 _LOG10_OF_2: Final = log10(2)
 _HALF: Final = 1 << 63  # rounds the upper word of a product
+_SIGNIFICAND_END: Final = 9007199254740992.0  # 2^53
 _PLACES: Final = 20  # decimal places that hold every digit of a scaled double
-_SCALE: Final[int] = 10**_PLACES
 _NORMAL_EXPONENT_MIN: Final = -990  # below it, the scale of a grid would overflow
+_FULL_EXPONENT_MIN: Final = -1021  # below it, a significand has fewer than 53 bits
 _HIGH_BITS: Final = 26
 _MARGIN: Final = 1 / 256  # of the gap to a midpoint; Grisu2 errs by less
+_EIGHTHS: Final = {n / 8: b"%d." + (b"%d" % (125 * n)).rstrip(b"0") for n in range(1, 8)}
+_EIGHTHS_END: Final = 1e13  # from about here, fewer digits tell an eighth from its neighbours
 
 
 class _Grid:
@@ -39,11 +41,37 @@ class _Grid:
         self.near: float = gap * (1 - _MARGIN)  # a grid point this close is between them
         self.far: float = gap * (1 + _MARGIN)  # one this far is not
         self.no_tie: float = 0.5 - 10 * gap * _MARGIN  # on the next finer grid
+        self.places: int = places
         self.template: bytes = b"%%d.%%0%dd" % places
         self.finer_template: bytes = b"%%d.%%0%dd" % (places + 1)
+        # The midpoint below a power of two is closer, so the grid does not tell its digits.
+        self.power_of_two: float = ldexp(0.5, exponent)
+        self.power_text: bytes = grisu_text(self.power_of_two)
 
 
-_GRIDS: Final[dict[int, _Grid]] = {}  # by the exponent of `frexp`
+class _Scaling:
+    """What Grisu2 computes alike for all doubles of one binary exponent.
+
+    It scales them by a power of ten, into fixed-point numbers in which 1 is `one`. Such a number
+    times `multiplier` has a `unit` for each 10 to the `place` of the double. That is the finest
+    decimal place of which an interval between midpoints holds one multiple at most.
+    """
+
+    def __init__(self, exponent: int) -> None:
+        power, factor, fraction_bits = _cached_power(exponent - 64)
+        self.factor: int = factor << 11  # for a significand of 53 bits
+        self.gap: int = factor << (10 + max(_FULL_EXPONENT_MIN - exponent, 0))  # to a midpoint
+        self.gap_below_power: int = self.gap >> (exponent >= _FULL_EXPONENT_MIN)
+        self.one: int = 1 << fraction_bits
+        place = len(str((self.gap >> 63) * 10**_PLACES >> fraction_bits)) - _PLACES
+        self.multiplier: int = 10 ** max(-place, 0)
+        self.unit: int = 10 ** max(place, 0) << fraction_bits
+        self.place: int = place - power
+
+
+# Both by the exponent of `frexp`
+_GRIDS: Final[dict[int, _Grid]] = {}
+_SCALINGS: Final[dict[int, _Scaling]] = {}
 
 
 def number_text(number: float) -> bytes:
@@ -71,27 +99,36 @@ def fraction_text(number: float, whole: int) -> bytes:
         grid = _GRIDS[exponent] = _Grid(exponent)
     scaled = (number - whole) * grid.scale
     high = floor(scaled)
-    rest = high * grid.part_step + (scaled - high) * grid.steps
+    low = scaled - high
+    if low == 0.0 and number < _EIGHTHS_END and (eighths := _EIGHTHS.get(number - whole)):
+        return eighths % whole
+    rest = high * grid.part_step + low * grid.steps
     nearest = floor(rest + 0.5)
     distance = abs(rest - nearest)
     if distance < grid.near:
-        text = (grid.template % (whole, high * grid.whole_steps + nearest)).rstrip(b"0")
+        steps, places, template = high * grid.whole_steps + nearest, grid.places, grid.template
     else:
         rest *= 10.0
         nearest = floor(rest + 0.5)
         if distance < grid.far or abs(rest - nearest) > grid.no_tie:
             return grisu_text(number)
-        text = grid.finer_template % (whole, 10 * high * grid.whole_steps + nearest)
-    if 0.001 <= number < 10_000.0:
+        steps = 10 * high * grid.whole_steps + nearest
+        places, template = grid.places + 1, grid.finer_template
+    if number < 0.001:
+        if number == grid.power_of_two:
+            return grid.power_text
+        text = b"%d" % steps
+        digits = text.rstrip(b"0")
+        if len(digits) > 3:  # too many places for the plain notation
+            return b"%c.%be-%d" % (digits[0], digits[1:], places + 1 - len(text))
+        return _notation(digits, len(text) - len(digits) - places)
+    text = (template % (whole, steps)).rstrip(b"0")
+    if number < 10_000.0 or places <= 6:
         return text
-    if whole:
-        before, _, behind = text.partition(b".")
-        if len(behind) <= 6:
-            return text
-        return b"%c.%b%be+%d" % (before[0], before[1:], behind, len(before) - 1)
-    if scaled == 1 << (_HIGH_BITS - 1):  # the midpoint below a power of two is closer
-        return grisu_text(number)
-    return _notation(text.lstrip(b"0."), 2 - len(text))
+    before, _, behind = text.partition(b".")
+    if len(behind) <= 6:
+        return text
+    return b"%c.%b%be+%d" % (before[0], before[1:], behind, len(before) - 1)
 
 
 def grisu_text(number: float) -> bytes:
@@ -116,40 +153,33 @@ def _notation(digits: bytes, exponent: int) -> bytes:
 
 def _grisu2(number: float) -> tuple[bytes, int]:
     """Return the digits and the decimal exponent of a positive double."""
-    exponent = max(frexp(number)[1] - 53, -1074)
-    significand = int(ldexp(number, -exponent))
-    # The number and the midpoints to its neighbours, as 64-bit integers with a common exponent.
-    shift = 64 - significand.bit_length()
-    value, gap = significand << shift, 1 << (shift - 1)
-    gap_below = gap >> 1 if significand == 1 << 52 else gap
-    power, factor, fraction_bits = _scaling(exponent - shift)
-    # Each product may be wrong by one, so the interval shrinks by that much at both ends.
-    low = (((value - gap_below) * factor + _HALF) >> 64) + 1
-    high = (((value + gap) * factor + _HALF) >> 64) - 1
-    value = (value * factor + _HALF) >> 64
-    digits, place = _digits_between(low * _SCALE, value * _SCALE, high * _SCALE, fraction_bits)
+    fraction, exponent = frexp(number)
+    scaling = _SCALINGS.get(exponent)
+    if scaling is None:
+        scaling = _SCALINGS[exponent] = _Scaling(exponent)
+    # The number and the midpoints to its neighbours, times the power of ten. Each product may be
+    # wrong by one, so the interval shrinks by that much at both ends.
+    product = floor(fraction * _SIGNIFICAND_END) * scaling.factor + _HALF
+    gap_below = scaling.gap_below_power if fraction == 0.5 else scaling.gap
+    low, high = ((product - gap_below) >> 64) + 1, ((product + scaling.gap) >> 64) - 1
+    # Cut `high` at the first place where what is cut off fits into the interval.
+    unit, multiplier, place = scaling.unit, scaling.multiplier, scaling.place
+    digits, rest = divmod(high * multiplier, unit)
+    width = (high - low) * multiplier
+    while rest > width or (rest == width and low % scaling.one):
+        multiplier, width, rest, place = 10 * multiplier, 10 * width, 10 * rest, place - 1
+        digits, rest = 10 * digits + rest // unit, rest % unit
+    if lower := (width - rest) // unit:  # so many lower multiples fit too
+        excess = (high - (product >> 64)) * multiplier - rest  # of `digits` over the number
+        digits -= min(lower, max((excess + (unit >> 1) - 1) // unit, 0))
     text = b"%d" % digits
+    if digits % 10:
+        return text, place
     stripped = text.rstrip(b"0")
-    return stripped, place + len(text) - len(stripped) - _PLACES - power
+    return stripped, place + len(text) - len(stripped)
 
 
-def _digits_between(low: int, value: int, high: int, fraction_bits: int) -> tuple[int, int]:
-    """Return the roundest fixed-point number of an interval, as a multiple of 10 to some power."""
-    place = len(str((high - low) >> fraction_bits))
-    unit: int = 10**place << fraction_bits  # exceeds the interval, which has one multiple at most
-    digits = high // unit
-    found = digits * unit
-    if found > low or (found == low and low % (_SCALE << fraction_bits) == 0):
-        return digits, place
-    unit //= 10
-    digits = high // unit
-    while (digits - 1) * unit >= low and (2 * digits - 1) * unit > 2 * value:
-        digits -= 1  # the next lower multiple is closer
-    return digits, place - 1
-
-
-@cache
-def _scaling(exponent: int) -> tuple[int, int, int]:
+def _cached_power(exponent: int) -> tuple[int, int, int]:
     """Return a power of ten for a binary exponent, its 64 leading bits, and the product's fraction bits.
 
     The power is every eighth from -348, and leaves 32 to 60 fraction bits. Where two qualify, the

@@ -45,6 +45,7 @@ def fractions(count):
             float(f"{digits}e{random.randint(-25, -1)}"),
             ldexp(random.random(), random.randint(-1074, 52)),
             ldexp(random.choice((1, 3, 1 + 2**-52, 2 - 2**-52)), random.randint(-80, 50)),
+            ldexp(random.getrandbits(random.randint(1, 53)), random.randint(-8, -1)),
         ):
             if not number.is_integer():
                 yield number
