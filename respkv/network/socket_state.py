@@ -1,5 +1,6 @@
 """What the kernel knows about a connection before the event loop has read it."""
 
+import socket
 from typing import Any
 
 from respkv.system import system
@@ -13,3 +14,19 @@ def socket_state(transport: Any) -> tuple[bool, bool]:
     if transport.is_closing():  # the descriptor may have been reused
         return False, True
     return system.poll_socket(connected.fileno())
+
+
+def unacknowledged_bytes(transport: Any) -> int:
+    """Return how much of the output that the kernel has taken the peer's host has yet to confirm."""
+    connected = transport.get_extra_info("socket")
+    if connected is None:
+        return int(transport.get_extra_info("unacknowledged_bytes") or 0)
+    return 0 if transport.is_closing() else system.unsent_bytes(connected.fileno(), True)
+
+
+def is_broken(transport: Any) -> bool:
+    """Return whether a connection was reset or has timed out. After EOF, no read would tell."""
+    connected = transport.get_extra_info("socket")
+    if connected is None or transport.is_closing():
+        return bool(transport.is_closing() or transport.get_extra_info("is_broken"))
+    return bool(connected.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR))

@@ -28,7 +28,7 @@ class SocketWriter:
         self._fd: int = -1 if connected is None else connected.fileno()
 
     def send(self, data: bytes) -> int:
-        """Send `data` unless the connection is closing; return its size on the wire."""
+        """Send `data` unless the connection is closing or reset; return its size on the wire."""
         if self._is_closing():  # the descriptor may have been reused
             return 0
         if self._tls is not None:
@@ -37,8 +37,10 @@ class SocketWriter:
         if self._fd >= 0 and (self._is_drained or not self._waiting_bytes()):
             try:
                 sent = _write(self._fd, data)
-            except OSError:  # the transport detects and reports a broken connection
-                sent = 0
+            except OSError as error:  # the transport detects and reports a broken connection
+                if isinstance(error, ConnectionError):
+                    self._transport.write(data)
+                    return 0
         self._is_drained = self._is_only_writer and 0 < sent == len(data)
         if sent < len(data):
             self._transport.write(memoryview(data)[sent:] if sent else data)

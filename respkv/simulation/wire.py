@@ -31,6 +31,8 @@ class End(asyncio.Transport):
         self._is_closed = False
         self._reads = True
         self._arrived: deque[bytes] = deque()  # an empty item is EOF
+        self._unacknowledged_bytes = 0
+        self._is_broken = False  # the other end was closed when data arrived
         self._arrival = 0  # arrival time of the latest write
 
     def write(self, data: bytes | bytearray | memoryview) -> None:
@@ -61,7 +63,11 @@ class End(asyncio.Transport):
         return self._is_closed
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
-        """Return an address, or the result for `network.socket_state`."""
+        """Return an address, or a result for `network.socket_state`."""
+        if name == "unacknowledged_bytes":
+            return self._unacknowledged_bytes
+        if name == "is_broken":
+            return self._is_broken
         if name == "socket_state":
             return bool(self._arrived), self._is_closed or b"" in self._arrived
         return super().get_extra_info(name, default)
@@ -81,10 +87,15 @@ class End(asyncio.Transport):
 
     def _send(self, data: bytes) -> None:
         world = self._world
+        self._unacknowledged_bytes += len(data)
         self._arrival = max(self._arrival, world.now + world.between(100, MILLISECOND))
         world.after(self._arrival - world.now, lambda: self.other._arrive(data))
 
     def _arrive(self, data: bytes) -> None:
+        if self._is_closed:
+            self.other._is_broken = True
+        else:
+            self.other._unacknowledged_bytes -= len(data)
         self._arrived.append(data)
         self._run(self._read)
 

@@ -1,0 +1,326 @@
+"""`redeliver-keys`: a popped job returns to its list unless its client is known to have it."""
+
+import pytest
+
+from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
+from tests.harness.client import Client
+from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster, SimulatedServer
+
+QUEUE = "queue:a"
+RETURN_SECONDS = 4  # after the loss of a node, or a close that is near to one
+
+
+@pytest.fixture
+def cluster():
+    with SimulatedReplicatedCluster() as cluster:
+        cluster.advance(RETURN_SECONDS)  # at its start, a node finds its peers unreachable
+        yield cluster
+
+
+def items(node, key=QUEUE):
+    return node.call("LRANGE", key, "0", "-1")
+
+
+def worker_at(node, has_polled=False):
+    worker = Client(node.connect(20))
+    if has_polled:
+        assert worker.call("BRPOP", "queue:empty", "0.01") is None
+    return worker
+
+
+def take(node, *jobs, key=QUEUE, has_polled=False):
+    """Push the jobs, and return a silent client of the node that has popped the first."""
+    worker = worker_at(node, has_polled)
+    node.call("LPUSH", key, *jobs)
+    assert worker.call("BRPOP", key, "0") == [key.encode(), jobs[0].encode()]
+    return worker
+
+
+def lose(cluster, node):
+    """Kill a node, and return the leader once that has returned its jobs."""
+    node.kill()
+    cluster.advance(RETURN_SECONDS)
+    return cluster.leader()
+
+
+@pytest.mark.parametrize("is_leader", [False, True])
+def test_a_lost_node_returns_its_jobs_to_their_ends_in_order(cluster, is_leader):
+    node = cluster.leader() if is_leader else cluster.followers()[0]
+    node.call("RPUSH", QUEUE, *"12345678")
+    worker = worker_at(node)
+    many = f"BLMPOP 0 2 queue:empty {QUEUE} LEFT COUNT 3"
+    worker.pipeline(f"BRPOP {QUEUE} 0", f"BLPOP {QUEUE} 0", many, f"BRPOP {QUEUE} 0")
+    assert items(node) == [b"5", b"6"]
+    assert items(lose(cluster, node)) == [b"%d" % each for each in range(1, 9)]
+
+
+@pytest.mark.parametrize("is_blocked", [False, True])
+def test_only_the_matching_keys_of_a_call_are_redelivered(cluster, is_blocked):
+    node, keys = cluster.followers()[0], ["permits", "celery", "rq:queue:a", "queues", "queue:a"]
+    workers = [worker_at(node) for _ in keys]
+    for key, worker in zip(keys, workers, strict=True):
+        if not is_blocked:
+            node.call("LPUSH", key, "job")
+        worker.send("BRPOP", *keys, "0")
+        if is_blocked:
+            cluster.advance(0.05)
+            node.call("LPUSH", key, "job")
+        assert worker.reply() == [key.encode(), b"job"]
+    leader = lose(cluster, node)
+    assert [leader.call("LLEN", key) for key in keys] == [0, 1, 1, 0, 1]
+
+
+def test_other_pops_are_never_redelivered(cluster):
+    node = cluster.followers()[0]
+    node.call("LPUSH", QUEUE, *"12345")
+    worker = worker_at(node)
+    worker.pipeline(
+        f"RPOP {QUEUE}",
+        f"LMPOP 1 {QUEUE} LEFT",
+        "MULTI",
+        f"BRPOP {QUEUE} 0",
+        "EXEC",
+        ["EVAL", "return redis.call('BRPOP', KEYS[1], 0)", "1", QUEUE],
+        "BRPOP queue:empty 0.01",
+    )
+    worker.send_all("CLIENT REPLY SKIP", f"BRPOP {QUEUE} 0")
+    cluster.advance(0.1)
+    assert items(lose(cluster, node)) == []
+
+
+@pytest.mark.parametrize("proof", ["command", "next pop", "close", "reset", "kill", "silence"])
+def test_a_confirmed_job_does_not_return(cluster, proof):
+    node = cluster.followers()[0]
+    worker = take(node, "job", has_polled=True)
+    if proof == "command":
+        worker.call("PING")
+    elif proof == "next pop":
+        worker.send("BRPOP", "queue:empty", "0")
+    elif proof == "close":
+        worker.close()
+    elif proof == "reset":
+        worker.socket.reset()
+    elif proof == "kill":
+        node.call("CLIENT", "KILL", "TYPE", "normal")
+    cluster.advance({"command": 0.3, "next pop": 0.02, "silence": 31}.get(proof, 3.5))
+    assert items(lose(cluster, node)) == []
+
+
+def test_a_job_returns_if_its_client_has_closed_before_the_reply(cluster):
+    node = cluster.followers()[0]
+    node.call("LPUSH", QUEUE, "job")
+    worker = worker_at(node)
+    worker.send("BRPOP", QUEUE, "0")
+    worker.close()
+    cluster.advance(0.5)
+    assert items(node) == [b"job"]
+
+
+def test_a_job_returns_if_its_client_has_left_a_frozen_node(cluster):
+    node, leader = cluster.followers()[0], cluster.leader()
+    worker = worker_at(node)
+    worker.send("BRPOP", QUEUE, "0")
+    cluster.advance(0.1)
+    node.pause()
+    leader.call("LPUSH", QUEUE, "job")
+    worker.close()
+    cluster.advance(0.1)
+    node.resume()
+    cluster.advance(0.5)
+    assert items(node) == [b"job"]
+
+
+@pytest.mark.parametrize(
+    ("has_polled", "failure_seconds", "left"),
+    [(True, -1, [b"job"]), (True, 1, [b"job"]), (True, -5, []), (True, 5, []), (False, -1, [])],
+)
+def test_a_close_near_a_failure_returns_the_job_of_a_worker(
+    cluster, has_polled, failure_seconds, left
+):
+    node, peer = cluster.followers()
+    worker = take(node, "job", has_polled=has_polled)
+    first, second = (peer.kill, worker.close) if failure_seconds < 0 else (worker.close, peer.kill)
+    first()
+    cluster.advance(abs(failure_seconds))
+    second()
+    cluster.advance(RETURN_SECONDS)
+    assert items(node) == left
+
+
+def test_a_planned_failover_doubles_nothing(cluster):
+    leader, follower = cluster.leader(), cluster.followers()[0]
+    silent, leaving = take(leader, "1"), take(follower, "2", has_polled=True)
+    assert leader.call("SENTINEL", "FAILOVER", "mymaster") == b"OK"
+    cluster.advance(0.5)
+    leaving.close()
+    cluster.advance(RETURN_SECONDS)
+    assert cluster.leader() is not leader
+    assert items(leader) == []
+    assert silent.call("PING") == b"PONG"
+
+
+def test_the_loss_of_another_node_doubles_nothing(cluster):
+    worker = take(cluster.followers()[0], "job", has_polled=True)
+    assert items(lose(cluster, cluster.leader())) == []
+    assert worker.call("PING") == b"PONG"
+
+
+def test_a_node_that_restarts_at_once_returns_its_jobs(cluster):
+    node = cluster.followers()[0]
+    take(node, "job")
+    node.kill()
+    node.launch()
+    cluster.advance(RETURN_SECONDS)
+    assert items(node) == [b"job"]
+
+
+def test_a_long_pipeline_keeps_only_its_last_jobs(cluster):
+    node = cluster.followers()[0]
+    node.call("LPUSH", QUEUE, *map(str, range(50)))
+    worker_at(node).pipeline(*[f"BRPOP {QUEUE} 0"] * 50)
+    cluster.advance(0.3)
+    assert items(lose(cluster, node)) == [b"%d" % each for each in reversed(range(18, 50))]
+
+
+@pytest.mark.parametrize("is_leader", [False, True])
+def test_jobs_that_scripts_push_are_redelivered(cluster, is_leader):
+    node = cluster.leader() if is_leader else cluster.followers()[0]
+    push = ["EVAL", "return redis.call('LPUSH', KEYS[1], 'job')", "1", QUEUE]
+    worker, blocked = worker_at(node), worker_at(node)
+    worker.pipeline(push, f"BRPOP {QUEUE} 0")
+    blocked.send("BRPOP", QUEUE, "0")
+    cluster.advance(0.05)
+    node.call(*push)
+    assert blocked.reply()[1] == b"job"
+    assert items(lose(cluster, node)) == [b"job", b"job"]
+
+
+@pytest.mark.parametrize(
+    ("change", "check", "reply"),
+    [
+        ("FLUSHALL", "DBSIZE", 0),
+        ("SWAPDB 0 3", f"LLEN {QUEUE}", 0),
+        (f"DEL {QUEUE}", f"LRANGE {QUEUE} 0 -1", [b"1"]),
+        (f"PEXPIRE {QUEUE} 1", f"TTL {QUEUE}", -1),
+        (f"SET {QUEUE} text", f"GET {QUEUE}", b"text"),
+        ("CONFIG SET maxmemory 1", f"LLEN {QUEUE}", 2),
+    ],
+)
+def test_a_return_after_a_change(cluster, change, check, reply):
+    node = cluster.followers()[0]
+    take(node, "1", "2")
+    node.call(*change.split())
+    leader = lose(cluster, node)
+    assert leader.call(*check.split()) == reply
+    moved = leader.pipeline("SELECT 3", f"LRANGE {QUEUE} 0 -1")[1]
+    assert moved == ([b"2", b"1"] if change.startswith("SWAPDB") else [])
+
+
+def test_a_return_is_a_push_for_other_clients(cluster):
+    node, other = cluster.followers()
+    node.call("CONFIG", "SET", "notify-keyspace-events", "El")
+    take(node, "job")
+    subscriber, watcher, waiter = (worker_at(other) for _ in range(3))
+    subscriber.call("SUBSCRIBE", "__keyevent@0__:rpush")
+    watcher.call("WATCH", QUEUE)
+    waiter.send("BRPOP", QUEUE, "0")
+    node.kill()
+    assert waiter.reply() == [QUEUE.encode(), b"job"]
+    assert subscriber.reply()[2] == QUEUE.encode()
+    assert watcher.pipeline("MULTI", "SET a 1", "EXEC")[2] is None
+
+
+def test_a_return_waits_for_the_end_of_a_pause(cluster):
+    node = cluster.followers()[0]
+    take(node, "job")
+    node.call("CLIENT", "PAUSE", "6000", "WRITE")
+    leader = lose(cluster, node)
+    assert items(leader) == []
+    cluster.advance(3)
+    assert items(leader) == [b"job"]
+
+
+def test_the_option_is_shared_and_can_be_empty(cluster):
+    node = cluster.followers()[0]
+    assert "write jobs:*" in str(node.call("CONFIG", "SET", "redeliver-keys", "jobs:*:new"))
+    assert cluster.leader().call("CONFIG", "SET", "redeliver-keys", "") == b"OK"
+    cluster.advance(0.3)
+    take(node, "job")
+    assert cluster.leader().call("CONFIG", "SET", "redeliver-keys", "mail jobs:*") == b"OK"
+    cluster.advance(0.3)
+    keys = ["mail", "mails", "jobs:new"]
+    for key in keys:
+        take(node, "job", key=key)
+    leader = lose(cluster, node)
+    assert [leader.call("LLEN", key) for key in [QUEUE, *keys]] == [0, 1, 0, 1]
+
+
+def test_a_steady_worker_costs_no_further_entry(cluster):
+    def entries(key):
+        node, before = cluster.followers()[0], replica.applied_index
+        worker = worker_at(node)
+        for _ in range(20):
+            worker.send("BRPOP", key, "0")
+            cluster.advance(0.02)
+            node.call("LPUSH", key, "job")
+            worker.reply()
+        cluster.advance(0.02)
+        return replica.applied_index - before
+
+    replica = cluster.leader().machine.node.replica
+    assert entries("other") == entries(QUEUE)
+
+
+def test_a_standalone_server_returns_jobs_after_a_crash_and_not_after_a_stop():
+    with SimulatedServer() as server:
+        node = server.nodes[0]
+        node.call("LPUSH", QUEUE, "job")
+        for _ in range(2):
+            assert worker_at(node).call("BRPOP", QUEUE, "2")[1] == b"job"
+            node.kill()
+            server.start(node)
+        assert worker_at(node).call("BRPOP", QUEUE, "2")[1] == b"job"
+        node.machine.shut_down()
+        server.advance(1)
+        server.start(node)
+        server.advance(1)
+        assert items(node) == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("count", "size", "left"), [(30_000, 1, 30_000), (20, 1 << 20, 0)])
+def test_a_long_pop_returns_unless_it_is_over_the_limit(count, size, left):
+    with SimulatedServer() as server:
+        node, jobs = server.nodes[0], [b"%0*d" % (size, number) for number in range(count)]
+        node.call("RPUSH", QUEUE, *jobs)
+        worker = worker_at(node)
+        assert worker.call("BLMPOP", "0", "1", QUEUE, "RIGHT", "COUNT", str(count))[1] == jobs[::-1]
+        node.kill()
+        server.start(node)
+        server.advance(1)
+        assert items(node) == jobs[:left]
+
+
+def test_a_snapshot_has_the_deliveries_and_what_blocked_calls_redeliver():
+    with SimulatedServer() as server:
+        node = server.nodes[0]
+        take(node, "returned", key="queue:b")
+        node.kill()
+        server.start(node)
+        take(node, "+" * 70_000)
+        worker_at(node).send("BRPOP", "permits", QUEUE, "0")
+        server.advance(0.3)
+        keyspace = node.machine.node.replica.keyspace
+        loaded = load_state(dump_state(keyspace))
+        assert state_digest(loaded) == state_digest(keyspace)
+        assert (loaded.deliveries.elements, loaded.deliveries.returned) == (1, 1)
+        assert [call.mask for call in loaded.blocked.by_id.values()] == [b"01"]
+
+
+def test_cluster_mode_redelivers_nothing():
+    with SimulatedCluster() as cluster:
+        node = cluster.leader_of(QUEUE.encode())
+        take(node, "job")
+        node.kill()
+        cluster.advance(RETURN_SECONDS)
+        assert items(cluster.leader_of(QUEUE.encode())) == []
