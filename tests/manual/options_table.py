@@ -29,6 +29,7 @@ KINDS: Final = {  # the unit of a number, or the format of a string; sizes are b
     "cluster-hold-ms": "ms",
     "cluster-join": "host:port of one or more nodes",
     "cluster-leader-zones": "names",
+    "redeliver-keys": "names",
     "cluster-peers": "host:port of each node",
     "cluster-repair-after": "seconds",
     "cluster-secret": "string",

@@ -220,12 +220,12 @@ def test_a_return_is_a_push_for_other_clients(cluster):
     node, other = cluster.followers()
     node.call("CONFIG", "SET", "notify-keyspace-events", "El")
     take(node, "job")
-    subscriber, watcher, waiter = (worker_at(other) for _ in range(3))
+    subscriber, watcher, blocked = (worker_at(other) for _ in range(3))
     subscriber.call("SUBSCRIBE", "__keyevent@0__:rpush")
     watcher.call("WATCH", QUEUE)
-    waiter.send("BRPOP", QUEUE, "0")
+    blocked.send("BRPOP", QUEUE, "0")
     node.kill()
-    assert waiter.reply() == [QUEUE.encode(), b"job"]
+    assert blocked.reply() == [QUEUE.encode(), b"job"]
     assert subscriber.reply()[2] == QUEUE.encode()
     assert watcher.pipeline("MULTI", "SET a 1", "EXEC")[2] is None
 
