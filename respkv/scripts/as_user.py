@@ -10,12 +10,13 @@ from respkv.wire.reply import Reply
 class AsUser:
     """Wraps a handler to run with the user's permissions as of the current log position."""
 
-    def __init__(self, name: bytes, handler: Handler) -> None:
+    def __init__(self, name: bytes, handler: Handler, client_id: int = 0) -> None:
         self.name = name
+        self._client_id = client_id
         self.handler = handler
 
     def __call__(self, keyspace: Keyspace, argv: Argv) -> Reply:
-        keyspace.context.user = self.name
+        keyspace.context.user, keyspace.context.client_id = self.name, self._client_id
         try:
             return self.handler(keyspace, argv)
         finally:

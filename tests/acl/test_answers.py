@@ -93,3 +93,14 @@ def test_a_blocked_call_gets_nothing_once_its_user_has_lost_the_key(place, call)
     cluster.leader_of(jobs.encode()).call("RPUSH", jobs, "first")
     assert str(denied.reply()) == "NOPERM No permissions to access a key"
     assert "first" in str(allowed.reply())
+
+
+def test_the_denial_of_a_script_describes_its_client():
+    with SimulatedServer() as server:
+        admin, client = server.leader(), server.leader().raw_client()
+        admin.call(*"ACL SETUSER shop on nopass +@all -get".split())
+        client.pipeline(["AUTH", "shop", ""], "CLIENT SETNAME till")
+        client.pipeline(["EVAL", "return redis.call('GET', 'a')", "0"])
+        (entry,) = admin.raw_client(resp=3).call("ACL", "LOG")
+        assert entry[b"context"] == b"lua"
+        assert {b"name=till", b"user=shop", b"cmd=eval"} <= set(entry[b"client-info"].split())

@@ -25,6 +25,11 @@ CHANGES = {
     "the last sequence": (f"XADD x 1-{(1 << 64) - 1} f v; XADD x 1-* f v", b"too large"),
     "the lowest count": (f"RPUSH l a; LREM l {LOWEST} a", b":1"),
     "the lowest rank": (f"RPUSH l a; LPOS l a RANK {LOWEST}", b":0"),
+    "an index beyond 32 bits": (f"RPUSH l a b; LSET l {LOWEST + 1} x", b"out of range"),
+    "equally distant members": (
+        "ZADD g 1 a 1 b 1 c 1 d 1 e 1 f 1 g; GEOSEARCH g FROMMEMBER a BYRADIUS 1 m COUNT 1",
+        b"*1\r\n$1\r\na",
+    ),
     "an infinite timeout": ("BLPOP l inf", b"is negative"),
     "a timeout beyond the clock": ("RPUSH l a; BLPOP l 9223372036854775", b"$1\r\na"),
     "a timeout that rounds to zero": ("RPUSH l a; BLPOP l -0.0001", b"is negative"),
@@ -57,7 +62,26 @@ PAST_TIMES = """
     a: CONFIG SET notify-keyspace-events ""
     b: PING
     """
-test_events = sessions_test({"a past time": PAST_TIMES}, VALKEY)
+GEO_STORES = """
+    a: GEOADD g 1 1 m
+    a: CONFIG SET notify-keyspace-events EA
+    b: PSUBSCRIBE __keyevent@0__:*
+    a: GEORADIUS g 1 1 1 km STORE d
+    b<
+    a: EXPIRE d 100
+    b<
+    a: georadiusbymember g m 1 km STOREDIST d
+    b<
+    a: TTL d
+    a: EVAL "return redis.call('geosearchstore', 'd', 'g', 'FROMMEMBER', 'm', 'BYRADIUS', 1, 'm')" 0
+    b<
+    a: GEORADIUS g 9 9 1 km STORE d
+    b<
+    a: GEORADIUS g 9 9 1 km STORE d
+    a: CONFIG SET notify-keyspace-events ""
+    b: PING
+    """
+test_events = sessions_test({"a past time": PAST_TIMES, "geo stores": GEO_STORES}, VALKEY)
 
 
 @pytest.mark.parametrize("name", CHANGES)

@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 import respkv.server.commands  # noqa: F401 - declares all commands, which entries and ACL rules name
 from respkv.backup.history.source import PartitionHistory
+from respkv.commands.geo.store import GEOSTORE
 from respkv.commands.table import (
     INTERNAL,
     SCRIPT,
@@ -155,7 +156,7 @@ def writes_in(partition: PartitionHistory, entry: Entry) -> Iterator[Write]:
                 yield Write(time_ms, write_id, 0, user, call[0], call)
             elif name == b"RESPKV.EVICT":
                 yield Write(time_ms, write_id, int(argv[1]), b"", name, argv)
-            elif name in (POPULATE, _LOGGED_SCRIPT):
+            elif name in (POPULATE, GEOSTORE, _LOGGED_SCRIPT):
                 yield Write(time_ms, write_id, db, user, name, argv)
             elif name in (IMPORT, _RESTORE):
                 yield from _writes_of_tool(Write(time_ms, write_id, db, user, name, argv))

@@ -49,7 +49,7 @@ def refuse_blocked_calls(keyspace: Keyspace) -> None:
 
 
 def _is_write(keyspace: Keyspace, name: bytes, argv: Argv) -> bool:
-    if not name or name.startswith(_NEVER_REFUSED):
+    if not name or (name.startswith(_NEVER_REFUSED) and name != b"RESPKV.GEOSTORE"):
         return False
     try:
         found = resolve(argv)

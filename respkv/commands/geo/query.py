@@ -7,22 +7,23 @@ from operator import itemgetter
 from typing import Any, Final
 
 from respkv.commands.arguments import INT32_MAX, INT32_MIN, int64_or_none, parse_int64
-from respkv.commands.common.effects import run_logged
 from respkv.commands.common.scores import parse_score
-from respkv.commands.common.semantics import accepts_newer_option
+from respkv.commands.common.semantics import accepts_newer_option, answers_as_redis_7
 from respkv.commands.geo.area import Area, Match
 from respkv.commands.geo.basic import distance_reply, parse_point, parse_unit, point_reply
 from respkv.commands.geo.geohash import Point, decode
 from respkv.commands.geo.polygon import Polygon
+from respkv.commands.geo.store import store_result
+from respkv.commands.geo.ties import has_ties, partly_sorted
 from respkv.commands.long_reads import by_rank, is_long_read, replays_older, view_by_rank
 from respkv.commands.table import Argv
 from respkv.errors import BadSyntax, CommandError, HugeCommand, NotAFloat, quoted
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.collection import Rows
 from respkv.keyspace.types.values import Container
-from respkv.keyspace.types.zset import ZSet, zset_of
+from respkv.keyspace.types.zset import ZSet
 from respkv.steps import Steps, finish
-from respkv.wire.reply import Reply, SteppedReply, interleave
+from respkv.wire.reply import Reply, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS
 
 UNSORTED: Final = 0
@@ -62,6 +63,7 @@ class Search:
         self.any: bool = False
         self.target: bytes | None = None
         self.store_distances: bool = False
+        self._keeps_scan_order: bool = False  # among equally distant members, also with COUNT
 
     def read_point(self, at: int) -> None:
         """Parse the center's longitude and latitude at argv[at]."""
@@ -153,11 +155,8 @@ class Search:
         self._check_options(b"GEOSEARCHSTORE")
 
     def run(self, keyspace: Keyspace) -> Reply:
-        """Run the search and return the command's reply.
-
-        Members at equal distance stay in the order in which they were found. Redis may swap them
-        when COUNT truncates the result, because it then uses a partial sort.
-        """
+        """Run the search and return the command's reply."""
+        self._keeps_scan_order = answers_as_redis_7(keyspace)
         if self.count and not self.order and not self.any:
             self.order = ASCENDING
         area = self._area()
@@ -176,7 +175,8 @@ class Search:
             scores = [distance_m / self.unit_m for distance_m, _, _ in found]
         else:
             scores = [score for _, _, score in found]
-        self._store(keyspace, self.target, [member for _, member, _ in found], scores)
+        members = [member for _, member, _ in found]
+        store_result(keyspace, self.argv[0], self.target, members, scores)
         return len(found)
 
     def _area(self) -> Area | Polygon:
@@ -244,18 +244,6 @@ class Search:
         copies = (kept if self.any else count) + 2 * kept
         return copies * zset.memory_bytes() // len(zset)
 
-    @staticmethod
-    def _store(keyspace: Keyspace, key: bytes, members: list[bytes], scores: list[float]) -> None:
-        if keyspace.context.effects is not None:
-            run_logged(keyspace, [b"DEL", key])
-            if members:
-                words = interleave(list(map(_score_text, scores)), members)
-                run_logged(keyspace, [b"ZADD", key, *words])
-        elif members:  # an entry from an older release, which logged the search itself
-            keyspace.set(key, zset_of(members, scores))
-        else:
-            keyspace.delete(key)
-
     def _read_option(self, at: int, name: bytes) -> int:
         """Parse an option common to all searches; return the position after it."""
         if name == b"WITHDIST":
@@ -306,10 +294,19 @@ class Search:
         yield from self._collect(area, candidates, found)
         if not self.order:
             return found[: self.count] if self.count else found
+        if not 0 < self.count < len(found):
+            return (yield from self._sorted(found, len(found), held))
+        nearest = yield from self._sorted(found, self.count + 1, held)
+        if not self._keeps_scan_order and (yield from has_ties(nearest)):
+            return (yield from partly_sorted(found, self.count, self.order == DESCENDING))
+        nearest.pop()
+        return nearest
+
+    def _sorted(self, found: list[Match], wanted: int, held: list[list[Any]]) -> Steps[list[Match]]:
+        """Return the first matches by distance. Equally distant ones stay in scan order."""
         reverse = self.order == DESCENDING
         if len(found) <= STEP_SORTED:
-            found.sort(key=_distance_of, reverse=reverse)
-            return found[: self.count or len(found)]
+            return sorted(found, key=_distance_of, reverse=reverse)[:wanted]
         runs: list[list[Match]] = []
         for start in range(0, len(found), STEP_SORTED):
             runs.append(found[start : start + STEP_SORTED])
@@ -319,7 +316,6 @@ class Search:
         merged = merge(*runs, key=_distance_of, reverse=reverse)
         nearest: list[Match] = []
         held.append(nearest)
-        wanted = min(self.count or len(found), len(found))
         while len(nearest) < wanted:
             nearest += islice(merged, min(STEP_CANDIDATES, wanted - len(nearest)))
             yield 0
@@ -361,11 +357,6 @@ class Search:
         if self.with_coord:
             parts.append(point_reply(decode(score)))
         return parts
-
-
-def _score_text(score: float) -> bytes:
-    """Format a score as %.17g does, but faster if it is a geohash."""
-    return b"%d" % score if 0 < score < 1e17 and score.is_integer() else b"%.17g" % score
 
 
 def _parse_length(raw: bytes, error: bytes) -> float:

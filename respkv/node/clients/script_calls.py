@@ -8,11 +8,11 @@ from typing import Any, Final, NamedTuple
 from respkv.acl.user import User
 from respkv.cluster.redirect import ClientEndpoint
 from respkv.commands.table import ADMIN, INTERNAL, Argv, Command
-from respkv.errors import NotAllowedInScript, TryAgain
+from respkv.errors import ClusterDisabled, NotAllowedInScript, TryAgain
 from respkv.keyspace.keyspace import Keyspace
 from respkv.node.clients.wait_aof import parse_waitaof
 from respkv.scripts.as_user import permissions_in
-from respkv.wire.reply import Reply
+from respkv.wire.reply import OK, Reply
 
 # These commands read keyspaces directly, so they must not run while one holds uncommitted writes.
 READS_KEYSPACES: Final = frozenset(
@@ -20,7 +20,7 @@ READS_KEYSPACES: Final = frozenset(
 )
 # Commands and containers that reply at once and need no connection.
 _CALLABLE: Final = frozenset(
-    b"COMMAND COMMANDLOG INFO LASTSAVE LOLWUT MEMORY PUBSUB SLOWLOG".split()
+    b"ASKING COMMAND COMMANDLOG INFO LASTSAVE LOLWUT MEMORY PUBSUB SLOWLOG".split()
 )
 
 
@@ -52,6 +52,10 @@ class ScriptCalls:
         if name == b"WAITAOF":  # the script's writes are not even logged yet
             parse_waitaof(argv)
             return [0, 0]
+        if name in (b"READONLY", b"READWRITE"):  # in Redis they change only the script's client
+            if node.cluster is None:
+                raise ClusterDisabled
+            return OK
         if not self._is_callable(command):
             raise NotAllowedInScript
         if name in READS_KEYSPACES and any(

@@ -10,7 +10,7 @@ from respkv.keyspace.local import NodeEnvironment
 from respkv.node.clients.session import Session
 from respkv.node.waiting import reasons
 from respkv.replica.apply.effects_log import EntryEffects
-from respkv.replica.apply.transaction import DeferredReply, execute
+from respkv.replica.apply.transaction import DeferredReply, count_script_calls, execute
 from respkv.replica.cluster_time import ClusterTime
 from respkv.replica.runtime import Runtime
 from respkv.scripts.preemption import Task
@@ -119,6 +119,7 @@ def _execute(
         began = keyspace.node.command_stats.clock()
         reply = execute(handler, keyspace, argv)
         keyspace.node.command_stats.record_one(handler, argv, began, client)
+        count_script_calls(keyspace, client)
         return reply
     finally:
         keyspace.context.effects = None  # they refer to the keyspace

@@ -102,7 +102,7 @@ def add_to_outcomes(batch: Batch, outcomes: list[Outcome]) -> list[ForwardedMess
     rest: list[ForwardedMessage] = []
     leading = 0
     for each in batch.messages or []:
-        message = each.channel, each.text, each.to_shard
+        message = each.channel, each.text, each.to_shard, 0
         if each.position > len(outcomes):
             each.position -= len(outcomes)
             rest.append(each)

@@ -240,12 +240,23 @@ end
 
 -- --- unpacking ----------------------------------------------------------------------------------------
 
+-- Redis reads the last 8 bytes of a longer integer, and shifts its mask of sign bits modulo 64. If any
+-- bit of that mask is set, it sets them all.
+local function wide_signed(piece)
+  local size = #piece % 8
+  local top, rest = byte(piece, -size), sub(piece, #piece - size + 2)
+  local is_negative = top >= 128 or find(sub(piece, -8, -size - 1), "%Z")
+  return binary.to_integer(char(is_negative and top % 128 + 128 or top) .. rest, true)
+end
+
 local function value_of(code, piece, is_little)
   piece = is_little and reverse(piece) or piece
   if code == "f" then
     return binary.to_float(piece)
   elseif code == "d" then
     return binary.to_double(piece)
+  elseif code == "i" and #piece > 8 and #piece % 8 ~= 0 and not guard.is_before_upgrade then
+    return wide_signed(piece)
   end
   return binary.to_integer(#piece > 8 and sub(piece, -8) or piece, find(code, "%l") ~= nil)
 end

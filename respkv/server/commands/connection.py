@@ -9,6 +9,7 @@ from respkv.commands.sizes.rules import LITTLE
 from respkv.commands.table import (
     AFTER_REPLIES,
     ALLOW_BUSY,
+    BLOCKING,
     CONNECTION,
     DIVIDES,
     FAST,
@@ -197,7 +198,7 @@ def _wait_in_transaction(session: ClientSession, argv: Argv) -> Reply:
     return 0 if waits.report_doubt(session) else waits.count_acks(session)[0]
 
 
-@command(name="WAIT", arity=3, flags=CONNECTION | AFTER_REPLIES, group="generic",
+@command(name="WAIT", arity=3, flags=CONNECTION | BLOCKING | AFTER_REPLIES, group="generic",
          categories=("-keyspace", "connection"),
          tips=("request_policy:all_shards", "response_policy:agg_min"),
          in_transaction=_wait_in_transaction)  # fmt: skip

@@ -25,7 +25,6 @@ LEFT_OUT: Final = {
 # Fields of COMMAND INFO in which respkv has the value of neither reference, with the reason.
 OWN_COMMAND_INFO: Final = {
     "CLUSTER|* flags": "a node answers LOADING until it knows the leaders",
-    "WAIT *": "it waits for the replicas, and not for a key as blocking commands do",
 }
 
 

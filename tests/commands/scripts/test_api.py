@@ -61,6 +61,8 @@ test_replies_match_valkey = replies_test(
             return (pcall(cmsgpack.unpack, string.char(196, 1, 97)))
             return struct.pack('I8I8I8I8', 2^64, -2^63 - 4096, 1/0, 0/0)
             return struct.size('c2147483647')
+            return {struct.unpack('<i9>i12i14i9', string.rep(string.char(1, 0, 129), 15))}
+            return {struct.unpack('>i9i10', string.rep(string.char(0), 8) .. 'a' .. string.rep(string.char(0), 8) .. 'bc')}
             return struct.pack('!bi3bI7bi4', 1, 2, 3, 4, 5, 6)
             """),
         "server.register_function": """

@@ -18,6 +18,7 @@ SHARDED = pytest.param(SimulatedCluster, marks=pytest.mark.slow)
         (r"cmsgpack.unpack('\207' .. ('\255'):rep(8)) > 0", b":1", b"$-1"),
         (r"pcall(cmsgpack.unpack, '\196\1a')", b":1", b"$-1"),
         ("struct.pack('>I8', 2^64):byte()", b":128", b":0"),
+        (r"(struct.unpack('<i9', '\128' .. ('\0'):rep(8)))", b":128", b":-128"),
         ("struct.size('!bi3')", b":4", b":6"),
     ],
 )

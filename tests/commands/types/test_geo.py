@@ -14,6 +14,19 @@ ODD_SCORES = """
     ZADD g 4503599627370495 last 4503599627370496 past 9.3e18 p63 18446744073709551615 p64
     ZADD g 9223372036854775808 i63 -9223372036854775808 mi63 1152921504606846976 i60""".strip()
 
+
+def ties(size: int) -> str:
+    """Return searches whose COUNT divides members that are at only five places."""
+    points = [f"{1 + number**3 % 11 % 5 / 1000} 1 m{number}" for number in range(size)]
+    searches = [
+        f"GEORADIUS g 1 1 9 km COUNT {count} {order}"
+        for count in (1, 4, size // 2, size - 1, size)
+        for order in ("ASC", "DESC")
+    ]
+    stored = ["GEORADIUS g 1 1 9 km COUNT 3 STORE d", "ZRANGE d 0 -1"]
+    return "\n".join([f"GEOADD g {' '.join(points)}", *searches, *stored])
+
+
 CASES = {
     "add": f"""
         {SICILY}
@@ -265,6 +278,7 @@ CASES = {
         GEOSEARCH g FROMMEMBER east BYRADIUS 5000 km WITHDIST
         GEOSEARCH g FROMMEMBER west BYRADIUS 5000 km WITHDIST
         """,
+    **{f"ties among {size} members": ties(size) for size in (6, 7, 8, 40, 41, 300)},
 }
 
 
