@@ -73,3 +73,12 @@ def test_a_write_in_an_imported_batch_can_be_undone(source, target, url):
     assert (stored["command"], deleted["command"], deleted["db"]) == ("SET", "DEL", 3)
     restore_into(target, url, "--before", deleted["id"])
     assert target.run("GET a", db=3) == [b"1"]
+
+
+def test_the_result_of_a_geo_search_is_listed_by_its_key(source, target, url):
+    source.run("GEOADD places 1 1 home", "SET near 1", "GEORADIUS places 1 1 1 km STORE near")
+    create(url, source)
+    _, stored = logged_writes(url, "--match", "near")
+    assert (stored["command"], stored["keys"]) == ("RESPKV.GEOSTORE", ["near"])
+    restore_into(target, url, "--before", stored["id"])
+    assert target.run("GET near") == [b"1"]

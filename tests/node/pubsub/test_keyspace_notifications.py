@@ -88,10 +88,15 @@ def test_expiry_and_eviction_are_notified(server: ServerProcess) -> None:
 
 
 def test_the_new_key_class_can_be_combined_with_all(server: ServerProcess) -> None:
-    """Redis 7.0 drops the `n` flag when it shows or rewrites the option."""
+    """Valkey and Redis omit the `n` flag beside `A` when they show the option."""
     with redis.Redis(port=server.port, decode_responses=True) as client:
         client.config_set("notify-keyspace-events", "AKn")
-        assert client.config_get("notify-*") == {"notify-keyspace-events": "AnK"}
+        assert client.config_get("notify-*") == {"notify-keyspace-events": "AK"}
+        with client.pubsub() as events:
+            events.subscribe("__keyspace@0__:fresh")
+            events.get_message(timeout=10)
+            client.set("fresh", 1)
+            assert events.get_message(timeout=10)["data"] == "new"
         client.config_set("notify-keyspace-events", "")
 
 
