@@ -16,7 +16,6 @@ from respkv.node.clients.session import Session
 from respkv.node.node import Node
 from respkv.node.waiting import reasons
 from respkv.node.waiting.drain import DONE
-from respkv.replica.replica import Replica
 from respkv.steps import Waits
 from respkv.system import system
 
@@ -140,12 +139,3 @@ class ClosingClients:
 def _listens(client: Session) -> bool:
     """Return whether the commands of others cause output for a client."""
     return client.subscriptions is not None or client.monitors
-
-
-def confirming_deliveries(node: Node) -> Waits:
-    """Wait until no peer and no next process would return a job that a client has received."""
-    replica, until_ms = node.router, node.runtime.monotonic_ms() + OPEN_ENDED_MS
-    while isinstance(replica, Replica) and node.runtime.monotonic_ms() < until_ms:
-        if replica.confirmations.confirm_before_stop(replica):
-            return
-        yield POLL_SECONDS

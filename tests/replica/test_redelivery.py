@@ -5,6 +5,7 @@ import pytest
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from tests.harness.client import Client
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster, SimulatedServer
+from tests.harness.wait import wait_until
 
 QUEUE = "queue:a"
 RETURN_SECONDS = 4  # after the loss of a node, or a close that is near to one
@@ -157,6 +158,92 @@ def test_a_planned_failover_doubles_nothing(cluster):
     assert cluster.leader() is not leader
     assert items(leader) == []
     assert silent.call("PING") == b"PONG"
+
+
+def stop(cluster, node):
+    node.machine.shut_down()
+    wait_until(lambda: not node.is_running)
+
+
+def test_a_rolling_restart_doubles_nothing(cluster):
+    for node, other in zip(cluster.nodes, cluster.nodes[-1:] + cluster.nodes, strict=False):
+        take(node, "silent", has_polled=True)
+        leaving = take(other, "leaving", has_polled=True)
+        stop(cluster, node)
+        leaving.close()
+        cluster.start(node)
+    cluster.advance(RETURN_SECONDS)
+    assert items(cluster.leader()) == []
+
+
+@pytest.mark.parametrize("stopped", [0, 1, 2])
+def test_a_stop_lets_every_job_be_copied_that_was_handed_out(cluster, stopped):
+    def work():
+        while (reply := popping.call("BRPOP", QUEUE, "0")) not in (
+            "closed",
+            [QUEUE.encode(), b"end"],
+        ):
+            is_open = copying[0].call("PING") != "closed"  # as a pool checks its connections
+            cluster.advance(0.02)
+            if not is_open:
+                copying[0] = worker_at(survivor)
+            copying[0].call("SADD", "copied", reply[1])
+
+    nodes = [cluster.leader(), *cluster.followers()]
+    survivor = nodes[stopped - 1]
+    popping, copying = worker_at(nodes[1]), [worker_at(nodes[stopped])]
+    survivor.call("LPUSH", QUEUE, *map(str, range(40)), "end")
+    cluster.spawn(work)
+    cluster.advance(0.1)
+    stop(cluster, nodes[stopped])
+    cluster.advance(RETURN_SECONDS)
+    jobs = survivor.call("SMEMBERS", "copied") + items(survivor)
+    assert sorted(int(each) for each in jobs if each != b"end") == list(range(40))
+
+
+@pytest.mark.slow
+def test_the_removal_of_a_node_doubles_nothing():
+    with SimulatedReplicatedCluster(count=4) as cluster:
+        node, leader = cluster.followers()[0], cluster.leader()
+        take(node, "job", has_polled=True)
+        node.machine.may_exit = True
+        leader.call("RESPKV.MEMBERS", "REMOVE", f"127.0.0.1:{node.port}")
+        wait_until(lambda: not node.is_running)
+        cluster.advance(RETURN_SECONDS)
+        assert items(leader) == []
+
+
+@pytest.mark.parametrize("pop", ["BRPOP permits 2", "BZPOPMIN ranks 0"])
+@pytest.mark.parametrize("is_blocked", [False, True])
+def test_a_stalled_link_loses_no_element_of_any_key(cluster, pop, is_blocked):
+    node, leader = cluster.followers()[0], cluster.leader()
+    push = "LPUSH permits job" if "permits" in pop else "ZADD ranks 1 job"
+    worker, writer = worker_at(node), worker_at(node)
+    if is_blocked:
+        worker.send_all(pop)
+        cluster.advance(0.1)
+    for peer in cluster.nodes:
+        if peer is not node:
+            cluster.stall(peer, node, 6)
+    leader.call(*push.split())
+    writer.send("INCR", "counter")
+    if not is_blocked:
+        worker.send_all(pop)
+    assert writer.reply() == "closed"
+    assert worker.reply()[1] == b"job"
+    assert leader.call("GET", "counter") == b"1"
+
+
+def test_a_node_that_is_cut_off_closes_a_worker_and_its_job_returns(cluster):
+    node, leader = cluster.followers()[0], cluster.leader()
+    worker = worker_at(node)
+    worker.send("BRPOP", QUEUE, "0")
+    cluster.advance(0.1)
+    cluster.cut(node)
+    leader.call("LPUSH", QUEUE, "job")
+    assert worker.reply() == "closed"
+    cluster.advance(1)
+    assert items(leader) == [b"job"]
 
 
 def test_the_loss_of_another_node_doubles_nothing(cluster):

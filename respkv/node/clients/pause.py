@@ -4,6 +4,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
+from respkv.commands.common.blocking import LIST_POPS
 from respkv.commands.table import Command
 from respkv.node.clients.session import Session
 from respkv.node.waiting.drain import Drain
@@ -121,6 +122,13 @@ class Pause:
             self._set_timer()
 
 
+class PopPause(Pause):
+    """Holds only blocking list pops; see `node/delivery_hold.py`."""
+
+    def applies(self, client: Session, command: Command, writes: bool) -> bool:
+        return command.name in LIST_POPS and super().applies(client, command, writes)
+
+
 class Pauses:
     """All pauses of a node: those of its maintenance, and that of CLIENT PAUSE."""
 
@@ -129,7 +137,8 @@ class Pauses:
         self.stop = Pause(MAINTENANCE, loop, monotonic_ms, self.update)
         self.sharding = Pause(MAINTENANCE, loop, monotonic_ms, self.update)  # for one commit
         self.transfer = Pause(MAINTENANCE, loop, monotonic_ms, self.update)
-        self.all = [self.stop, self.sharding, self.transfer, requested]
+        self.pops = PopPause(MAINTENANCE, loop, monotonic_ms, self.update)
+        self.all = [self.stop, self.sharding, self.transfer, self.pops, requested]
 
     def update(self) -> None:
         """Recompute `is_active`."""

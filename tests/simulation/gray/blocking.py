@@ -26,17 +26,22 @@ KINDS = (
         "XREADGROUP GROUP group other STREAMS {key} >",
     ),
 )
+# A node without a leader lets the other calls wait, since a close could lose their elements.
+DISCONNECTED_KINDS = tuple(kind for kind in KINDS if "POP" not in kind[0])
+Kinds = tuple[tuple[str, str, str], ...]
 
 
 class Consumer:
     """A client that is blocked on a key of its own, with a random blocking command."""
 
-    def __init__(self, cluster: GrayCluster, node: GrayNode, timeout_ms: int = 0) -> None:
+    def __init__(
+        self, cluster: GrayCluster, node: GrayNode, timeout_ms: int = 0, kinds: Kinds = KINDS
+    ) -> None:
         self._cluster = cluster
         key = cluster.new_key()
         self._command, self.push, self._read = (
             each.format(key=key, seconds=timeout_ms / 1000, ms=timeout_ms)
-            for each in cluster.pick(KINDS)
+            for each in cluster.pick(kinds)
         )
         if self.push.startswith("XADD"):
             cluster.call(f"XGROUP CREATE {key} group $ MKSTREAM")
@@ -112,7 +117,7 @@ def crashed_consumer(cluster: GrayCluster) -> None:
 def _disconnect_without_leader(cluster: GrayCluster) -> tuple[Consumer, GrayNode]:
     """Have a node without a leader disconnect a consumer; the leader returns in the same term."""
     home = cluster.pick(cluster.others(cluster.leader()))
-    consumer = Consumer(cluster, home)
+    consumer = Consumer(cluster, home, kinds=DISCONNECTED_KINDS)
     with cluster.frozen(*cluster.others(home)):
         reply = consumer.probe.reply()
         expect(reply == CLOSED, f"a node without a leader keeps its blocked client: {reply}")
