@@ -38,6 +38,15 @@ def return_deliveries(keyspace: Keyspace, tokens: list[bytes]) -> None:
     keyspace.select(selected_db)
 
 
+def return_all(keyspace: Keyspace, time_ms: int) -> None:
+    """Return every delivery as of a log time, in a copy of the state that no entry will follow."""
+    context = keyspace.context
+    keyspace.now_ms = context.leader_ms = max(keyspace.now_ms, time_ms)
+    context.applying = True
+    return_deliveries(keyspace, list(keyspace.deliveries.by_token)[::-1])
+    context.applying = False
+
+
 def _push_back(keyspace: Keyspace, delivery: Delivery) -> bool:
     if delivery.db >= len(keyspace.databases):  # it was empty when `databases` was lowered
         return False

@@ -22,6 +22,7 @@ import sys
 from typing import NoReturn
 
 from respkv.keyspace.cache.backing import Backing
+from respkv.keyspace.cache.cache import UNLIMITED
 from respkv.log.damage import LogDamaged
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.snapshot import SnapshotName
@@ -69,7 +70,7 @@ def _write_snapshot(server_pid: int, directory: str, state: SnapshotName, target
 
 def _write_rdb(server_pid: int, directory: str, state: SnapshotName, content: str) -> NoReturn:
     # These imports would nearly double the start of the other mode, which runs far more often.
-    import respkv.commands  # noqa: F401 - registers the value types
+    from respkv.commands.deliveries import return_all  # its package registers the value types
     from respkv.keyspace.rdb.versions import is_valkey
     from respkv.keyspace.snapshots.rdb_writer import REDIS, NeedsDialect, RdbWriter
     from respkv.replica.snapshots.saved_states import loading_state
@@ -78,6 +79,11 @@ def _write_rdb(server_pid: int, directory: str, state: SnapshotName, content: st
     try:
         backing = Backing(FileSet(Volume(RealFileSystem(), directory), 0))
         keyspace = complete(loading_state(backing, state, 1))
+        # Pages can change only in a cache with a limit. This one evicts nothing, which would write
+        # to the server's directory.
+        backing.budget.limit_bytes = UNLIMITED - 1
+        return_all(keyspace, keyspace.now_ms)
+        backing.budget.limit_bytes = UNLIMITED
         with open(sys.stdout.fileno(), "r+b", closefd=False) as file:
             for dialect in dict.fromkeys([wanted, wanted.partition("-")[0], REDIS]):
                 file.seek(0)

@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from respkv.keyspace.slots import slot_of
+from tests.harness.client import Client
 from tests.harness.http_server import HttpServer
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.process import ServerProcess
@@ -50,6 +51,33 @@ def test_a_standalone_server_is_one_node_with_one_partition(server: ServerProces
             "followers": [],
         }
     ]
+
+
+def test_events_and_metrics_show_returned_jobs(tmp_path: Path) -> None:
+    with ServerProcess(tmp_path / "data") as server, HttpServer(server.port) as http:
+
+        def events() -> list[str]:
+            found = http.get("/overview")["events"]
+            return [each["text"] for each in found if each["kind"] == "redelivery"]
+
+        def metrics() -> dict[str, int]:
+            lines = [line.split() for line in http.text("/metrics").splitlines()]
+            return {at[0][18:]: int(at[1]) for at in lines if at[0][:18] == "respkv_redelivery_"}
+
+        http.wait_healthy()
+        with Client(server.port) as worker:
+            worker.pipeline("RPUSH celery 1 2", "RPUSH queue:a 3")
+            worker.pipeline("BLPOP celery 0", "BLPOP celery 0", "BLPOP queue:a 0")
+            server.ask(b"SET queue:a text")
+            assert (metrics()["unconfirmed"], metrics()["bytes"] > 0, events()) == (3, True, [])
+            server.kill()
+        server.start()
+        wait_until(events)
+        assert events() == [
+            "2 popped elements returned for redelivery",
+            "1 popped element could not return for redelivery",
+        ]
+        assert metrics() == {"unconfirmed": 0, "returned_total": 2, "dropped_total": 1, "bytes": 0}
 
 
 def test_rates_count_client_commands_but_not_polling(server: ServerProcess) -> None:

@@ -10,6 +10,7 @@ from respkv.backup.history.source import History, PartitionHistory
 from respkv.backup.history.writes import entry_before
 from respkv.backup.scratch import CACHE_BYTES, Scratch
 from respkv.backup.times import format_time
+from respkv.commands.deliveries import return_all
 from respkv.entry import Entry
 from respkv.errors import InvariantViolation
 from respkv.keyspace.cache.backing import Backing
@@ -145,5 +146,6 @@ class _Replay:
         for position in reversed(range(database.size() if stale else 0)):
             if slot_of(key := database.item_at(position)[0]) in stale:
                 database.remove(database.stored(key))
+        return_all(keyspace, self._cut.time_ms - offset_ms)
         self._consume(keyspace, offset_ms)
         keyspace.backing.close()

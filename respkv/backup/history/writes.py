@@ -40,6 +40,7 @@ DROP_INDEX: Final = b"FT.DROPINDEX"
 _SET_INDEXES: Final = b"RESPKV.SETINDEXES"
 _DROPPING: Final = b"RESPKV.DROPPING"
 _RESTORE: Final = b"RESPKV.RESTORE"
+_RETURN: Final = b"RESPKV.RETURN"  # it has tokens, whose keys only a replay would find
 _LOGGED_SCRIPT: Final = b"RESPKV.EVAL"  # older semantics log a script instead of its effects
 _BATCH_AT: Final = 6  # the first argument of APPLY that holds commands
 _SUBCOMMANDS: Final = {
@@ -156,6 +157,8 @@ def writes_in(partition: PartitionHistory, entry: Entry) -> Iterator[Write]:
                 yield Write(time_ms, write_id, 0, user, call[0], call)
             elif name == b"RESPKV.EVICT":
                 yield Write(time_ms, write_id, int(argv[1]), b"", name, argv)
+            elif name == _RETURN:
+                yield Write(time_ms, write_id, db, b"", name, argv)
             elif name in (POPULATE, GEOSTORE, _LOGGED_SCRIPT):
                 yield Write(time_ms, write_id, db, user, name, argv)
             elif name in (IMPORT, _RESTORE):

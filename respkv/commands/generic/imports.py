@@ -79,7 +79,8 @@ def open_(keyspace: Keyspace, argv: Argv) -> Reply:
     if argv[6] not in (REPORT, REFUSE) or not argv[5]:
         raise BadSyntax
     is_first = not (imports.is_open() or argv[4] or imports.outcome == REOPENED)
-    if is_first and any([database.size() for database in keyspace.databases.values()]):
+    has_keys = any([database.size() for database in keyspace.databases.values()])
+    if is_first and (has_keys or keyspace.deliveries.by_token):  # a return would change the copy
         raise CommandError(_NOT_EMPTY)
     _seek(keyspace, argv[:6])
     if imports.write_policy != REFUSE:

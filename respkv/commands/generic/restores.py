@@ -60,7 +60,7 @@ def version(keyspace: Keyspace, argv: Argv) -> Reply:
 def begin(keyspace: Keyspace, argv: Argv) -> Reply:
     """BEGIN key run version marker: take over, and store any marker at the key.
 
-    The reply is the number of keys in the partition.
+    The reply is the number of keys in the partition, and of those to which elements may return.
     """
     if keyspace.restore.run != argv[3]:
         _refuse_during_import(keyspace)
@@ -70,7 +70,8 @@ def begin(keyspace: Keyspace, argv: Argv) -> Reply:
             _run_in(keyspace, 0, [[b"SET", argv[2], argv[5]]])
         _delete_temporary(keyspace)
         keyspace.restore = RestoreState(argv[3])
-    return sum([database.size() for database in keyspace.databases.values()])
+    keys = sum([database.size() for database in keyspace.databases.values()])
+    return keys + len(keyspace.deliveries.destinations())
 
 
 @_subcommand("APPLY", -7, WRITE | DENYOOM)

@@ -287,7 +287,7 @@ class Collector:
             overview["advice"] = []
             self._asked = 0.0
         else:
-            self._event_log.record(overview)
+            self._event_log.record(overview, infos)
             if self._asked:
                 self._history.add(overview, activity, seconds)
             self._asked = asked

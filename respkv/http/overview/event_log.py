@@ -3,10 +3,14 @@
 from collections import deque
 from typing import Final
 
-from respkv.admin.formatting import partitions_text
+from respkv.admin.formatting import partitions_text, plural
 from respkv.http.overview.model import Event, NodeRow, Overview
 
 EVENTS_MAX: Final = 1000
+_REDELIVERY: Final = {  # by field of INFO
+    "redelivery_returned": "returned for redelivery",
+    "redelivery_dropped": "could not return for redelivery",
+}
 
 
 class EventLog:
@@ -16,17 +20,30 @@ class EventLog:
         self.events: deque[Event] = deque(maxlen=EVENTS_MAX)
         self._before: Overview | None = None
         self._leaders: dict[int, tuple[str, int]] = {}  # last known leader and term, by partition
+        self._totals: dict[str, int] = {}  # the highest so far, of the fields in `_REDELIVERY`
 
-    def record(self, now: Overview) -> None:
-        """Add events for the differences from the previous overview."""
+    def record(self, now: Overview, infos: dict[str, dict[str, str]]) -> None:
+        """Add events for the differences from the previous overview; `infos` are its sources."""
         before, self._before = self._before or now, now
         changes = [("node", text) for text in _node_changes(before, now)]
         changes += [("leader", text) for text in self._elections(now)]
+        changes += [("redelivery", text) for text in self._returns(infos)]
         if before["state"] != now["state"]:
             changes.append(("state", f"{now['state']}: {now['reason']}"))
         self.events.extend(
             [Event(time=now["time"], kind=kind, text=text) for kind, text in changes]
         )
+
+    def _returns(self, infos: dict[str, dict[str, str]]) -> list[str]:
+        """The totals are replicated, so a node that starts or lags has outdated ones."""
+        current = [fields for fields in infos.values() if fields.get("ready") == "1"]
+        texts = []
+        for field, text in _REDELIVERY.items() if current else ():
+            total = max([int(fields.get(field, 0)) for fields in current])
+            if (count := total - self._totals.setdefault(field, total)) > 0:
+                self._totals[field] = total
+                texts.append(f"{plural(count, 'popped element')} {text}")
+        return texts
 
     def _elections(self, now: Overview) -> list[str]:
         elected: dict[tuple[str, str], list[int]] = {}

@@ -79,7 +79,7 @@ class PartitionRow(TypedDict):
 
 
 class Event(TypedDict):
-    """A change in the cluster; `kind` is "node", "leader" or "state"."""
+    """A change in the cluster; `kind` is "node", "leader", "state" or "redelivery"."""
 
     time: float  # Unix seconds
     kind: str

@@ -61,6 +61,7 @@ def stats_fields(node: Node) -> dict[str, object]:
     totals, rates = _totals(node), samples.rates()
     spent, recent = node.command_stats.spent, samples.recent.growth(_harm(node))
     feeds = [keyspace.feed.stream for keyspace in keyspaces if keyspace.has_feed]
+    deliveries = [replica.committed_deliveries for replica in node.replicas()]
     return {
         "total_connections_received": node.stats.connections_received,
         "total_commands_processed": totals.commands,
@@ -91,6 +92,9 @@ def stats_fields(node: Node) -> dict[str, object]:
         "once_clients": sum([len(keyspace.requests.records) for keyspace in keyspaces]),
         "once_bytes": sum([keyspace.requests.size for keyspace in keyspaces]),
         "once_repeats": sum([keyspace.requests.repeats for keyspace in keyspaces]),
+        "redelivery_unconfirmed": sum([each.unconfirmed for each in deliveries]),
+        "redelivery_returned": sum([each.returned for each in deliveries]),
+        "redelivery_dropped": sum([each.dropped for each in deliveries]),
         "feed_enabled": int(bool(feeds)),
         "feed_events": sum([stream.length for stream in feeds]),
         "feed_bytes": sum([stream.memory_bytes() for stream in feeds]),

@@ -4,6 +4,7 @@ import pytest
 
 from respkv.errors import LogFailed
 from respkv.replica.snapshots.damage_recovery import INSTALLED_PER_BYTE
+from tests.replica.test_redelivery import items, take
 from tests.simulation.runs import run_seed
 from tests.simulation.sites.seeds import Drill
 from tests.simulation.sites.two_sites import TwoSites, consent_to, is_complete, node_id, parsed
@@ -62,6 +63,21 @@ def test_all_state_survives_and_the_old_nodes_stop(layout, factor):
             for _ in range(2):
                 assert "has taken over" in node.launch_until_exit()
         assert "no quorum is lost" in str(new.call("RESPKV.TAKEOVER"))
+
+
+@pytest.mark.parametrize("layout", ["ab", "aabb"])
+def test_the_unconfirmed_jobs_of_the_lost_site_return(layout):
+    with TwoSites(layout) as sites:
+        sites.lead_at("a")
+        take(sites.a[0], "confirmed").call("PING")
+        take(sites.a[0], "1"), take(sites.a[-1], "2")
+        survivor = take(sites.b[0], "3")
+        sites.wait(0.5)
+        lose(sites.a)
+        sites.take_over()
+        sites.wait(4)
+        assert items(sites.b[0]) == [b"2", b"1"]
+        assert survivor.call("PING") == b"PONG"
 
 
 @pytest.mark.parametrize(("layout", "factor"), [("aab", 0), ("aab", 3)])
