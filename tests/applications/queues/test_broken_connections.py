@@ -1,4 +1,7 @@
-"""What each library does when one request or reply is lost. Valkey shows whose fault a loss is."""
+"""What each library does when a proxy loses one request or reply, while no node fails.
+
+Valkey shows whose fault a loss is.
+"""
 
 import pytest
 import redis
@@ -58,7 +61,9 @@ def with_two_jobs(library, folder, server):
 
 @also_on_valkey
 @pytest.mark.parametrize("library", ["Celery", "Sidekiq"])
-def test_a_job_is_lost_with_the_reply_to_brpop(library, server, client, proxy, tmp_path):
+def test_a_job_is_lost_with_a_reply_that_the_proxy_has_received(
+    library, server, client, proxy, tmp_path
+):
     application = with_two_jobs(library, tmp_path, server)
     proxy.lose(b"brpop" if library == "Sidekiq" else b"BRPOP")
     with application.working(url_of(proxy)):
@@ -69,9 +74,8 @@ def test_a_job_is_lost_with_the_reply_to_brpop(library, server, client, proxy, t
 
 @also_on_valkey
 @pytest.mark.parametrize("is_copied", [False, True], ids=["lost", "left in unacked"])
-def test_acks_late_alone_misses_a_job(server, client, proxy, tmp_path, is_copied):
+def test_celery_misses_a_job_whose_copy_fails(server, client, proxy, tmp_path, is_copied):
     application = with_two_jobs("Celery", tmp_path, server)
-    add_to_tasks(tmp_path, "app.conf.broker_transport_options = {}")
     proxy.lose(COPY_TO_UNACKED, reaches_server=is_copied)
     with application.working(url_of(proxy)):
         application.wait_for([1])
@@ -82,7 +86,7 @@ def test_acks_late_alone_misses_a_job(server, client, proxy, tmp_path, is_copied
 @pytest.mark.parametrize(
     ("library", "markers"),
     [
-        ("Celery", [COPY_TO_UNACKED, b"HDEL", b"celery-task-meta"]),
+        ("Celery", [b"HDEL", b"celery-task-meta"]),
         ("RQ", [START_OF_RQ_JOB, b"HGETALL", b"EXPIRE", b"LREM", b"WATCH", b"SMEMBERS", b"XADD"]),
     ],
     ids=["Celery", "RQ"],
@@ -110,7 +114,6 @@ def test_remote_control_ends_a_busy_celery_worker_in_an_outage(server, tmp_path,
         tmp_path,
         "    __import__('signal').pause()",  # in the job
         f"app.conf.worker_enable_remote_control = {has_control}",
-        f"app.conf.broker_transport_options['retry_on_timeout'] = {not has_control}",
     )
     expected = "Unrecoverable error: AttributeError" if has_control else "Trying again in"
     with application.working(url_of(server)):
@@ -141,11 +144,7 @@ def test_a_plain_rq_worker_exits(client, proxy, tmp_path):
 )
 def test_a_job_whose_reply_is_lost_runs_later(library, marker, server, proxy, tmp_path):
     application = with_two_jobs(library, tmp_path, server)
-    add_to_tasks(
-        tmp_path,
-        SHORT_VISIBILITY_TIMEOUT,
-        "del app.conf.broker_transport_options['retry_on_timeout']",
-    )
+    add_to_tasks(tmp_path, SHORT_VISIBILITY_TIMEOUT)
     proxy.lose(marker)
     with application.working(url_of(proxy)):
         application.wait_for([0, 1])

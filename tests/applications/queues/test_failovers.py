@@ -14,7 +14,6 @@ from tests.manual.pages import files
 pytestmark = [pytest.mark.ecosystem, pytest.mark.timeout(600)]
 
 JOBS = 40  # for each fault
-LOST_MAX = {"Celery": 1, "RQ": 0, "BullMQ": 0, "Sidekiq": 2}  # for each fault, as the page says
 
 
 @pytest.fixture(scope="module")
@@ -45,8 +44,7 @@ def test_jobs_run_through_the_failures_of_their_node(cluster, library, tmp_path)
                 fault(leader)
                 application.submit(jobs[-10:])
                 application.wait_for(jobs[-10:], missing_max=9)
-        for jobs in rounds:
-            application.wait_for(jobs, LOST_MAX[library])
+        application.wait_for(range(len(faults) * JOBS))
 
 
 @pytest.mark.parametrize("library", PRODUCERS)
