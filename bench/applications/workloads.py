@@ -92,6 +92,14 @@ def _job(rng: Random, number: int) -> Unit:
     )
 
 
+def _redelivered_job(rng: Random, number: int) -> Unit:
+    tag = f"{{{number // 2 % QUEUES}}}"
+    if number % 2:
+        return _words(f"BRPOP queue:{tag}urgent queue:{tag}default 2")
+    job = _token(rng) * 6
+    return _words(f"MULTI; SADD queues{tag} default; LPUSH queue:{tag}default {job}; EXEC")
+
+
 def _lock(rng: Random, _: int) -> Unit:
     key, token = f"lock:{rng.randrange(USERS)}", _token(rng)
     return _words(f"SET {key} {token} NX PX 30000; EVALSHA {_RELEASE_SHA.decode()} 1 {key} {token}")
@@ -110,5 +118,6 @@ WORKLOADS = (
     ),
     Workload("rate limiter", _rate_limit),
     Workload("job queue", _job),
+    Workload("redelivered jobs", _redelivered_job),
     Workload("lock", _lock, [[b"SCRIPT", b"LOAD", RELEASE]]),
 )
