@@ -151,18 +151,19 @@ def test_a_timeout_keeps_running_across_a_failover() -> None:
         assert successor.pipeline("RPUSH jobs job", "LLEN jobs") == [1, 1]
 
 
+@pytest.mark.parametrize("call", ["BLPOP queue:jobs 0", "BLMOVE queue:jobs taken LEFT LEFT 0"])
 def test_calls_that_a_follower_closed_without_a_leader_end_when_that_leader_is_back(
-    replicated: SimulatedReplicatedCluster,
+    replicated: SimulatedReplicatedCluster, call: str
 ) -> None:
     leader, (home, other) = replicated.leader(), replicated.followers()
-    worker = blocked(home, "BLPOP jobs 0")
+    worker = blocked(home, call)
     leader.pause()
     other.pause()
     assert worker.reply() == "closed"
     replicated.advance(1)
     replicated.resume(leader, other)
     replicated.advance(0.2)
-    assert leader.pipeline("RPUSH jobs job", "LLEN jobs") == [1, 1]
+    assert leader.pipeline("RPUSH queue:jobs job", "LLEN queue:jobs") == [1, 1]
 
 
 def test_a_client_that_is_killed_and_served_in_one_transaction_gets_the_element(
