@@ -44,4 +44,6 @@ class SocketWriter:
         self._is_drained = self._is_only_writer and 0 < sent == len(data)
         if sent < len(data):
             self._transport.write(memoryview(data)[sent:] if sent else data)
+            if self._is_closing():  # the reset came between the two writes
+                return 0
         return len(data)
