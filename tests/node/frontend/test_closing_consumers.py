@@ -89,6 +89,19 @@ def test_no_kind_of_close_after_the_reply_doubles_a_job(node, connect):
     assert remaining(node) == []
 
 
+@pytest.mark.parametrize("connect", ["Unix"], indirect=True)
+def test_a_reply_that_is_read_while_the_node_checks_its_receipt_is_not_doubled(node, connect):
+    """A Unix socket acknowledges by the read itself, which races with the node's check."""
+    jobs = [b"%d" % number for number in range(500)]
+    node.call("LPUSH", KEY, *jobs)
+    for job in jobs:
+        with connect() as client:
+            client.send("BRPOP", KEY, "1")
+            half_close(client)
+            assert client.reply() == [KEY, job]
+    assert remaining(node) == []
+
+
 @pytest.mark.parametrize("close", [socket.socket.close, reset], ids=["close", "reset"])
 @pytest.mark.parametrize("is_empty", [False, True], ids=["backlog", "empty"])
 def test_a_close_before_the_reply_loses_no_job(node, connect, close, is_empty):
