@@ -29,4 +29,11 @@ def is_broken(transport: Any) -> bool:
     connected = transport.get_extra_info("socket")
     if connected is None or transport.is_closing():
         return bool(transport.is_closing() or transport.get_extra_info("is_broken"))
-    return bool(connected.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR))
+    uncached = socket.socket(fileno=connected.fileno())  # uvloop remembers the peer's address
+    try:
+        uncached.getpeername()  # SO_ERROR would tell only the first caller
+    except OSError:
+        return True
+    finally:
+        uncached.detach()
+    return False

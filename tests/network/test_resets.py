@@ -16,6 +16,7 @@ from respkv.log.filesystem import RealFileSystem
 from respkv.member.membership.bootstrap import run_bootstrap
 from respkv.member.multiraft.cluster_file import Membership
 from respkv.network.peer.tls import PeerTls
+from respkv.network.socket_state import is_broken
 from respkv.node.stats.readiness import Readiness
 from respkv.runtime.alarms import Alarms
 from tests.harness.http_server import HttpServer
@@ -74,6 +75,22 @@ def test_protected_mode_refuses_an_http_client_with_an_unknown_address(
         send_and_reset(http, http.port, b"DELETE /kv/k HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")
         assert http.ask("/command", "POST", ["DEL", "later"]) == (200, {"result": 1})
     assert server.ask(b"EXISTS k") == b":1\r\n"
+
+
+def test_a_reset_after_eof_is_seen_by_every_caller() -> None:
+    async def run(listener: socket.socket) -> None:
+        socket.create_connection(listener.getsockname()).close()
+        reader, writer = await asyncio.open_connection(sock=listener.accept()[0])
+        assert await reader.read() == b""
+        assert not is_broken(writer.transport)
+        writer.write(b"reply")
+        while not is_broken(writer.transport):
+            await asyncio.sleep(0)
+        assert is_broken(writer.transport)
+        writer.close()
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        uvloop.run(asyncio.wait_for(run(listener), WAIT_TIMEOUT_SECONDS))
 
 
 def test_sentinel_port_logs_no_error_for_a_reset_connection(tmp_path: Path) -> None:

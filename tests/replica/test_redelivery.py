@@ -117,10 +117,54 @@ def test_a_job_returns_if_its_client_has_closed_before_the_reply(cluster):
     assert items(node) == [b"job"]
 
 
-def test_a_job_returns_if_its_client_has_left_a_frozen_node(cluster):
+@pytest.mark.parametrize("later", ["BRPOP permits 0", "BRPOP queue:empty 0"])
+def test_a_close_confirms_a_job_although_its_pipeline_goes_on(cluster, later):
+    node = cluster.followers()[0]
+    node.call("LPUSH", QUEUE, "job")
+    worker = worker_at(node)
+    worker.send_all(f"BRPOP {QUEUE} 0", later)
+    assert worker.reply()[1] == b"job"
+    worker.close()
+    cluster.advance(RETURN_SECONDS)
+    assert items(node) == []
+
+
+@pytest.mark.parametrize("seconds", [0.1, 1])
+def test_a_close_confirms_a_job_during_and_after_an_idle_poll(seconds):
+    with SimulatedServer() as server:
+        node = server.nodes[0]
+        node.call("LPUSH", QUEUE, "job")
+        worker = worker_at(node)
+        worker.send_all(f"BRPOP {QUEUE} 0", f"BRPOP {QUEUE} 0.5")
+        server.advance(seconds)
+        worker.close()
+        server.advance(0.5)
+        assert items(node) == []
+
+
+def test_a_job_returns_if_the_close_of_a_pipeline_crosses_its_reply():
+    with SimulatedServer() as server:
+        node, received = server.nodes[0], []
+        jobs = [b"%02d" % number for number in range(40)]
+        for number, job in enumerate(jobs):
+            node.call("LPUSH", QUEUE, job)
+            worker = worker_at(node)
+            worker.send_all(f"BLPOP {QUEUE} 0", "BRPOP permits 0")
+            server.advance(number * 0.0001)
+            worker.close()
+            if (reply := worker.reply()) != "closed":
+                received.append(reply[1])
+            server.advance(0.01)
+        server.advance(0.5)
+        assert 0 < len(received) < len(jobs)
+        assert sorted(received + items(node)) == jobs
+
+
+@pytest.mark.parametrize("earlier", [[], [f"SET a {'-' * 100}", "SET a 1 GET"]])
+def test_a_job_returns_if_its_client_has_left_a_frozen_node(cluster, earlier):
     node, leader = cluster.followers()[0], cluster.leader()
     worker = worker_at(node)
-    worker.send("BRPOP", QUEUE, "0")
+    worker.send_all(*earlier, f"BRPOP {QUEUE} 0")
     cluster.advance(0.1)
     node.pause()
     leader.call("LPUSH", QUEUE, "job")
