@@ -24,6 +24,7 @@ GROUPS = {
         "replacement": "tests.simulation.replacement",
         "retries": "tests.simulation.retries",
         "resending": "tests.simulation.resending.seeds",
+        "redelivery": "tests.simulation.redelivery",
         "overload": "tests.simulation.resending.overload",
         "listings": "tests.cluster.routing.listings",
         "waves": "tests.latency.waves",

@@ -29,6 +29,7 @@ from tests.simulation.model.splits import Splits, has_splits
 from tests.simulation.model.wrong_clocks import DeadlineChecks
 from tests.simulation.workloads.blocking import BLOCKING_CLIENTS, BlockingWorkload
 from tests.simulation.workloads.clients import CallSource, SimulatedClient
+from tests.simulation.workloads.jobs import Jobs
 from tests.simulation.workloads.keys import Workload
 from tests.simulation.workloads.mixed_pipelines import MixedPipelines
 from tests.simulation.workloads.scripts import SCRIPT_CLIENTS, Scripts
@@ -46,6 +47,7 @@ STANDALONE = (1, 1, 2)
 FEW_PARTITIONS = ((3, 1, 2), (3, 1, 2), (3, 2, 1))  # for profiles whose faults target one leader
 
 REPLACED_CLIENTS = 3  # key-value clients that are replaced by blocking clients
+JOB_WORKERS = 3  # beside those, except in cluster mode
 
 LEADER_PROFILES = ("depositions", "stalls", "amnesia")
 
@@ -134,6 +136,9 @@ class Cluster(Machines[SimulatedNode]):
         self.on_join: list[Callable[[SimulatedNode], None]] = []
         self.healed_checks: list[Callable[[], None]] = []  # while all nodes still run
         self.final_checks: list[Callable[[], None]] = []
+        self.jobs = Jobs(self)
+        if type(self) is Cluster and self.faults.with_blocking and self.databases > 1:
+            self.jobs.add_clients(JOB_WORKERS)
 
     def add_client(self, source: CallSource) -> None:
         """Add a client before the run begins."""
@@ -185,6 +190,7 @@ class Cluster(Machines[SimulatedNode]):
             connection = client.connection
             if connection is not None and connection.node is node:
                 self.world.after(MILLISECOND, connection.break_off)
+        self.jobs.fault_log.node_died(node)
         super().node_died(node, power_loss)
         delay = self.repairs.outages.pop(node.id, 0) or self.faults.restart_delay(node)
         self.world.after(delay, lambda: self.restart(node))
@@ -250,6 +256,7 @@ class Cluster(Machines[SimulatedNode]):
         if self.with_repairs:
             self.repairs.check_ended()
         self._check_healed()
+        self.jobs.settle()
         for check in self.healed_checks:
             check()
         self._check_files()
@@ -363,6 +370,7 @@ class Cluster(Machines[SimulatedNode]):
         self.blocking.check(lambda key: self.leading(self.partition_of(key))[0].keyspace)
         self.scripts.check(lambda key: self.leading(self.partition_of(key))[0].keyspace)
         self.pipelines.check(lambda key: self.leading(self.partition_of(key))[0].keyspace)
+        self.jobs.check()
         self.workload.check_aborts(lambda key: self.leading(self.partition_of(key))[0].keyspace)
         for key, history in self.workload.histories.items():
             self.world.count("keys checked")

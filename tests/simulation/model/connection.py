@@ -74,6 +74,7 @@ class SimulatedConnection:
         self.client = client
         self.node = node
         self.open = True
+        self.has_sent_eof = False
         self.arrival = 0  # when the latest data reaches the node; later data never overtakes it
         self.sent = 0  # number of calls whose order on this connection is checked
         self.on_block: Callable[[bool], None] = lambda _: None  # set by the blocking call
@@ -87,6 +88,9 @@ class SimulatedConnection:
         self._unread = 0  # chunks that have reached the socket of a paused node
         self._has_left = False
         self._only_sent_eof = False  # so the server side still accepts writes
+        self._has_closed = False  # so the client's host answers replies with a reset
+        self._is_broken = False  # it has done that
+        self._unacknowledged_bytes = 0
         self._reply_kinds: deque[int] = deque()
         self._reader = hiredis.Reader()
         self._db = 0
@@ -148,6 +152,11 @@ class SimulatedConnection:
         self._input.append(encode_command(argv))
 
     @property
+    def is_node_running(self) -> bool:
+        """Whether the process that accepted the connection still serves."""
+        return self.node.booted and self.node.incarnation == self._incarnation
+
+    @property
     def client_id(self) -> int:
         """Return the client id at the node, or 0 if the node has no such session."""
         here = self.node.alive and self.node.incarnation == self._incarnation
@@ -162,6 +171,30 @@ class SimulatedConnection:
 
         self._unread += 1
         self.node.handle(run)
+
+    def send_eof(self, goes_on_reading: bool) -> None:
+        """Close or half-close the client's socket. The EOF follows the requests that are on their way."""
+        self._has_closed = not goes_on_reading
+        if self.has_sent_eof:  # the node reads no more, so only a reply would show the close
+            return
+        self.has_sent_eof = True
+
+        def notice() -> None:
+            if self.open and self._session is not None and not self._session.eof_received():
+                self.close()
+
+        def arrive() -> None:
+            self._has_left = True
+            if self.is_node_running:
+                self.node.handle(notice)
+
+        self.after_latency(arrive)
+
+    def after_latency(self, arrive: Callable[[], None]) -> None:
+        """Let something that the client sends reach the node's host, behind all earlier data."""
+        world = self.node.world
+        self.arrival = max(self.arrival, world.now + world.between(100, MILLISECOND))
+        world.after(self.arrival - world.now, arrive)
 
     def end_of_input(self) -> None:
         """Deliver the buffered requests to the node in one read."""
@@ -181,11 +214,18 @@ class SimulatedConnection:
         """Return fixed addresses, and instead of a socket what the kernel would know of it."""
         if name == "socket_state":
             return self._unread > 0, self._has_left
+        if name == "unacknowledged_bytes":
+            return self._unacknowledged_bytes
+        if name == "is_broken":
+            return self._is_broken
         return {"peername": ("127.0.0.1", 1), "sockname": ("127.0.0.1", 1)}.get(name)
 
     def write(self, data: bytes) -> None:
         """Deliver replies after a delay; they are lost if the connection breaks first."""
-        if self.open:
+        self._unacknowledged_bytes += len(data)
+        if not self.open:
+            self._is_broken = True
+        else:
             world = self.node.world
             arrival = max(self._arrival_back, world.now + world.between(100, MILLISECOND))
             self._arrival_back = arrival
@@ -251,6 +291,10 @@ class SimulatedConnection:
             node.handle(lambda: notice(session))
 
     def _receive(self, data: bytes) -> None:
+        if self._has_closed:
+            self._is_broken = True
+            return
+        self._unacknowledged_bytes -= len(data)
         self._reader.feed(data)
         values: list[Any] = []
         while (reply := self._reader.gets()) is not False:

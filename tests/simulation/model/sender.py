@@ -1,12 +1,14 @@
 """A minimal simulated client, for simulations that check its replies themselves."""
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from respkv.errors import CommandError
 from respkv.simulation.host import PORT_BASE
 from respkv.simulation.world import MILLISECOND, SECOND
-from tests.simulation.model.cluster import Cluster
 from tests.simulation.model.connection import SimulatedConnection
+
+if TYPE_CHECKING:
+    from tests.simulation.model.cluster import Cluster
 
 TIMEOUT = 5 * SECOND  # ACL SETUSER waits twice for an unresponsive node
 
@@ -14,7 +16,7 @@ TIMEOUT = 5 * SECOND  # ACL SETUSER waits twice for an unresponsive node
 class Sender:
     """Sends one command at a time and follows MOVED; has the interface of `SimulatedClient`."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: "Cluster") -> None:
         self.cluster = cluster
         self.world = cluster.world
         self.connection: SimulatedConnection | None = None

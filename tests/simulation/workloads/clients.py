@@ -170,7 +170,6 @@ class SimulatedClient:
         self._unsent -= 1
         for call in calls:
             self._waiting.append((call, Operation(call.name, call.argument, world.now)))
-        connection.arrival = max(connection.arrival, world.now + world.between(100, MILLISECOND))
 
         def arrive() -> None:
             if connection.open:
@@ -188,7 +187,7 @@ class SimulatedClient:
             if self._waiting and connection is self.connection and burst == self._burst:
                 connection.break_off()
 
-        world.after(connection.arrival - world.now, reach)
+        connection.after_latency(reach)
         world.after(self._timeout, time_out)
 
     # --- receiving -----------------------------------------------------------------------------
