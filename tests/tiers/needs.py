@@ -29,6 +29,7 @@ DEBIAN_PACKAGES = {  # by tier: a program or a pattern of files, and the package
         "mvn": "maven",
         "chromium": "chromium",
         "nginx": "nginx",
+        "haproxy": "haproxy",
         "prometheus-redis-exporter": "prometheus-redis-exporter",
         "sidekiq": "ruby-sidekiq",
         "php": "php-cli",

@@ -14,16 +14,27 @@ from tests.manual.pages import DOCS, files
 from tests.node_client import scripts
 
 RECOVERY_SECONDS = 180  # the libraries take a minute or two to deliver a job again
-PRODUCERS = {  # each adds a job for every line of its input
-    "Celery": ("python", "-c", "from tasks import *\nwhile name := input(): CALL"),
-    "RQ": ("python", "-c", "from jobs import *\nwhile name := input(): CALL"),
+PRODUCERS = {  # each adds a job for every line of its input; all but BullMQ's then say so
+    "Celery": (
+        "python",
+        "-c",
+        "from tasks import *\nwhile name := input(): CALL; print('Added', name)",
+    ),
+    "RQ": ("python", "-c", "from jobs import *\nwhile name := input(): CALL; print('Added', name)"),
     "BullMQ": (
         *("node", "--input-type=module", "-e"),
         """import { createInterface } from "node:readline";
         import { submit } from "./jobs.mjs";
         for await (const name of createInterface(process.stdin)) name ? CALL : process.exit();""",
     ),
-    "Sidekiq": ("ruby", "-r./jobs.rb", "-e", "until (name = gets.chomp).empty? do CALL end"),
+    "Sidekiq": (
+        *("ruby", "-r./jobs.rb", "-e"),
+        """$stdout.sync = true
+        until (name = gets.chomp).empty?
+          begin CALL; rescue Redis::ConnectionError; CALL end # it was half answered
+          puts "Added #{name}"
+        end""",
+    ),
 }
 # A test cannot wait for Celery's default, an hour.
 SHORT_VISIBILITY_TIMEOUT = """
@@ -73,6 +84,16 @@ class Application:
         """Have the producer add jobs, without waiting for it."""
         assert self.producer.is_running, self.producer.log_text()
         self.producer.process.stdin.write("".join(f"{name}\n" for name in names).encode())
+
+    def edit(self, name: str, pattern: str, replacement: str) -> None:
+        """Change a file of the example, for the processes that start later."""
+        text, count = re.subn(pattern, replacement, (self._folder / name).read_text(), flags=re.S)
+        assert count == 1, pattern
+        (self._folder / name).write_text(text)
+
+    def added(self) -> list[int]:
+        """Return the numbers of the jobs that the server has acknowledged."""
+        return [int(name) for name in re.findall(r"Added (\d+)\n", self.producer.log_text())]
 
     def done(self) -> list[int]:
         """Return the numbers of the jobs that have run."""
