@@ -17,6 +17,7 @@ from respkv.commands.common.operands import (
 )
 from respkv.commands.common.random_picks import parse_picks, pick, pick_one, picks_from
 from respkv.commands.common.scan_options import SCANNED, scan_options
+from respkv.commands.common.semantics import answers_as_redis_7
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.long_reads import having, is_long_read, reply_of
 from respkv.commands.sizes.rules import ADDS_UP, COUNTED, LITTLE, LOWER_COUNT, Keys, SizeRule
@@ -349,7 +350,10 @@ def spop(keyspace: Keyspace, argv: Argv) -> Reply:
         keyspace.notify(SET, b"spop", key)
         members = set_.all()
         popped = list(compress(members, is_popped))
-        keyspace.set(key, set_.of_remaining([members[at] for at in remaining]), keeps_deadline=True)
+        # Valkey and Redis build a new listpack if at most a sixth remains.
+        keeps_peak = 5 * left > count or set_.only_integers or answers_as_redis_7(keyspace)
+        rest = set_.of_remaining([members[at] for at in remaining], keeps_peak)
+        keyspace.set(key, rest, keeps_deadline=True)
     else:
         rng = keyspace.rng()
         popped = [set_.pop(rng.below(len(set_))) for _ in range(count)]

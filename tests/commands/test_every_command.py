@@ -23,6 +23,13 @@ from tests.harness.long_threshold import lowered_threshold
 # These give deadlines that depend on timing
 SOON: Final = frozenset(b"1 2 3 5 100 17 GT LT".split())
 NEW_ENTRIES: Final = {b">", b"18446744073709551615-18446744073709551615"}  # alike to XREADGROUP
+PERSIST_FIELDS: Final = b"""
+for _, key in ipairs(redis.call('KEYS', '*')) do
+    for _, field in ipairs(redis.call('TYPE', key).ok == 'hash' and redis.call('HKEYS', key) or {}) do
+        redis.call('HPERSIST', key, 'FIELDS', 1, field)
+    end
+end
+return 0"""
 
 
 def is_deterministic(argv: Argv) -> bool:
@@ -45,8 +52,6 @@ def is_deterministic(argv: Argv) -> bool:
 
 def is_comparable(argv: Argv) -> bool:
     """Return whether a call is deterministic, and the references are not known to mishandle it."""
-    if argv[0] == b"LSET" and b"-9223372036854775808" in argv:
-        return False  # both truncate the index to 32 bits, and overwrite the first element
     if argv[0] == b"SET" and {b"IFNE", b"IFDEQ", b"IFDNE"} & {*argv}:
         # Redis accepts a second condition, and replies twice to GET with a malformed digest.
         is_malformed = b"IFNE" not in argv and not any(
@@ -105,9 +110,15 @@ def check(reference: Server, setup: list[Argv], calls: list[Argv], resp: int) ->
             reply = ours.call(argv, resp)
             agreeing = [each for each in agreeing if is_among(argv, reply, [theirs[each]], resp)]
             assert agreeing, (argv, reply, *theirs.values())
-        reference.call([b"SCAN", b"0", b"COUNT", b"1000"])  # removes expired keys
-        assert redis_digest(ours) in [each.call([b"DEBUG", b"DIGEST"]) for each in agreeing], argv
+        assert redis_digest(ours) in [reference_digest(each) for each in agreeing], argv
         ours.check_replicas()
+
+
+def reference_digest(server: Server) -> bytes:
+    """Return its DEBUG DIGEST, without the deadlines of fields, which only Redis would include."""
+    server.call([b"SCAN", b"0", b"COUNT", b"1000"])  # removes expired keys
+    assert server.call([b"EVAL", PERSIST_FIELDS, b"0"]) == b":0\r\n"
+    return server.call([b"DEBUG", b"DIGEST"])
 
 
 def redis_digest(ours: Ours) -> bytes:

@@ -1,5 +1,6 @@
 """respkv's replies match the recording, and the recording still matches the reference servers."""
 
+from contextlib import closing
 from operator import attrgetter
 
 import pytest
@@ -14,7 +15,7 @@ from tests.commands.recorded import (
     recording,
     recording_path,
 )
-from tests.commands.reference import Ours, Served
+from tests.commands.reference import BOTH, REDIS_8, VALKEY, Ours, Reference, Served
 
 KEY = attrgetter("key")
 NOW_MS = 1_798_000_000_000
@@ -35,8 +36,16 @@ def test_sessions_reply_as_recorded(case: Case, served: Served) -> None:
 @pytest.mark.reference
 @pytest.mark.parametrize("case", CASES, ids=KEY)
 def test_the_reference_replies_as_recorded(case: Case, request: pytest.FixtureRequest) -> None:
-    for server in request.getfixturevalue(case.kind).servers:
-        assert case.differences(server) == []
+    if "CLIENT LIST" not in case.lines:
+        for server in request.getfixturevalue(case.kind).servers:
+            assert case.differences(server) == []
+        return
+    # The session's servers would also list what earlier tests have done to their connections.
+    request.getfixturevalue("redis_programs")
+    for kind in (VALKEY, REDIS_8) if case.kind == BOTH else (case.kind,):
+        with closing(Reference(request.getfixturevalue("tmp_path"), kind=kind)) as server:
+            server.clear()
+            assert case.differences(server) == []
 
 
 def test_the_recordings_hold_the_cases_and_nothing_else() -> None:

@@ -77,7 +77,7 @@ RESPKV_ONLY: Final = {
     *[name for name in (*OPTIONS, *ALIASES) if name.startswith(("commandlog-", "bf-"))],
     "backup-keep-bytes", "cache-memory", "client-listener", "cluster-announce-replicas", "cluster-auto-join", "cluster-election-timeout-ms", "cluster-hold-ms", "cluster-join", "cluster-leader-zones",
     "cluster-move-bytes-per-second", "cluster-partitions", "cluster-peer-queue-bytes", "cluster-peers", "cluster-repair-after", "report-cluster", "cluster-replication-factor", "cluster-secret", "cluster-secret-file", "cluster-secret-optional", "cluster-secret-previous", "cluster-secret-previous-file", "cluster-zone", "http-port", "http-tls",
-    "log-bytes-max", "log-format", "memory-limit", "processes", "read-consistency", "refuse-huge-commands", "replica-reads", "requirepass-file",
+    "log-bytes-max", "log-format", "memory-limit", "processes", "read-consistency", "redeliver-keys", "refuse-huge-commands", "replica-reads", "requirepass-file",
     "disconnect-on-gap", "late-write-ms", "initial-report-cluster", "initial-report-role",
     "report-role", "save-rdb-file", "sentinel-password", "sentinel-password-file", "sentinel-require-tls",
     "sentinel-master-name", "sentinel-port", "servers-per-host", "snapshot-log-bytes", "tls-auto-reload-interval",

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 import redis
 
+from tests.commands.comparison import comparable
 from tests.commands.reference import Reference, split
 from tests.harness.client import BytesClient
 from tests.harness.process import ServerProcess
@@ -235,7 +236,14 @@ def test_protocol_and_sleep_work_in_scripts_and_transactions(pair: Pair, resp: i
     lines += ["DEBUG SET-DISABLE-DENY-SCRIPTS 1"]
     lines += [f"EVAL {script} 0 DEBUG {call}" for call in [*calls, "PROTOCOL attrib"]]
     lines += ["DEBUG SET-DISABLE-DENY-SCRIPTS 0"]
-    assert replies_of(pair[1], lines, resp) == replies_of(pair[0], lines, resp)
+    theirs, ours = [
+        [
+            (line, comparable([b"SMEMBERS"], reply, resp) if reply[:1] == b"~" else reply)
+            for line, reply in replies_of(path, lines, resp)
+        ]
+        for path in pair
+    ]
+    assert ours == theirs
 
 
 def test_sleep_appears_in_slowlog_and_latency(pair: Pair) -> None:

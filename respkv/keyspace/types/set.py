@@ -84,10 +84,10 @@ class Set(IndexedContainer):
         """Return all members as a new list."""
         return self.rows(0, len(self))[0]
 
-    def of_remaining(self, members: list[bytes]) -> "Set":
-        """Return a new set of some of the members, with the same high-water marks."""
+    def of_remaining(self, members: list[bytes], keeps_peak: bool = True) -> "Set":
+        """Return a new set of some of the members, by default with the same high-water marks."""
         other = MemorySet()
-        other.peak_entries, other.only_integers = self.peak_entries, self.only_integers
+        other.peak_entries, other.only_integers = self.peak_entries * keeps_peak, self.only_integers
         other.extend(members)
         return other
 

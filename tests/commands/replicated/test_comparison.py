@@ -6,7 +6,7 @@
 
 import re
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import ExitStack, closing
 from operator import attrgetter
 from pathlib import Path
 from typing import Any
@@ -15,14 +15,14 @@ import pytest
 
 from respkv.clock import SeededRng
 from respkv.commands.table import TABLE
-from tests.commands.comparison import comparable
+from tests.commands.comparison import is_among
 from tests.commands.generated_calls import COMMANDS as GENERATED
 from tests.commands.generated_calls import CallGenerator
 from tests.commands.recorded import COMMANDS, SESSIONS, Case
-from tests.commands.reference import Argv, Reference, Server
+from tests.commands.reference import REDIS_8, VALKEY, Argv, Reference, Server
 from tests.commands.replicated.differences import ADJUSTED, LEFT_OUT, ON_ONE_NODE
 from tests.commands.replicated.group import Group
-from tests.commands.test_every_command import is_deterministic, redis_reply
+from tests.commands.test_every_command import is_comparable, redis_reply, reference_digest
 from tests.node.pubsub.test_keyspace_notifications import events
 from tests.node.sessions import SCRIPTS, play
 
@@ -51,14 +51,18 @@ class BehindScript(Server):
 
 
 @pytest.fixture(scope="module")
-def own_reference(
+def own_references(
     tmp_path_factory: pytest.TempPathFactory, redis_programs: None
-) -> Iterator[Reference]:
-    """A redis-server whose users and options no other test sees."""
-    with closing(Reference(tmp_path_factory.mktemp("redis"))) as reference:
-        for _ in range(20):  # so that client ids differ from other numbers in replies
+) -> Iterator[list[Reference]]:
+    """Both reference servers, whose users and options no other test sees."""
+    with ExitStack() as stack:
+        references = [
+            stack.enter_context(closing(Reference(tmp_path_factory.mktemp(kind), kind=kind)))
+            for kind in (VALKEY, REDIS_8)
+        ]
+        for reference in 20 * references:  # so that client ids differ from other numbers in replies
             reference.connect().close()
-        yield reference
+        yield references
 
 
 @pytest.mark.parametrize("case", sample(SESSIONS, 2), ids=KEY)
@@ -69,9 +73,11 @@ def test_sessions(case: Case, group: Group) -> None:
 @pytest.mark.parametrize("script", SCRIPTS, ids=lambda script: script.split("\n")[0].strip("# "))
 @pytest.mark.parametrize("resp", [pytest.param(2, marks=pytest.mark.in_full), 3])
 def test_client_and_acl_commands(
-    script: str, resp: int, own_reference: Reference, group: Group
+    script: str, resp: int, own_references: list[Reference], group: Group
 ) -> None:
-    assert play(group.connect, script, resp) == play(own_reference.connect, script, resp)
+    played = [play(each.connect, script, resp) for each in (group, *own_references)]
+    rows = zip(*played, strict=True)
+    assert [(ours, theirs) for ours, *theirs in rows if ours not in theirs] == []
 
 
 @pytest.mark.in_full
@@ -89,14 +95,30 @@ def test_commands_behind_a_script(case: Case, group: Group) -> None:
 def test_generated_calls(number: int, reference: Reference, group: Group) -> None:
     generator, resp = CallGenerator(SeededRng(number)), 2 + number // 4 % 2
     calls = [generator.generate(each) for each in GENERATED[number : number + 4] * 12]
-    for argv in generator.setup() + [argv for argv in calls if is_deterministic(argv)]:
-        if b"ENCODING" not in argv:
-            replies = [
-                redis_reply(each, argv, resp, TABLE.get(argv[0])) for each in (group, reference)
+    remaining = [
+        argv for argv in reversed(calls) if is_comparable(argv) and b"ENCODING" not in argv
+    ]
+    setup = generator.setup()
+    while remaining:  # after a call in which the references differ, the rest starts afresh
+        for server in (group, reference):
+            server.clear()
+            for argv in setup:
+                server.call(argv)
+        agreeing = reference.servers
+        while remaining and agreeing == reference.servers:
+            argv = remaining.pop()
+            replies = {
+                each: redis_reply(each, argv, resp, TABLE.get(argv[0]))
+                for each in (group, *agreeing)
+            }
+            agreeing = [
+                each for each in agreeing if is_among(argv, replies[group], [replies[each]], resp)
             ]
-            assert comparable(argv, replies[0], resp) == comparable(argv, replies[1], resp), argv
-    assert group.call_each([b"DBSIZE"]) == [reference.call([b"DBSIZE"])] * 3
-    assert group.call_each([b"DEBUG", b"DIGEST"]) == [reference.call([b"DEBUG", b"DIGEST"])] * 3
+            assert agreeing, (argv, *replies.values())
+        states = [(reference_digest(each), each.call([b"DBSIZE"])) for each in agreeing]
+        sizes = group.call_each([b"DBSIZE"])  # unlike the digest, it awaits the last write
+        digests = group.call_each([b"DEBUG", b"DIGEST"])
+        assert list(zip(digests, sizes, strict=True)) in [[state] * 3 for state in states]
 
 
 def test_the_manual_lists_every_accepted_difference() -> None:

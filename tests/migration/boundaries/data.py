@@ -48,7 +48,10 @@ def add_ambiguous(data: Deployment) -> list[bytes]:
     data.call("XREADGROUP", "GROUP", "g", "c", "COUNT", "9", "STREAMS", "groups", ">")
     data.call("XGROUP", "CREATE", "ahead", "g", "999-0", "ENTRIESREAD", "1000")
     data.run("XDEL groups 2-0 251-0", "EXPIRE groups 9999")
+    # Redis 7.0 accepts a last ID below a deleted one, so an import does too.
+    data.call("RESPKV.IMPORT", "SEEK", "lowered", "source", "", "1")
     data.run("XDEL lowered 251-0", "XSETID lowered 250-0")
+    data.call("RESPKV.IMPORT", "SEEK", "lowered", "source", "1", "")
     return [*keys, b"groups", b"ahead", b"lowered"]
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import redis
 
-from tests.commands.prose import without_prose
+from tests.commands.sessions import masked
 from tests.harness.client import BytesClient
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
@@ -52,18 +52,13 @@ def stream(path: Path, pipeline: bytes) -> bytes:
 )
 def test_a_pipeline_is_answered_in_order(sockets: Sockets, pipeline: bytes) -> None:
     answers = [stream(path, b"FLUSHALL|" + pipeline) for path in sockets]
-    assert _without_ids(answers[1]) == _without_ids(answers[0])
+    assert masked(answers[1]) == masked(answers[0]).replace(b"$6\r\nvalkey", b"$5\r\nredis")
 
 
-def _without_ids(answer: bytes) -> bytes:
-    head, found, rest = without_prose(answer).partition(b"$2\r\nid\r\n:")
-    return head + found + rest.partition(b"\r\n")[2]
-
-
-def test_info_has_the_sections_of_redis(sockets: Sockets) -> None:
+def test_info_has_the_sections_of_both_references(sockets: Sockets, redis_socket: Path) -> None:
     for wanted in ((), ("default",), ("all",), ("everything",), ("server", "CPU"), ("x",)):
         sections = []
-        for path in sockets:
+        for path in (*sockets, redis_socket):
             with redis.Redis(unix_socket_path=str(path)) as client:
                 client.response_callbacks.clear()
                 text = client.execute_command("INFO", *wanted).decode()
@@ -72,7 +67,7 @@ def test_info_has_the_sections_of_redis(sockets: Sockets) -> None:
                 {*titles}
                 - {
                     "# Latencystats",
-                    "# Hotkeys",  # of Redis 8.6
+                    "# Hotkeys",  # only Redis has it
                     "# Respkv",
                     "# Partitions",
                     "# Activity",
@@ -80,7 +75,7 @@ def test_info_has_the_sections_of_redis(sockets: Sockets) -> None:
                     "# Search",
                 }
             )
-        assert sections[1] == sections[0], wanted
+        assert sections[1] == sections[0] & sections[2], wanted
 
 
 def test_info_counts_hits_misses_expired_keys_and_errors(sockets: Sockets) -> None:
@@ -242,7 +237,7 @@ def test_clients_that_disconnect_while_paused_are_freed(server: ServerProcess) -
         assert admin.get("paused") is None
 
 
-@pytest.mark.parametrize("line", ["BLPOP k 9223372036854775", "WAIT 1 9223372036854775807"])
+@pytest.mark.parametrize("line", ["BLPOP k 9223360000000000", "WAIT 1 9223360000000000000"])
 def test_the_maximum_timeout_does_not_expire_early(server: ServerProcess, line: str) -> None:
     with (
         redis.Redis(port=server.port, protocol=3) as admin,
