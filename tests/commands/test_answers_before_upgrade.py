@@ -38,6 +38,8 @@ CHANGES = {
     "the range of a missing bitmap": ("BITCOUNT none 0 1 WORD", b":0"),
     "the start in a missing bitmap": ("BITPOS none 0 x", b":0"),
     "a negative cursor": ("SSCAN none -1", b"*0"),
+    "a set without values": ("SADD s a; SSCAN s 0 NOVALUES", b"syntax error"),
+    "keys without values": ("SCAN 0 NOVALUES COUNT 1", b"syntax error"),
     "a scanned score": ("ZADD z 0.1 a; ZSCAN z 0", b"0.10000000000000001"),
     "a small set": ("SADD s a; OBJECT ENCODING s", b"hashtable"),
     "a short list": ("RPUSH l a; OBJECT ENCODING l", b"quicklist"),

@@ -15,7 +15,7 @@ from respkv.commands.sizes.rules import COUNTED, LOWER_COUNT, MEASURED, Keys, Si
 from respkv.commands.sizes.selections import extrapolated, row_bytes, sampled
 from respkv.commands.sizes.values import STRING_BYTES, Size, Sizes
 from respkv.commands.table import Argv
-from respkv.errors import BadSyntax, InvalidCursor
+from respkv.errors import BadSyntax, CommandError, InvalidCursor
 from respkv.keyspace.cache.subtables import Subtable
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.scan_generations import GENERATIONS, ONE_PAGE_MAX
@@ -63,8 +63,9 @@ def tagged_slot(pattern: bytes) -> int | None:
 class ScanOptions:
     """The cursor and options of a scan; `matches` and `type_name` are None for no filter."""
 
-    def __init__(self, cursor: int) -> None:
+    def __init__(self, cursor: int, explains_novalues: bool = False) -> None:
         self.cursor = cursor
+        self._explains_novalues = explains_novalues  # where Redis 7.0 has a syntax error
         self.count = 10
         self._pattern = b"*"
         self.matches: Callable[[bytes], object] | None = None
@@ -89,6 +90,8 @@ class ScanOptions:
                 self.omits_values = True
                 position += 1
                 continue
+            if option == b"NOVALUES" and self._explains_novalues:
+                raise CommandError(b"ERR NOVALUES option can only be used in HSCAN")
             if position + 1 == len(argv):
                 raise BadSyntax
             if option == b"COUNT":
@@ -232,13 +235,14 @@ def _with_values(
     return [b"%d" % cursor, found]
 
 
-def scan_options(keyspace: Keyspace, argv: Argv) -> ScanOptions:
-    """Return the options of SSCAN, HSCAN or ZSCAN with only the cursor parsed.
+def scan_options(keyspace: Keyspace, argv: Argv, cursor_at: int = 2) -> ScanOptions:
+    """Return the options of a scan with only the cursor parsed.
 
     Redis looks up the key before it parses the other options, and ignores them if the key is
     missing.
     """
-    return ScanOptions(parse_cursor(argv[2], answers_as_redis_7(keyspace)))
+    as_redis_7 = answers_as_redis_7(keyspace)
+    return ScanOptions(parse_cursor(argv[cursor_at], as_redis_7), not as_redis_7)
 
 
 def _page(sizes: Sizes, keys: Keys, argv: Argv) -> Size:

@@ -93,6 +93,8 @@ def test_info_counts_hits_misses_expired_keys_and_errors(sockets: Sockets) -> No
             client.type("nosuch")
             client.strlen("a")
             client.getrange("b", 0, 1)
+            for line in ("WATCH a nosuch", "MULTI", "EXEC", "RANDOMKEY", "SCAN 0 TYPE string"):
+                client.execute_command(*line.split())
             client.append("a", "x")
             client.set("short", 1, px=1)
             wait_until(lambda client=client: client.dbsize() < 3)
