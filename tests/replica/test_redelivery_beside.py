@@ -69,3 +69,26 @@ def test_a_pop_that_has_waited_behind_its_busy_script_is_like_any_other(cluster,
         worker.close()
         cluster.advance(0.5)
     assert items(lose(cluster, leader)) == [b"job"] * is_lost
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("pops_again", [False, True])
+def test_a_flush_that_is_undone_does_not_hide_a_confirmation(request, monkeypatch, pops_again):
+    monkeypatch.setattr("tests.simulation.model.limits.SCRIPT_CALLS", 20)
+    cluster = request.getfixturevalue("cluster")
+    leader = cluster.leader()
+    leader.call("LPUSH", QUEUE, "job")
+    worker, script = (worker_at(leader) for _ in range(2))
+    assert worker.call("BRPOP", QUEUE, "0")[1] == b"job"
+    source = (
+        "redis.call('FLUSHALL') for i = 1, 2e6 do end for i = 1, 30 do redis.call('INCR', 'n') end"
+    )
+    script.send("EVAL", source, "0")
+    cluster.advance(0.02)
+    if pops_again:
+        worker.send("BRPOP", "queue:other", "0")
+    else:
+        worker.close()
+    assert "undone" in str(script.reply())
+    cluster.advance(1)
+    assert items(leader) == []
