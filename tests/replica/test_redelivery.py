@@ -107,6 +107,21 @@ def test_a_confirmed_job_does_not_return(cluster, proof):
     assert items(lose(cluster, node)) == []
 
 
+@pytest.mark.slow
+def test_a_confirmation_outlasts_a_time_without_a_leader(cluster):
+    node = cluster.followers()[0]
+    worker = take(node, "job")
+    others = [each for each in cluster.nodes if each is not node]
+    for each in others:
+        each.kill()
+    worker.send("PING")
+    cluster.advance(6)
+    for each in others:
+        each.launch()
+    cluster.advance(RETURN_SECONDS)
+    assert items(node) == []
+
+
 def test_a_job_returns_if_its_client_has_closed_before_the_reply(cluster):
     node = cluster.followers()[0]
     node.call("LPUSH", QUEUE, "job")
