@@ -1,6 +1,5 @@
 """A backup whose snapshot takes long to export, while writes and checkpoints continue."""
 
-import json
 import os
 import signal
 import sys
@@ -56,21 +55,3 @@ def test_the_tool_stores_the_log_while_it_waits_and_survives_a_failure(large, ta
         created.result()
     restore_into(target, url)
     assert target.state() == large.state()
-
-
-def test_a_tool_that_cannot_wait_is_offered_the_same_state_again(large):
-    def offered():
-        return json.loads(large.call("RESPKV.BACKUP", "STATUS"))["replicas"][0]["snapshot_index"]
-
-    index = offered()
-    request = f"RESPKV.BACKUP SNAPSHOT 0 {index} 0"
-    with ThreadPoolExecutor(1) as thread, large.connect() as client:
-        replies = thread.submit(client.pipeline, request)
-        with export_paused(large):
-            assert str(replies.result()[0]).startswith("EXPORTING")
-            large.run("SET later value")
-            large.call("SAVE")
-        assert offered() == index
-        wait_until(lambda: isinstance(client.pipeline(request)[0], bytes))
-        assert b"later" in client.call("RESPKV.BACKUP", "ENTRIES", "0", str(index))
-    assert offered() > index

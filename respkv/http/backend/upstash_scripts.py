@@ -11,7 +11,10 @@ from respkv.commands.table import Argv
 from respkv.scripts.shebang import sha_of
 
 SCRIPTS_MAX: Final = 10_000  # a forgotten one gets NOSCRIPT, and its client sends it again
-_FLAG: Final = re.compile(rb"(#!lua [^\n]{0,200}[=,])allow-key-locking(?=[,\s])")
+# The flag goes with one of the commas beside it.
+_FLAG: Final = re.compile(
+    rb"(#!lua [^\n]{0,200}?)(?:,allow-key-locking(?=[,\s])|(?<==)allow-key-locking(?:,|(?=\s)))"
+)
 
 
 class UpstashScripts:

@@ -4,6 +4,7 @@ They call OpenSSL through ctypes, with the SSL_CTX pointer from the first field 
 """
 
 import ctypes
+import functools
 import ssl
 import sys
 from contextlib import suppress
@@ -44,11 +45,16 @@ def limit_sessions(context: ssl.SSLContext, may_resume: bool, seconds: int) -> N
 def _call(name: str, context: ssl.SSLContext, *arguments: object) -> int:
     if sys.implementation.name != "cpython":
         raise NotImplementedError
-    import _ssl
-
-    try:  # a statically linked _ssl has no __file__
-        function = ctypes.CDLL(getattr(_ssl, "__file__", None))[name]
+    try:
+        function = getattr(_openssl(), name)
     except (OSError, AttributeError, TypeError):
         raise NotImplementedError from None
     held = ctypes.c_void_p.from_address(id(context) + object.__basicsize__)
     return int(function(held, *arguments))
+
+
+@functools.cache  # each library and each of its functions is a reference cycle
+def _openssl() -> ctypes.CDLL:
+    import _ssl
+
+    return ctypes.CDLL(getattr(_ssl, "__file__", None))  # a statically linked _ssl has no file

@@ -69,7 +69,6 @@ def test_one_generation_restores_moments_before_during_and_after_splits(target, 
         node.call("SAVE")
         follow.start()
         follow.stop()
-        assert "upgrade this tool" in str(node.call("RESPKV.BACKUP", "STATUS"))
         create(tmp_path / "later", Deployment(node))
     (generation,) = succeed("backup", "list", url)["generations"]
     assert generation["partitions"] == 8

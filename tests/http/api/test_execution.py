@@ -64,11 +64,15 @@ def test_a_command_with_many_arguments_arrives_whole(locked):
     assert run(locked, "LPOP", "many", len(items)) == items
 
 
-def test_a_script_with_upstashs_flag_keeps_its_sha_and_its_other_flags(http):
+@pytest.mark.parametrize("flags", ["{},no-writes", "no-writes,{}", "allow-oom,{},no-writes"])
+def test_a_script_with_upstashs_flag_keeps_its_sha_and_its_other_flags(http, flags):
     def upstash(*argv):
         return http.post("/upstash", json=argv).json()
 
-    script = "#!lua flags=allow-key-locking,no-writes\nreturn redis.call(ARGV[1], KEYS[1])"
+    alone = "#!lua flags=allow-key-locking\nreturn 1"
+    assert upstash("EVAL", alone, 0) == {"result": 1}
+    script = f"#!lua flags={flags.format('allow-key-locking')}\nreturn redis.call(ARGV[1], KEYS[1])"
+    assert upstash("SCRIPT", "FLUSH") == {"result": "OK"}
     sha = hashlib.sha1(script.encode()).hexdigest()
     assert upstash("EVALSHA", sha, 1, "a", "EXISTS")["error"].startswith("NOSCRIPT ")
     assert upstash("SCRIPT", "LOAD", script) == {"result": sha}
