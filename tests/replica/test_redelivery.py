@@ -207,6 +207,19 @@ def test_a_close_near_a_failure_returns_the_job_of_a_worker(
     assert items(node) == left
 
 
+def test_a_close_at_a_frozen_leader_returns_the_job_although_its_term_goes_on(cluster):
+    leader = cluster.leader()
+    worker = take(leader, "job", has_polled=True)
+    for node in cluster.nodes:
+        node.pause()
+    cluster.advance(1.2)
+    worker.close()
+    for node in cluster.nodes:
+        node.resume()
+    cluster.advance(RETURN_SECONDS)
+    assert items(leader) == [b"job"]
+
+
 def test_a_planned_failover_doubles_nothing(cluster):
     leader, follower = cluster.leader(), cluster.followers()[0]
     silent, leaving = take(leader, "1"), take(follower, "2", has_polled=True)
