@@ -67,16 +67,21 @@ class Nodes:
     """A client for one node or for its whole cluster, with the permissions of `login`."""
 
     def __init__(
-        self, topology: Topology, login: Login, name: str = HTTP_CLIENT_NAME, db: int | None = None
+        self,
+        topology: Topology,
+        login: Login,
+        name: str = HTTP_CLIENT_NAME,
+        is_observer: bool = False,
     ) -> None:
         self.host, self.port = topology.own_node
         self.topology = topology
         self.login = login
-        self.pool = Pool(login, topology.monitor.tls, name, db)
+        self.pool = Pool(login, topology.monitor.tls, name, is_observer)
+        self.db = 0
         self.permitted: dict[str, bool] = {}  # the nodes' last verdict, by command name
-        self.scripts_denied_until = 0.0  # by the monotonic clock; see `store._write`
+        self.scripts_denied_until: dict[int, float] = {}  # by database; see `store._write`
         self.tickets: Tickets | None = None
-        self._gets: dict[int, _Gets] = {}  # that are not sent yet, by partition
+        self._gets: dict[tuple[int, int], _Gets] = {}  # not sent yet, by database and partition
         self._senders: set[asyncio.Task[None]] = set()
         self._is_linearizable = False  # otherwise reads follow the node's `replica-reads`
 
@@ -86,10 +91,16 @@ class Nodes:
         nodes._is_linearizable = True
         return nodes
 
+    def in_database(self, db: int) -> "Nodes":
+        """Return this client for another database. A missing one fails its commands with a 400."""
+        nodes = copy.copy(self)
+        nodes.db = db
+        return nodes
+
     def with_tickets(self, tickets: Tickets) -> "Nodes":
         """Return a client on the same connections, for one request with an Idempotency-Key."""
         nodes = copy.copy(self)
-        nodes.tickets, nodes.scripts_denied_until = tickets, 0.0
+        nodes.tickets, nodes.scripts_denied_until = tickets, {}
         return nodes
 
     async def call(self, *argv: Word, is_own_script: bool = False) -> Any:
@@ -111,21 +122,22 @@ class Nodes:
         if topology.partitions and self.tickets is None and not self._is_linearizable:
             loop = asyncio.get_running_loop()
             partition = topology.partition_of(slot_of(key)) if topology.is_cluster else 0
-            if partition not in self._gets:
-                self._gets[partition] = []
-                sender = loop.create_task(self._send_gets(partition))
+            place = self.db, partition
+            if place not in self._gets:
+                self._gets[place] = []
+                sender = loop.create_task(self._send_gets(place))
                 self._senders.add(sender)
                 sender.add_done_callback(self._senders.discard)
             arrival = loop.create_future()
-            self._gets[partition].append(([b"GET", key], arrival))
+            self._gets[place].append(([b"GET", key], arrival))
             reply = await arrival
             # `_deliver` retries only the refusals at the end of a pipeline.
             if not (isinstance(reply, ResponseError) and may_resend(reply, False)):
                 return checked(reply)
         return await self.call("GET", key)
 
-    async def _send_gets(self, partition: int) -> None:
-        gets = self._gets.pop(partition)  # a later request may have to see a later write
+    async def _send_gets(self, place: tuple[int, int]) -> None:
+        gets = self._gets.pop(place)  # a later request may have to see a later write
         try:
             replies = await self._send([argv for argv, _ in gets])
         except Exception as error:
@@ -207,7 +219,7 @@ class Nodes:
                     leaders = await topology.load_leaders(self.pool)
                 replies: list[Any] = []
                 for address in leaders if slot is None else [topology.node_for(slot)]:
-                    replies += await self.pool.exchange(address, [argv])
+                    replies += await self.pool.exchange(address, [argv], db=self.db)
                     if isinstance(last := replies[-1], ResponseError) and may_resend(last, False):
                         raise last
                 return replies
@@ -227,7 +239,7 @@ class Nodes:
             OSError, ResponseError: the node is unreachable, or replies with another error.
         """
         try:
-            return await self.pool.call((host, port), *argv)
+            return await self.pool.call((host, port), *argv, db=self.db)
         except ResponseError as error:
             if is_denial(error):
                 raise refused(error) from None
@@ -282,7 +294,7 @@ class Nodes:
                     address, is_sent = topology.node_for(slot), True
                     write_began = began if topology.has_peers and _may_write(commands) else None
                     replies = await self.pool.exchange(
-                        address, sent, is_atomic, self._is_linearizable, write_began
+                        address, sent, is_atomic, self._is_linearizable, write_began, self.db
                     )
                 except OSError as error:
                     topology.avoid(address)
@@ -337,7 +349,7 @@ class Nodes:
         if empty is None or not is_node_state(error):
             return True
         try:
-            (reply,) = await self.pool.exchange(address, [[argv[0], empty, *argv[2:]]])
+            (reply,) = await self.pool.exchange(address, [[argv[0], empty, *argv[2:]]], db=self.db)
         except (OSError, Problem):
             return False
         return isinstance(reply, ResponseError) and str(reply) == str(error)

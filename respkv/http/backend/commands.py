@@ -22,6 +22,7 @@ _TRANSACTION: Final = "send the whole transaction to POST /upstash/multi-exec, o
 _WAITS: Final = "it would block a shared connection; poll instead, or use a Redis client"
 _STATE: Final = "it changes connection state, and HTTP requests share connections"
 _REFUSED: Final = {
+    b"SELECT": "add ?db=NUMBER to the URL instead",
     **dict.fromkeys(
         (
             b"SUBSCRIBE", b"PSUBSCRIBE", b"SSUBSCRIBE", b"UNSUBSCRIBE", b"PUNSUBSCRIBE",
@@ -39,7 +40,7 @@ _REFUSED: Final = {
     ),
     **dict.fromkeys(
         (
-            b"AUTH", b"HELLO", b"SELECT", b"QUIT", b"RESET", b"READONLY", b"READWRITE", b"ASKING",
+            b"AUTH", b"HELLO", b"QUIT", b"RESET", b"READONLY", b"READWRITE", b"ASKING",
             b"CLIENT REPLY", b"CLIENT TRACKING", b"CLIENT CACHING", b"CLIENT SETNAME",
             b"CLIENT SETINFO", b"CLIENT NO-EVICT", b"CLIENT NO-TOUCH", b"SCRIPT DEBUG",
         ),

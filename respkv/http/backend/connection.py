@@ -23,6 +23,7 @@ from respkv.remote.linearizable import READWRITE, is_harmless
 from respkv.remote.slot_map import Address
 
 Word = bytes | str | int
+_Kind = tuple[Address, bool, int]  # the arguments of `Pool.connect`
 
 CONNECTIONS_MAX: Final = 128  # per login and node
 CONNECT_SECONDS: Final = 2.0
@@ -160,16 +161,16 @@ class Pool:
         login: Login | None,
         tls: ssl.SSLContext | None,
         name: str = HTTP_CLIENT_NAME,
-        db: int | None = None,
+        is_observer: bool = False,
     ) -> None:
-        """With a `db`, the connections examine its keys, which does not count as their use."""
+        """The reads of an observer do not count as a use of their keys."""
         self.login = login
         self._name = name
-        self._db = db
+        self._is_observer = is_observer
         self._tls = tls
         self._open: set[Connection] = set()
-        # By node, and by whether their reads are linearizable despite `replica-reads`
-        self._idle: defaultdict[tuple[Address, bool], list[Connection]] = defaultdict(list)
+        # By node, by whether their reads are linearizable despite `replica-reads`, and by database
+        self._idle: defaultdict[_Kind, list[Connection]] = defaultdict(list)
         self._capacity: defaultdict[Address, asyncio.Semaphore] = defaultdict(
             lambda: asyncio.Semaphore(CONNECTIONS_MAX)
         )
@@ -181,11 +182,13 @@ class Pool:
         """Whether a connection is open, which shows that its node still accepts the login."""
         return any(connection.is_open for connection in self._open)
 
-    async def connect(self, address: Address, is_linearizable: bool = False) -> Connection:
+    async def connect(
+        self, address: Address, is_linearizable: bool = False, db: int = 0
+    ) -> Connection:
         """Open a connection outside the pool, which the caller must close.
 
         Raises:
-            Unauthorized: the node rejects the login.
+            Problem: the node rejects the login (`Unauthorized`), or the database.
             OSError: the node is unreachable. This is never an `OutcomeUnknown`.
         """
         loop = asyncio.get_running_loop()
@@ -193,8 +196,15 @@ class Pool:
             _, connection = await loop.create_connection(Connection, *address, ssl=self._tls)
         try:
             await self._log_in(connection)
+            if self._is_observer:
+                await connection.call("CLIENT", "NO-TOUCH", "ON")  # the user may lack permission
+            if db and isinstance(reply := await connection.call("SELECT", db), ResponseError):
+                raise refused(reply)
             if is_linearizable:
                 await _read_linearizably(connection)
+        except OutcomeUnknown as error:
+            connection.close()
+            raise ConnectionError(str(error)) from None
         except BaseException:
             connection.close()
             raise
@@ -205,18 +215,14 @@ class Pool:
         if login is None:  # for probes, which must not wait behind a paused HELLO
             return
         auth = () if login == ANONYMOUS else ("AUTH", *login)
-        try:  # HELLO needs no permission, unlike CLIENT SETNAME
-            if self._tls is not None and not auth:
-                await connection.call("RESET")  # or callers would get the user of our certificate
-            reply = await connection.call("HELLO", 2, *auth, "SETNAME", self._name)
-        except OutcomeUnknown as error:
-            raise ConnectionError(str(error)) from None
+        if self._tls is not None and not auth:
+            await connection.call("RESET")  # or callers would get the user of our certificate
+        # HELLO needs no permission, unlike CLIENT SETNAME.
+        reply = await connection.call("HELLO", 2, *auth, "SETNAME", self._name)
         if isinstance(reply, ResponseError):
             if not str(reply).startswith(("WRONGPASS", "NOAUTH")):
                 raise ConnectionError(str(reply))
             raise Unauthorized()
-        if self._db is not None:
-            await _select_for_scan(connection, self._db)
 
     async def exchange(
         self,
@@ -225,6 +231,7 @@ class Pool:
         is_atomic: bool = False,
         is_linearizable: bool = False,
         write_began: float | None = None,
+        db: int = 0,
     ) -> list[Any]:
         """Send commands once, and return their replies; if `is_atomic`, only that of the last, EXEC.
 
@@ -240,10 +247,10 @@ class Pool:
             await asyncio.wait_for(capacity.acquire(), REPLY_TIMEOUT_SECONDS)
         else:
             await capacity.acquire()
-        idle = self._idle[address, is_linearizable]
+        kind = address, is_linearizable, db
         connection = None
         try:
-            connection = self._take_idle(idle) or await self.connect(address, is_linearizable)
+            connection = self._take_idle(kind) or await self.connect(*kind)
             self._open.add(connection)
             guard: AbstractContextManager[None] = nullcontext()
             if caller is not None and write_began is not None:
@@ -262,19 +269,20 @@ class Pool:
             capacity.release()
             if caller is not None and write_began is None:
                 caller.note_wait(began)
-        self._put_back(idle, connection)
+        self._put_back(kind, connection)
         return replies
 
-    async def call(self, address: Address, *argv: Word) -> Any:
+    async def call(self, address: Address, *argv: Word, db: int = 0) -> Any:
         """Run one command like `exchange`, and raise an error reply as a `ResponseError`."""
-        return checked((await self.exchange(address, [argv]))[0])
+        return checked((await self.exchange(address, [argv], db=db))[0])
 
     def close(self) -> None:
         """Close the idle connections now, and the others once their commands are answered."""
         self._is_closed = True
         self._trim(0)
 
-    def _take_idle(self, idle: list[Connection]) -> Connection | None:
+    def _take_idle(self, kind: _Kind) -> Connection | None:
+        idle = self._idle.get(kind)
         while idle:
             connection = idle.pop()
             if connection.is_open:
@@ -282,8 +290,8 @@ class Pool:
             self._open.discard(connection)
         return None
 
-    def _put_back(self, idle: list[Connection], connection: Connection) -> None:
-        idle.append(connection)
+    def _put_back(self, kind: _Kind, connection: Connection) -> None:
+        self._idle[kind].append(connection)
         if self._is_closed:
             self._trim(0)
         elif self._trimming is None:
@@ -291,8 +299,8 @@ class Pool:
 
     def _trim(self, kept: int) -> None:
         self._trimming = None
-        for idle in self._idle.values():
-            while len(idle) > kept:
+        for (_, _, db), idle in self._idle.items():
+            while len(idle) > (0 if db else kept):  # a server can have thousands of databases
                 self._discard(idle.pop(0))
 
     def _discard(self, connection: Connection) -> None:
@@ -300,21 +308,8 @@ class Pool:
         self._open.discard(connection)
 
 
-async def _select_for_scan(connection: Connection, db: int) -> None:
-    try:
-        await connection.call("CLIENT", "NO-TOUCH", "ON")  # the user may lack that permission
-        reply = await connection.call("SELECT", db) if db else None
-    except OutcomeUnknown as error:
-        raise ConnectionError(str(error)) from None
-    if isinstance(reply, ResponseError):
-        raise refused(reply)
-
-
 async def _read_linearizably(connection: Connection) -> None:
-    try:
-        reply = await connection.call(READWRITE)
-    except OutcomeUnknown as error:
-        raise ConnectionError(str(error)) from None
+    reply = await connection.call(READWRITE)
     if isinstance(reply, ResponseError) and not is_harmless(reply):
         raise ConnectionError(str(reply))
 

@@ -233,7 +233,7 @@ async def delete(nodes: Nodes, key: bytes, conditions: Conditions = ALWAYS) -> N
 
 async def _write(nodes: Nodes, key: bytes, conditions: Conditions, *command: Word) -> int:
     """Run SET or DEL, given without its key, if the conditions hold; return as `_WRITE` does."""
-    if time.monotonic() < nodes.scripts_denied_until and conditions is ALWAYS:
+    if time.monotonic() < nodes.scripts_denied_until.get(nodes.db, 0) and conditions is ALWAYS:
         return await _set_without_script(nodes, key, *command[1:])
     try:
         return int(await _run_script(nodes, key, conditions.match, conditions.none_match, *command))
@@ -243,7 +243,7 @@ async def _write(nodes: Nodes, key: bytes, conditions: Conditions, *command: Wor
         if conditions is not ALWAYS:
             return await _compare_and_write(nodes, key, conditions, error, *command)
     existed = await _set_without_script(nodes, key, *command[1:])
-    nodes.scripts_denied_until = time.monotonic() + DENIED_SECONDS
+    nodes.scripts_denied_until[nodes.db] = time.monotonic() + DENIED_SECONDS
     return existed
 
 

@@ -12,7 +12,7 @@ from respkv.http.backend.key_details import Key, KeyDetails, key_details
 from respkv.http.codec.values import from_base64, text_or_base64
 from respkv.http.overview.model import Overview
 from respkv.http.problems import Problem, unavailable
-from respkv.http.routes.common import nodes_of, options_of, problems
+from respkv.http.routes.common import DB_OPTION, database_of, options_of, problems
 
 SEPARATOR: Final = b":"
 SCAN_COUNT: Final = 2000  # small enough that other clients hardly wait
@@ -44,7 +44,7 @@ class Listing(TypedDict):
     cursor: str  # continues the scan; empty at the end
 
 
-@router.get("")
+@router.get("", openapi_extra={"parameters": [DB_OPTION]})
 async def browse(
     request: Request,
     prefix: str = "",
@@ -55,10 +55,10 @@ async def browse(
 
     With `match`, list the keys whose remainder matches that glob pattern, without grouping.
     """
-    options = options_of(request, "prefix", "match", "cursor")  # as bytes: keys need not be UTF-8
+    options = options_of(request, "prefix", "match", "cursor", "db")  # keys need not be UTF-8
     start = options.get("prefix", b"")
     pattern = _GLOB_CHARACTER.sub(rb"\\\g<0>", start) + (options.get("match") or b"*")
-    nodes = nodes_of(request)
+    nodes = database_of(request)
     leaderless = _leaderless(await request.app.state.collector.latest())
     layout, at = await nodes.layout(), int(cursor or 0)
     groups: dict[bytes, list[bytes]] = {}
@@ -109,7 +109,7 @@ def _leaderless(overview: Overview) -> set[int]:
     return set() if all([node["up"] for node in overview["nodes"]]) else found
 
 
-@router.post("/details")
+@router.post("/details", openapi_extra={"parameters": [DB_OPTION]})
 async def details(
     request: Request, keys: Annotated[list[Key], Body(max_length=DETAILS_MAX)]
 ) -> list[KeyDetails]:
@@ -120,4 +120,4 @@ async def details(
         ]
     except (KeyError, ValueError):
         raise Problem(400, 'Each key must be a Unicode string or {"base64": "..."}') from None
-    return await key_details(nodes_of(request), names)
+    return await key_details(database_of(request), names)

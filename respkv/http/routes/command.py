@@ -11,12 +11,13 @@ from respkv.http.codec.bodies import command_of_body
 from respkv.http.codec.offload import offload
 from respkv.http.codec.values import reply
 from respkv.http.routes.common import (
+    DB_OPTION,
     JSON,
     PlainRoute,
     body,
+    database_of,
     json_body,
     json_response,
-    nodes_of,
     options_of,
     problems,
 )
@@ -45,6 +46,7 @@ _ARGUMENT: Final = {
         **problems(400, 401, 403, 413, 415, 429, 503, 504),
     },
     openapi_extra={
+        "parameters": [DB_OPTION],
         "requestBody": body(
             {"type": "array", "minItems": 1, "items": _ARGUMENT},
             {
@@ -52,7 +54,7 @@ _ARGUMENT: Final = {
                 "top three scores": ["ZRANGE", "scores", 0, 2, "REV", "WITHSCORES"],
                 "a binary argument": ["SET", "blob", {"base64": "/wD/"}],
             },
-        )
+        ),
     },
 )
 async def run_command(request: Request) -> Response:
@@ -61,8 +63,8 @@ async def run_command(request: Request) -> Response:
     Binary data is written as `{"base64": "..."}` in arguments and replies. Commands that need a
     dedicated connection, such as SUBSCRIBE, MULTI and BLPOP, are refused.
     """
-    options_of(request)
+    options_of(request, "db")
     words = await offload(command_of_body, await json_body(request))
     commands.check_supported(words)
-    result = await commands.run(nodes_of(request), words)
+    result = await commands.run(database_of(request), words)
     return Response(await offload(reply, result), media_type=JSON)

@@ -1,5 +1,6 @@
 """Helpers for routes: parsing of paths, queries, headers and bodies, and OpenAPI descriptions."""
 
+import re
 from collections.abc import Callable, Coroutine
 from typing import Any, Final
 from urllib.parse import parse_qsl, quote_from_bytes, unquote_to_bytes
@@ -13,6 +14,7 @@ from respkv.http.backend.client import Nodes
 from respkv.http.problems import TITLES, Problem
 
 JSON: Final = "application/json"
+_DATABASE: Final = re.compile("[0-9]{1,5}")
 
 
 class RestOfPath(Convertor[str]):
@@ -49,6 +51,20 @@ def nodes_of(request: Request) -> Nodes:
     return nodes
 
 
+def database_of(request: Request) -> Nodes:
+    """Return that client for the database in `?db=`, or for database 0.
+
+    Raises:
+        Problem: the parameter is not a number, or is repeated.
+    """
+    if not request.scope["query_string"]:
+        return nodes_of(request)
+    given = request.query_params.getlist("db") or ["0"]
+    if len(given) > 1 or not _DATABASE.fullmatch(given[0]):
+        raise Problem(400, "db: expected the number of one database, such as 1")
+    return nodes_of(request).in_database(int(given[0]))
+
+
 async def require_info(request: Request) -> None:
     """A dependency of the routes that show what the monitor has collected for all users."""
     nodes = nodes_of(request)
@@ -72,9 +88,9 @@ def segments_of(request: Request) -> list[bytes]:
     return [unquote_to_bytes(each) for each in request.scope["raw_path"].split(b"/")[2:]]
 
 
-def path_of(key: bytes) -> str:
-    """Return the URL path of a key."""
-    return "/kv/" + quote_from_bytes(key)
+def path_of(key: bytes, db: int) -> str:
+    """Return the URL of a key, without the host."""
+    return "/kv/" + quote_from_bytes(key) + (f"?db={db}" if db else "")
 
 
 def options_of(request: Request, *known: str) -> dict[str, bytes]:
@@ -167,6 +183,11 @@ def _headers(headers: dict[str, str]) -> dict[str, Any]:
     }
 
 
+DB_OPTION: Final = option(
+    "db",
+    "The database. Cluster mode has only database 0",
+    {"type": "integer", "minimum": 0, "default": 0},
+)
 _PROBLEM: Final = {
     "type": "object",
     "required": ["type", "title", "status", "detail"],

@@ -14,14 +14,15 @@ from respkv.http.codec.values import dumps, text_or_base64
 from respkv.http.preconditions import ALWAYS, conditions_of
 from respkv.http.problems import Problem
 from respkv.http.routes.common import (
+    DB_OPTION,
     JSON,
     PlainRoute,
     body,
     content_type,
+    database_of,
     empty_response,
     json_body,
     json_response,
-    nodes_of,
     option,
     options_of,
     path_of,
@@ -100,7 +101,7 @@ _TAG: Final = "Entity tag of the value, for If-Match and If-None-Match"
         304: empty_response("Not modified: the value matches If-None-Match", ETag=_TAG),
         **problems(400, 401, 403, 404, 412, 503),
     },
-    openapi_extra={"parameters": [_KEY, _IF_NONE_MATCH, _IF_MATCH]},
+    openapi_extra={"parameters": [_KEY, DB_OPTION, _IF_NONE_MATCH, _IF_MATCH]},
 )
 async def read_key(request: Request) -> Response:
     """Return `{"value": ...}`, or the raw bytes with `Accept: application/octet-stream`.
@@ -108,9 +109,11 @@ async def read_key(request: Request) -> Response:
     For a hash, list, set, sorted set, stream or JSON document, the response also has `"type"`. A
     string that is not UTF-8 is returned as `{"base64": ...}`.
     """
-    options_of(request)
+    options_of(request, "db")
     conditions = conditions_of(request.scope)
-    nodes = nodes_of(request) if conditions is ALWAYS else nodes_of(request).linearizable()
+    nodes = database_of(request)
+    if conditions is not ALWAYS:
+        nodes = nodes.linearizable()
     stored = await store.read(nodes, rest_of_path(request, "/kv/"))
     if stored is None:
         raise store.missing()
@@ -134,7 +137,7 @@ async def read_key(request: Request) -> Response:
         **problems(400, 401, 403, 412, 413, 415, 429, 503, 504),
     },
     openapi_extra={
-        "parameters": [_KEY, _TTL, _IF_MATCH, _IF_NONE_MATCH],
+        "parameters": [_KEY, DB_OPTION, _TTL, _IF_MATCH, _IF_NONE_MATCH],
         "requestBody": body(_VALUE, _VALUES, RAW),
     },
 )
@@ -148,8 +151,8 @@ async def put_key(request: Request) -> Response:
     ttl_ms = _ttl_ms(request)
     conditions = conditions_of(request.scope)
     data = await _value(request)
-    is_new = await store.put(nodes_of(request), key, data, ttl_ms, conditions)
-    return _stored(key, data, is_new)
+    nodes = database_of(request)
+    return _stored(key, nodes.db, data, await store.put(nodes, key, data, ttl_ms, conditions))
 
 
 @router.post(
@@ -161,7 +164,7 @@ async def put_key(request: Request) -> Response:
         **problems(400, 401, 403, 409, 412, 413, 415, 429, 503, 504),
     },
     openapi_extra={
-        "parameters": [_KEY, _TTL, _IF_MATCH, _IF_NONE_MATCH],
+        "parameters": [_KEY, DB_OPTION, _TTL, _IF_MATCH, _IF_NONE_MATCH],
         "requestBody": body(_VALUE, _VALUES, RAW),
     },
 )
@@ -170,9 +173,10 @@ async def create_key(request: Request) -> Response:
     key = rest_of_path(request, "/kv/")
     ttl_ms = _ttl_ms(request)
     data = await _value(request)
-    if not await store.create(nodes_of(request), key, data, ttl_ms, conditions_of(request.scope)):
+    nodes = database_of(request)
+    if not await store.create(nodes, key, data, ttl_ms, conditions_of(request.scope)):
         raise Problem(409, "The key already exists. PUT replaces it, and PATCH modifies it")
-    return _stored(key, data, True)
+    return _stored(key, nodes.db, data, True)
 
 
 @router.patch(
@@ -183,7 +187,7 @@ async def create_key(request: Request) -> Response:
         **problems(400, 401, 403, 404, 409, 412, 413, 415, 429, 503, 504),
     },
     openapi_extra={
-        "parameters": [_KEY, _TTL, _IF_MATCH, _IF_NONE_MATCH],
+        "parameters": [_KEY, DB_OPTION, _TTL, _IF_MATCH, _IF_NONE_MATCH],
         "requestBody": body(
             _VALUE["oneOf"][0], {"set one member, remove one": {"value": {"age": 36, "tags": None}}}
         ),
@@ -198,7 +202,7 @@ async def patch_key(request: Request) -> Response:
     ttl_ms = _ttl_ms(request)
     conditions = conditions_of(request.scope)
     patch = await offload(patch_of_body, await json_body(request, MERGE_PATCH))
-    stored = await store.merge(nodes_of(request), key, patch, ttl_ms, conditions)
+    stored = await store.merge(database_of(request), key, patch, ttl_ms, conditions)
     return _value_response(b"{%b}" % await stored.members(), stored.tag, JSON)
 
 
@@ -210,13 +214,13 @@ async def patch_key(request: Request) -> Response:
         204: empty_response("The key was deleted"),
         **problems(400, 401, 403, 404, 412, 503, 504),
     },
-    openapi_extra={"parameters": [_KEY, _IF_MATCH, _IF_NONE_MATCH]},
+    openapi_extra={"parameters": [_KEY, DB_OPTION, _IF_MATCH, _IF_NONE_MATCH]},
 )
 async def delete_key(request: Request) -> Response:
     """Delete a key of any type."""
-    options_of(request)
+    options_of(request, "db")
     key = rest_of_path(request, "/kv/")
-    await store.delete(nodes_of(request), key, conditions_of(request.scope))
+    await store.delete(database_of(request), key, conditions_of(request.scope))
     return Response(status_code=204)
 
 
@@ -233,17 +237,18 @@ async def delete_key(request: Request) -> Response:
         ),
         **problems(400, 401, 403, 413, 415, 429, 503, 504),
     },
-    openapi_extra={"parameters": [_TTL], "requestBody": body(_VALUE, _VALUES, RAW)},
+    openapi_extra={"parameters": [DB_OPTION, _TTL], "requestBody": body(_VALUE, _VALUES, RAW)},
 )
 async def add_key(request: Request) -> Response:
     """Store a value under a random UUID, and return that key."""
     ttl_ms = _ttl_ms(request)
     data = await _value(request)
-    tickets = nodes_of(request).tickets
+    nodes = database_of(request)
+    tickets = nodes.tickets
     key = str(uuid.UUID(bytes=tickets.nonce, version=4) if tickets else uuid.uuid4()).encode()
-    if not await store.create(nodes_of(request), key, data, ttl_ms):
+    if not await store.create(nodes, key, data, ttl_ms):
         raise Problem(409, "The generated key already exists. Send the request again")
-    return _stored(key, data, True)
+    return _stored(key, nodes.db, data, True)
 
 
 async def _value(request: Request) -> bytes:
@@ -267,7 +272,7 @@ async def _value(request: Request) -> bytes:
 
 def _ttl_ms(request: Request) -> int:
     try:
-        return ttl_ms_of(options_of(request, "ttl").get("ttl"))
+        return ttl_ms_of(options_of(request, "ttl", "db").get("ttl"))
     except ValueError as error:
         raise Problem(400, str(error)) from None
 
@@ -282,10 +287,10 @@ def _value_response(content: bytes, tag: str, media_type: str) -> Response:
     return response
 
 
-def _stored(key: bytes, data: bytes, is_new: bool) -> Response:
+def _stored(key: bytes, db: int, data: bytes, is_new: bool) -> Response:
     headers = {"ETag": f'"{store.tag_of(data)}"'}
     if is_new:
-        headers["Location"] = path_of(key)
+        headers["Location"] = path_of(key, db)
     result: dict[str, Any] = {"key": text_or_base64(key), "created": is_new}
     return Response(dumps(result), 201 if is_new else 200, headers, JSON)
 

@@ -22,12 +22,13 @@ from respkv.http.codec.values import dumps, text_or_base64
 from respkv.http.preconditions import ALWAYS, Conditions
 from respkv.http.problems import Problem, is_denial, refused
 from respkv.http.routes.common import (
+    DB_OPTION,
     JSON,
     PlainRoute,
     body,
+    database_of,
     json_body,
     json_response,
-    nodes_of,
     option,
     options_of,
     problems,
@@ -71,6 +72,7 @@ _GLOB_SPECIAL: Final = re.compile(rb"([*?\[\]\\])")
             ),
             option("cursor", "The cursor of the previous page", {"type": "string"}),
             option("values", "1 to include the values", {"type": "integer", "enum": [0, 1]}),
+            DB_OPTION,
         ]
     },
 )
@@ -81,8 +83,8 @@ async def list_keys(request: Request) -> Response:
     A key that exists throughout the scan is listed at least once, even across leader changes.
     With `values=1`, a key above 1 MiB has `"omitted": "too_large"` instead of its value.
     """
-    options = options_of(request, "prefix", "match", "limit", "cursor", "values")
-    nodes = nodes_of(request)
+    options = options_of(request, "prefix", "match", "limit", "cursor", "values", "db")
+    nodes = database_of(request)
     limit = _number(options, "limit", LIMIT, 1, LIMIT_MAX)
     with_values = _number(options, "values", 0, 0, 1)
     page = partial(_page, nodes, options.get("prefix", b""), options.get("match"))
@@ -211,6 +213,7 @@ _BATCH: Final = {
         **problems(400, 401, 403, 413, 415, 429),
     },
     openapi_extra={
+        "parameters": [DB_OPTION],
         "requestBody": body(
             _BATCH,
             {
@@ -222,7 +225,7 @@ _BATCH: Final = {
                     {"delete": "users/8"},
                 ]
             },
-        )
+        ),
     },
 )
 async def run_batch(request: Request) -> Response:
@@ -230,9 +233,9 @@ async def run_batch(request: Request) -> Response:
 
     Operations on the same key run in order; those on different keys run concurrently.
     """
-    options_of(request)
+    options_of(request, "db")
     operations = await offload(operations_of_body, await json_body(request))
-    nodes = nodes_of(request)
+    nodes = database_of(request)
     in_doubt: set[bytes] = set()  # keys with a write whose outcome is unknown
 
     async def result_of(operation: Operation) -> bytes:

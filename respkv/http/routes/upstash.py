@@ -15,6 +15,7 @@ from starlette.responses import Response
 
 from respkv.commands.table import Argv
 from respkv.http.authentication import query_token
+from respkv.http.backend.client import Nodes
 from respkv.http.backend.commands import check_supported, run, run_all
 from respkv.http.backend.subscription import Subscription
 from respkv.http.backend.upstash_scripts import UpstashScripts, original_reply
@@ -23,10 +24,12 @@ from respkv.http.codec.offload import offload
 from respkv.http.codec.values import upstash_answer
 from respkv.http.problems import BEARER_CHALLENGE, Problem, refused
 from respkv.http.routes.common import (
+    DB_OPTION,
     JSON,
     PlainRoute,
     body,
     content_type,
+    database_of,
     json_response,
     nodes_of,
     option,
@@ -92,13 +95,14 @@ _ENCODING: Final = option(
     summary="Run a command",
     responses={200: json_response("The reply", {"result": "OK"}), **_ERRORS},
     openapi_extra={
-        "parameters": [_ENCODING],
+        "parameters": [_ENCODING, DB_OPTION],
         "requestBody": body(_COMMAND, {"SET": ["SET", "greeting", "hello", "EX", 60]}),
     },
 )
 async def run_command(request: Request) -> Any:
     """Run one command, as sent by the `@upstash/redis` and `upstash-redis` libraries."""
-    return await _run(request, await offload(upstash_command_of_body, await request.body()))
+    argv = await offload(upstash_command_of_body, await request.body())
+    return await _run(request, database_of(request), argv)
 
 
 router.post("/", include_in_schema=False)(run_command)
@@ -114,14 +118,14 @@ router.post("/", include_in_schema=False)(run_command)
         **_ERRORS,
     },
     openapi_extra={
-        "parameters": [_ENCODING],
+        "parameters": [_ENCODING, DB_OPTION],
         "requestBody": body(_COMMANDS, {"two": [["SET", "a", 1], ["INCR", "a"]]}),
     },
 )
 async def run_pipeline(request: Request) -> Any:
     """Run commands in order. Each succeeds or fails independently; a pipeline is not atomic."""
     commands = await offload(upstash_commands_of_body, await request.body())
-    replies = await run_all(nodes_of(request), [_prepared(request, argv) for argv in commands])
+    replies = await run_all(database_of(request), [_prepared(request, argv) for argv in commands])
     return list(map(_result, commands, replies))
 
 
@@ -133,7 +137,7 @@ async def run_pipeline(request: Request) -> Any:
         **_ERRORS,
     },
     openapi_extra={
-        "parameters": [_ENCODING],
+        "parameters": [_ENCODING, DB_OPTION],
         "requestBody": body(_COMMANDS, {"two": [["SET", "a", 1], ["INCR", "a"]]}),
     },
 )
@@ -144,7 +148,7 @@ async def run_transaction(request: Request) -> Any:
     """
     commands = await offload(upstash_commands_of_body, await request.body())
     prepared = [_prepared(request, argv) for argv in commands]
-    replies = await nodes_of(request).transaction(prepared) if commands else []
+    replies = await database_of(request).transaction(prepared) if commands else []
     return list(map(_result, commands, replies))
 
 
@@ -171,7 +175,7 @@ async def run_path(request: Request) -> Any:
     for name, value in parse_qsl(query, True, encoding="latin-1"):
         if name != "_token":
             argv += [part.encode("latin-1") for part in (name, value) if part]
-    return await _run(request, argv)
+    return await _run(request, nodes_of(request), argv)
 
 
 for method in ("GET", "POST", "PUT"):
@@ -208,8 +212,8 @@ def _prepared(request: Request, argv: Argv) -> Argv:
     return scripts.translate(argv)
 
 
-async def _run(request: Request, argv: Argv) -> dict[str, Any]:
-    return _result(argv, await run(nodes_of(request), _prepared(request, argv)))
+async def _run(request: Request, nodes: Nodes, argv: Argv) -> dict[str, Any]:
+    return _result(argv, await run(nodes, _prepared(request, argv)))
 
 
 def _result(argv: Argv, reply: Any) -> dict[str, Any]:
