@@ -46,6 +46,26 @@ def test_a_comparison_holds_for_any_selected_value(client):
 
 
 @pytest.mark.slow
+def test_a_filter_compares_members_of_every_type(client):
+    values = [1, 1.0, 2, True, None, "1", "b", [1], {"0": 1}]
+    items = [{"at": at, "v": value} for at, value in enumerate(values)]
+    store(client, {"least": 2, "items": [*items, {"at": 9}, 5]})
+    for test, positions in {
+        "@.v==1": [0, 1],
+        "@.v!=1 && @.at<5": [2, 3, 4],
+        "@.v>=$.least": [2],
+        '@.v>"1"': [6],
+        "@.v==true || @.v==null": [3, 4],
+        "@.v[0]==1": [7],
+        "@.v[-1]<=1": [7],
+        "@.v[-2]": [],
+        "@.v==$.absent": [9],
+        "length(@.v)==1": [5, 6, 7, 8],
+    }.items():
+        reply = client.call("JSON.GET", "doc", f"$.items[?({test})].at")
+        assert json.loads(reply) == positions, test
+
+
 def test_every_read_can_filter_a_large_document(client):
     store(client, [{"id": number, "name": "abc"} for number in range(70_000)])
     assert client("JSON.TYPE doc $[?(@.id==69999)]") == [b"object"]
