@@ -1,10 +1,11 @@
 """Hashes elements to registers, with MurmurHash64A (Austin Appleby, public domain) as in Redis."""
 
-from struct import iter_unpack
 from typing import TYPE_CHECKING, Final
 
+from librt.strings import read_u64_le
+
 if TYPE_CHECKING:
-    from mypy_extensions import u64
+    from mypy_extensions import i64, u64
 
 _SEED: Final = 0xADC83B19
 _MULTIPLIER: Final = 0xC6A4A7935BD1E995
@@ -38,19 +39,22 @@ def add_elements(registers: bytearray, elements: list[bytes]) -> bool:
 
 def murmur64a(data: bytes, seed: "u64") -> "u64":
     """Return the 64-bit hash of `data`, independent of the machine's byte order."""
-    size = len(data)
-    whole = size & ~7
-    hashed: u64 = size
+    size: i64 = len(data)
+    hashed: u64 = len(data)
     hashed = seed ^ (hashed * _MULTIPLIER & _MASK)
     mixed: u64
-    if whole:
-        for words in iter_unpack("<Q", data[:whole]):
-            mixed = words[0]
-            mixed = mixed * _MULTIPLIER & _MASK
-            mixed = (mixed ^ (mixed >> 47)) * _MULTIPLIER & _MASK
-            hashed = (hashed ^ mixed) * _MULTIPLIER & _MASK
-    if whole < size:
-        mixed = int.from_bytes(data[whole:], "little")
+    at: i64 = 0
+    while at + 8 <= size:
+        mixed = read_u64_le(data, at) * _MULTIPLIER & _MASK
+        mixed = (mixed ^ (mixed >> 47)) * _MULTIPLIER & _MASK
+        hashed = (hashed ^ mixed) * _MULTIPLIER & _MASK
+        at += 8
+    if at < size:
+        mixed = 0
+        while at < size:
+            size -= 1
+            byte: u64 = data[size]
+            mixed = mixed << 8 | byte
         hashed = (hashed ^ mixed) * _MULTIPLIER & _MASK
     hashed = (hashed ^ (hashed >> 47)) * _MULTIPLIER & _MASK
     return hashed ^ (hashed >> 47)

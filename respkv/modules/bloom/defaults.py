@@ -5,9 +5,9 @@ from respkv.keyspace.types.filter_defaults import STANDARD_FILTER, FilterDefault
 
 def with_defaults(argv: list[bytes], defaults: FilterDefaults) -> list[bytes]:
     """Return a call that needs no configuration. That of BF.ADD replies with an array."""
-    name, expansion = argv[0].upper(), [b"EXPANSION", b"%d" % defaults.expansion]
     if defaults == STANDARD_FILTER:
         return argv
+    name, expansion = argv[0].upper(), [b"EXPANSION", b"%d" % defaults.expansion]
     if name == b"BF.RESERVE":
         is_given = {b"EXPANSION", b"NONSCALING"} & set(map(bytes.upper, argv[4:])) or len(argv) > 7
         return argv if is_given else [*argv[:4], *expansion]
