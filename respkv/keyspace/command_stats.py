@@ -39,6 +39,19 @@ class CommandTimes:
         """Return the call count of each non-empty bucket, in ascending order of duration."""
         return {bucket: calls for bucket, calls in enumerate(list(self.by_bucket)) if calls}
 
+    def percentile_us(self, percent: float) -> float:
+        """Return the upper bound of the bucket that has a percentile of the durations."""
+        total: i64 = 0
+        for calls in self.by_bucket:
+            total += calls
+        left, found = percent / 100 * int(total), 0
+        for bucket in range(len(self.by_bucket)):
+            if self.by_bucket[bucket]:
+                left, found = left - int(self.by_bucket[bucket]), bucket
+                if left <= 0:
+                    break
+        return bucket_upper_bound(found) / MICROSECOND
+
     def count_duration(self, nanoseconds: i64, calls: i64) -> None:
         """Add calls to the histogram."""
         bucket = bucket_of(nanoseconds)

@@ -23,7 +23,7 @@ class SocketWriter:
         self._is_closing = transport.is_closing
         self._waiting_bytes = transport.get_write_buffer_size
         self._is_only_writer = is_only_writer and self._tls is None
-        self._is_drained = False  # the transport is known to have buffered nothing
+        self.has_sent_all = False  # the last `send` has left nothing in the transport's buffer
         connected = transport.get_extra_info("socket") if system.sockets_are_files else None
         self._fd: int = -1 if connected is None else connected.fileno()
 
@@ -34,14 +34,15 @@ class SocketWriter:
         if self._tls is not None:
             data = self._tls.encrypt(data)
         sent = 0
-        if self._fd >= 0 and (self._is_drained or not self._waiting_bytes()):
+        is_drained = self._is_only_writer and self.has_sent_all
+        if self._fd >= 0 and (is_drained or not self._waiting_bytes()):
             try:
                 sent = _write(self._fd, data)
             except OSError as error:  # the transport detects and reports a broken connection
                 if isinstance(error, ConnectionError):
                     self._transport.write(data)
                     return 0
-        self._is_drained = self._is_only_writer and 0 < sent == len(data)
+        self.has_sent_all = 0 < sent == len(data)
         if sent < len(data):
             self._transport.write(memoryview(data)[sent:] if sent else data)
             if self._is_closing():  # the reset came between the two writes

@@ -168,7 +168,6 @@ class PubSub:
             subscribers[client] = None
             own.names[kind][name] = None
             self._relay().subscription_changed(kind, name)
-        if client.subscriptions is None:
             client.set_subscriptions(own)
         return Push([kind.subscribed, name, own.count(kind)])
 
@@ -298,8 +297,7 @@ class PubSub:
                     self._patterns.remove(name)
             if not self._pop_leaving(client, kind, name):
                 self._relay().subscription_changed(kind, name)
-            if not any(own.names.values()):
-                client.set_subscriptions(None)
+            client.set_subscriptions(own if any(own.names.values()) else None)
         return Push([kind.unsubscribed, name, own.count(kind)])
 
 

@@ -32,8 +32,8 @@ BUGS = [
         "node/node.py",
         [
             (
-                "        self._closing_when_answered.pop(client.id, None)\n        self.clients.pop(",
-                "        self.clients.pop(",
+                "        self._closing_when_answered.pop(client.id, None)\n        if self.clients.pop(",
+                "        if self.clients.pop(",
             )
         ],
         test="tests/ageing/test_cycles.py::test_clients_leave_nothing[replicated-connections]",

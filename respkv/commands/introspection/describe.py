@@ -3,6 +3,8 @@
 These are pure functions of the command table; the handlers that call them belong to the node.
 """
 
+from collections.abc import Callable
+from functools import cache
 from typing import TYPE_CHECKING, Final
 
 from respkv.commands import table
@@ -78,14 +80,6 @@ def text_of(command: Command) -> "Text":
 # --- COMMAND, COMMAND INFO, COMMAND COUNT ---------------------------------------------------------
 
 
-def info_reply(names: list[bytes] | None) -> Reply:
-    """Return the COMMAND INFO reply; without names, describe every command, as COMMAND does."""
-    if not names:
-        return [info_of(command) for command in commands()]
-    found = [find(name) for name in names]
-    return [None if command is None else info_of(command) for command in found]
-
-
 def info_of(command: Command) -> Reply:
     """Return one command's entry of COMMAND INFO."""
     first, last, step = command.keys
@@ -109,6 +103,15 @@ def info_of(command: Command) -> Reply:
     ]
 
 
+def info_reply(names: list[bytes] | None, entry: Callable[[Command], Reply] = info_of) -> Reply:
+    """Return the COMMAND INFO reply; without names, describe every command, as COMMAND does."""
+    if not names:
+        return [entry(command) for command in commands()]
+    found = [find(name) for name in names]
+    return [None if command is None else entry(command) for command in found]
+
+
+@cache
 def count_reply() -> int:
     """Return the COMMAND COUNT reply."""
     return len(commands())
@@ -153,14 +156,6 @@ def _describe_range(spec: KeySpec) -> Reply:
 # --- COMMAND DOCS ---------------------------------------------------------------------------------
 
 
-def docs_reply(names: list[bytes]) -> Reply:
-    """Return the COMMAND DOCS reply; unknown names are omitted."""
-    chosen = [find(name) for name in names] if names else commands()
-    return {
-        command.display_name.encode(): docs_of(command) for command in chosen if command is not None
-    }
-
-
 def docs_of(command: Command) -> Reply:
     """Return one command's entry of COMMAND DOCS."""
     text = text_of(command)
@@ -189,6 +184,14 @@ def docs_of(command: Command) -> Reply:
             for subcommand in command.subcommands.values()
         }
     return reply
+
+
+def docs_reply(names: list[bytes], entry: Callable[[Command], Reply] = docs_of) -> Reply:
+    """Return the COMMAND DOCS reply; unknown names are omitted."""
+    chosen = [find(name) for name in names] if names else commands()
+    return {
+        command.display_name.encode(): entry(command) for command in chosen if command is not None
+    }
 
 
 # --- COMMAND LIST ---------------------------------------------------------------------------------

@@ -189,17 +189,11 @@ def xautoclaim(keyspace: Keyspace, argv: Argv) -> Reply:
     claimed = Delivered(keyspace, stream)
     deleted: list[bytes] = []
     attempts = count * ATTEMPTS_PER_CLAIM
-
-    def finish(cursor: int) -> Reply:
-        if claimed.count or deleted:
-            keyspace.record_change(b"xclaim", argv[1])
-        return [format_id(cursor), claimed.reply(), deleted]
-
     while True:
         ids = group.pending.not_below(start, min(count + 1, BATCH_IDS))
         for entry_id in ids:
             if attempts == 0 or claimed.count + len(deleted) == count:
-                return finish(entry_id)
+                return _autoclaimed(keyspace, argv[1], entry_id, claimed, deleted)
             attempts -= 1
             items = None if just_id or min_idle_ms else claimed.items_of(entry_id)
             if items is None and not stream.has_entry(entry_id):
@@ -215,8 +209,16 @@ def xautoclaim(keyspace: Keyspace, argv: Argv) -> Reply:
             else:
                 claimed.add(entry_id, items or claimed.items_of(entry_id))
         if not ids:
-            return finish(0)
+            return _autoclaimed(keyspace, argv[1], 0, claimed, deleted)
         start = ids[-1] + 1
+
+
+def _autoclaimed(
+    keyspace: Keyspace, key: bytes, cursor: int, claimed: Delivered, deleted: list[bytes]
+) -> Reply:
+    if claimed.count or deleted:
+        keyspace.record_change(b"xclaim", key)
+    return [format_id(cursor), claimed.reply(), deleted]
 
 
 class Claimant:

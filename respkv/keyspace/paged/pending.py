@@ -90,7 +90,9 @@ class PagedDeliveries(MutableMapping[bytes, Delivery]):
         return self._tree.count
 
     def __iter__(self) -> Iterator[bytes]:
-        return (record[:ID_BYTES] for records in _parts(self._tree) for record in records)
+        for records in _parts(self._tree):
+            for record in records:
+                yield record[:ID_BYTES]
 
     def __getitem__(self, key: bytes) -> Delivery:
         delivery = self._delivery(self._tree.find(key))

@@ -5,10 +5,8 @@ cannot be combined across nodes. Histograms can be subtracted and added.
 """
 
 from collections import Counter
-from collections.abc import Iterable
 from typing import Final
 
-from respkv.cluster.client_ids import OWN_CLIENT_NAMES
 from respkv.commands.table import READONLY, lookup
 from respkv.keyspace.command_stats import (
     MICROSECOND,
@@ -16,12 +14,11 @@ from respkv.keyspace.command_stats import (
     CommandTimes,
     bucket_upper_bound,
 )
-from respkv.node.clients.session import Session
 
 MERGED_BUCKETS: Final = 4  # a power of two; a reported bucket is then at most 12.5 % wide
 
 
-def activity_fields(stats: CommandStats, clients: Iterable[Session]) -> dict[str, object]:
+def activity_fields(stats: CommandStats, own_clients: int) -> dict[str, object]:
     """Return the fields of the section."""
     reads = [
         times
@@ -29,7 +26,7 @@ def activity_fields(stats: CommandStats, clients: Iterable[Session]) -> dict[str
         if (command := lookup(name.encode())) is not None and command.flags & READONLY
     ]
     return {
-        "http_clients": sum([client.name in OWN_CLIENT_NAMES for client in clients]),
+        "http_clients": own_clients,
         "write_wait_histogram_usec": _histogram([stats.waits.write]),
         "read_wait_histogram_usec": _histogram([stats.waits.read]),
         "read_execution_histogram_usec": _histogram(reads),

@@ -46,7 +46,7 @@ def client_id(session: ClientSession, argv: Argv) -> Reply:
 @command(name="CLIENT|SETNAME", arity=3, flags=_ALWAYS, group="connection", tips=ON_ALL_NODES)
 def client_setname(session: ClientSession, argv: Argv) -> Reply:
     """Set the connection's name, which CLIENT LIST shows."""
-    session.name = checked_name(argv[2])
+    session.set_name(checked_name(argv[2]))
     session.node.users.close_outdated_http(session)
     return OK
 

@@ -111,7 +111,7 @@ def hello(session: ClientSession, argv: Argv) -> Reply:
         _authenticate(session, argv, *login)
     if not session.login.authenticated:
         raise HelloWithoutLogin()
-    session.name = name
+    session.set_name(name)
     session.node.users.close_outdated_http(session)
     session.resp = version
     return {

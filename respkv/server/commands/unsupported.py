@@ -20,7 +20,8 @@ from respkv.config.unsupported_directives import REPLICAOF_UNSUPPORTED
 from respkv.errors import CommandError
 from respkv.frontend.client_session import ClientSession
 from respkv.runtime.checkpoint_scheduler import REWRITE
-from respkv.server.info import master_of, modules
+from respkv.server.info import modules
+from respkv.server.info.sections import master_of
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
 

@@ -21,7 +21,8 @@ def slow_subscribers(node: Node) -> list[Session]:
     threshold = min(
         [SLOW_SUBSCRIBER_BYTES, *[each // 2 for each in (limit.soft, limit.hard) if each]]
     )
-    subscribers = [each for each in node.clients.values() if each.subscriptions is not None]
+    marked = node.client_totals.marked.values()
+    subscribers = [each for each in marked if each.subscriptions is not None]
     return [each for each in subscribers if each.output_bytes() > threshold]
 
 

@@ -1,8 +1,6 @@
 """INFO keyspace, and the estimates that come from a sample of deadlines."""
 
-from collections import Counter
 from collections.abc import Iterator
-from statistics import fmean
 from typing import Final
 
 from respkv.node.node import Node
@@ -13,22 +11,21 @@ SAMPLED_KEYS_MIN: Final = 8  # of one partition
 
 def keyspace_fields(node: Node) -> dict[str, object]:
     """Return the key counts of the reported replicas, and the estimated mean TTL in milliseconds."""
-    keys: Counter[int] = Counter()
-    expires: Counter[int] = Counter()
-    hashes: Counter[int] = Counter()
-    total_ttl_ms: Counter[int] = Counter()
+    sums: dict[int, list[int]] = {}  # by database: keys, deadlines, hashes with deadlines, TTLs
     for replica in node.reported_replicas():
         for number, count, with_deadline, with_field_deadlines in replica.committed_sizes:
-            keys[number] += count
-            expires[number] += with_deadline
-            hashes[number] += with_field_deadlines
+            own = sums.setdefault(number, [0, 0, 0, 0])
+            own[0] += count
+            own[1] += with_deadline
+            own[2] += with_field_deadlines
     for number, count, ttls_ms in _sampled_ttls(node):
-        total_ttl_ms[number] += int(count * fmean([max(0, ttl_ms) for ttl_ms in ttls_ms]))
+        if number in sums:
+            sums[number][3] += int(count * _mean([max(0, ttl_ms) for ttl_ms in ttls_ms]))
     return {
-        f"db{number}": f"keys={count},expires={expires[number]},"
-        f"avg_ttl={total_ttl_ms[number] // max(1, expires[number])},subexpiry={hashes[number]}"
-        for number, count in keys.items()
-        if count
+        f"db{number}": f"keys={keys},expires={expires},"
+        f"avg_ttl={total_ttl_ms // max(1, expires)},subexpiry={hashes}"
+        for number, (keys, expires, hashes, total_ttl_ms) in sums.items()
+        if keys
     }
 
 
@@ -36,9 +33,13 @@ def stale_percent(node: Node) -> float:
     """Estimate the percentage of keys with a deadline that have expired and are not removed yet."""
     stale, total = 0.0, 0
     for _, count, ttls_ms in _sampled_ttls(node):
-        stale += count * fmean([ttl_ms < 0 for ttl_ms in ttls_ms])
+        stale += count * _mean([1 if ttl_ms < 0 else 0 for ttl_ms in ttls_ms])
         total += count
     return 100 * stale / max(1, total)
+
+
+def _mean(numbers: list[int]) -> float:
+    return float(sum(numbers)) / len(numbers)
 
 
 def _sampled_ttls(node: Node) -> Iterator[tuple[int, int, list[int]]]:
@@ -50,8 +51,9 @@ def _sampled_ttls(node: Node) -> Iterator[tuple[int, int, list[int]]]:
             deadlines = db.deadlines
             if not deadlines.count:
                 continue
-            positions = range(0, db.size(), db.size() // wanted + 1)
-            found = [each for each in map(deadlines.at, positions) if each >= 0]
-            found = found or list(map(deadlines.at, deadlines.earliest(wanted)))
+            step = db.size() // wanted + 1
+            sample = [deadlines.at(at * step) for at in range(-(-db.size() // step))]
+            found = [each for each in sample if each >= 0]
+            found = found or [deadlines.at(at) for at in deadlines.earliest(wanted)]
             ttls_ms = [keyspace.to_unix_ms(each) - now_ms for each in found]
             yield number, deadlines.count, ttls_ms or [0]
