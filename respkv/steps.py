@@ -15,6 +15,7 @@ Work = Generator[int | Callable[[], None], None, Result]
 # Work that yields the seconds for which it waits. With 0, it continues after the next input.
 Waits = Iterator[float]
 PAUSED: Final = -1  # work yields this while it waits for an event
+ENDS_SLICE: Final = -2  # a reply yields this after a step that is as long as a slice should be
 
 
 class Prefetch(int):

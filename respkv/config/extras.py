@@ -8,7 +8,10 @@ from typing import Final
 EXTRAS: Final = {  # as in pyproject.toml
     "http": ["fastapi>=0.115", "fastapi-offline>=1.7", "httptools>=0.6.4", "uvicorn>=0.34"],
     "s3": ["obstore>=0.12"],
-    "search": ["numpy>=2.1", "pyroaring>=1.0", "PyStemmer>=2.2.0.3"],
+    "search": [
+        *("numkong>=7.8,<8", "numpy>=2.1", "pyroaring>=1.0", "PyStemmer>=2.2.0.3"),
+        "rapidfuzz>=3.14",
+    ],
 }
 
 

@@ -1,5 +1,6 @@
 """The commands that read an index. They are never logged, because indexes are not replicated state."""
 
+from collections.abc import Callable
 from functools import partial
 from typing import Final
 
@@ -10,8 +11,14 @@ from respkv.commands.table import HOST_DEPENDENT, INDEXED, READONLY, VARIES, Arg
 from respkv.errors import BadSyntax, CommandError, StillIndexing
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.unsaved import lost_values
-from respkv.scripts.preemption import checkpoint
-from respkv.search.aggregation.replies import aggregated, hybrid_reply, next_part
+from respkv.scripts.preemption import checkpoint, in_steps
+from respkv.search.aggregation.replies import (
+    Shape,
+    aggregate_reply,
+    aggregated,
+    hybrid_reply,
+    next_part,
+)
 from respkv.search.arguments import Arguments, parse_count, quoted, unsupported
 from respkv.search.definitions import checked_schema, index_name
 from respkv.search.documents import Sources
@@ -27,25 +34,22 @@ _FLAGS: Final = READONLY | HOST_DEPENDENT | INDEXED
 @command(name="FT.SEARCH", arity=-3, flags=_FLAGS, group="search", since=SEARCH_SEMANTICS,
          size=UNPREDICTABLE)  # fmt: skip
 def search(keyspace: Keyspace, argv: Argv) -> Reply:
-    return _paced(keyspace, _complete(keyspace, argv).index.search(argv[2:], Sources(keyspace)))
+    local, sources = _complete(keyspace, argv), Sources(keyspace)
+    return _run(local, sources, partial(local.index.search, argv[2:], sources))
 
 
 @command(name="FT.AGGREGATE", arity=-3, flags=_FLAGS, group="search", since=AGGREGATE_SEMANTICS,
          size=UNPREDICTABLE)  # fmt: skip
 def aggregate(keyspace: Keyspace, argv: Argv) -> Reply:
-    local = _complete(keyspace, argv)
-    request, rows = local.index.aggregate(argv[2:], Sources(keyspace))
-    return _paced(keyspace, aggregated(request, rows, local.cursors, Room(keyspace)))
+    return _aggregate(keyspace, argv, False, aggregate_reply)
 
 
 @command(name="FT.HYBRID", arity=-7, flags=_FLAGS, group="search", since=HYBRID_SEMANTICS,
          size=UNPREDICTABLE)  # fmt: skip
 def hybrid(keyspace: Keyspace, argv: Argv) -> Reply:
     clock = keyspace.node.command_stats.clock
-    local, began = _complete(keyspace, argv), clock()
-    request, rows = local.index.hybrid(argv[2:], Sources(keyspace))
-    shape = partial(hybrid_reply, lambda: 1000 * (clock() - began))
-    return _paced(keyspace, aggregated(request, rows, local.cursors, Room(keyspace), shape))
+    began = clock()
+    return _aggregate(keyspace, argv, True, partial(hybrid_reply, lambda: 1000 * (clock() - began)))
 
 
 @command(name="FT.CURSOR", arity=-4, flags=_FLAGS, group="search", tips=VARIES,
@@ -82,6 +86,28 @@ def info(keyspace: Keyspace, argv: Argv) -> Reply:
     return counted.index.info(local.fraction_indexed(), len(local.cursors))
 
 
+def _aggregate(keyspace: Keyspace, argv: Argv, is_hybrid: bool, shape: Shape) -> Reply:
+    local, sources = _complete(keyspace, argv), Sources(keyspace)
+    begin = local.index.hybrid if is_hybrid else local.index.aggregate
+    return _run(
+        local,
+        sources,
+        lambda: aggregated(*begin(argv[2:], sources), local.cursors, sources.room, shape),
+    )
+
+
+def _run(local: LocalIndex, sources: Sources, work: Callable[[], Reply]) -> Reply:
+    """Return the reply of a search, which is computed in steps if the search pauses."""
+    if not sources.may_pause:
+        return _paced(sources.keyspace, work())
+    steps = in_steps(work)
+    try:
+        next(steps)
+    except StopIteration as end:
+        return end.value
+    return local.searches.add(steps)
+
+
 def _paced(keyspace: Keyspace, reply: Reply) -> Reply:
     """Compute a reply that will be logged now, with pauses. Encoding it would be one long step."""
     context = keyspace.context
@@ -108,6 +134,10 @@ def _complete(keyspace: Keyspace, argv: Argv) -> LocalIndex:
 def _current(keyspace: Keyspace, argv: Argv) -> LocalIndex:
     indexer, local = _find(keyspace, argv)
     previous = indexer.previous_for(argv)
+    # Ending other searches here would block the node. Only a read outside a batch is answered at once.
+    is_direct = not (keyspace.context.in_batch or keyspace.context.applying)
+    if (previous or local).awaits_searches() and is_direct and indexer.may_retry(argv):
+        raise StillIndexing(argv, b"long searches must end first")
     if previous and indexer.make_current(previous):
         return previous
     if previous and not previous.is_dropped:  # it may be superseded while a script pauses

@@ -10,6 +10,9 @@ from respkv.keyspace.snapshots.later_reads import LaterReads
 from respkv.keyspace.types.hash import Hash
 from respkv.keyspace.types.values import Value, type_name
 from respkv.modules.json.value import Document
+from respkv.scripts.preemption import checkpoint, is_running
+from respkv.search.query.request import Query
+from respkv.search.room import Room
 from respkv.search.schema import Schema
 
 Source = dict[bytes, bytes] | bytes  # the fields of a hash, or the text of a JSON document
@@ -50,15 +53,29 @@ class Sources:
     """The documents of one command's reply. Beyond `CACHED_BYTES_MAX`, it reads no record yet."""
 
     def __init__(self, keyspace: Keyspace) -> None:
+        context = keyspace.context
         self.keyspace = keyspace
+        self.room = Room(keyspace)
+        self.may_pause = not (context.applying or context.in_script or is_running())
+        self.view: View | None = None  # replaces the keyspace once the search has paused
         self.fields: tuple[bytes, ...] | None = None  # see `select_fields`
         self._later: LaterReads | None = None
-        self._room = CACHED_BYTES_MAX
+        self._bytes_left = CACHED_BYTES_MAX
+
+    def pause(self, query: Query) -> None:
+        """Let other clients run. The search still finds its documents as they were."""
+        if self.view is None:
+            schema, named = query.schema, query.named_fields()
+            fields = None if named is None else (*schema.hash_fields, *named)
+            self.view = _new_view(self.keyspace, schema, fields)
+        checkpoint()
 
     def __call__(self, key: bytes) -> Source | Callable[[], Source]:
         """Return the source of an existing document, or a function that reads it as it is now."""
         keyspace = self.keyspace
-        if self._room < 0:
+        if self.view is not None:
+            return self.view.get(key)
+        if self._bytes_left < 0:
             self._later = self._later or LaterReads(keyspace)
             if read := self._later.reader(key):
                 return partial(_source_of, read, keyspace.now_ms)
@@ -67,8 +84,13 @@ class Sources:
             source = partial_source(fields, value, keyspace.now_ms)
         else:
             source = whole_source(value, keyspace.now_ms)
-        self._room -= _LOOKUP_BYTES + size_of(source)
+        self._bytes_left -= _LOOKUP_BYTES + size_of(source)
         return source
+
+
+def pause_for(load: Load, query: Query) -> Callable[[], None] | None:
+    """Return the function that pauses a search; None in a script or a transaction with writes."""
+    return partial(load.pause, query) if isinstance(load, Sources) and load.may_pause else None
 
 
 def select_fields(load: Load, fields: tuple[bytes, ...] | None) -> None:
@@ -80,19 +102,26 @@ def select_fields(load: Load, fields: tuple[bytes, ...] | None) -> None:
 def view_for(
     load: Load, count: int, schema: Schema, fields: tuple[bytes, ...] | None
 ) -> View | None:
-    """Return a view if `count` documents are too many for one step. None selects all `fields`."""
-    if count <= LOADED_KEYS_MAX or not isinstance(load, Sources):
+    """Return a view if the search has paused, or `count` documents are too many for one step."""
+    if not isinstance(load, Sources):
         return None
-    now_ms = load.keyspace.now_ms
+    if load.view is None and count > LOADED_KEYS_MAX:
+        return _new_view(load.keyspace, schema, fields)
+    return load.view
 
-    def copy(value: Value) -> Source | None:
-        if not has_type(schema, value):
-            return None
-        return (
-            whole_source(value, now_ms) if fields is None else partial_source(fields, value, now_ms)
-        )
 
-    return DatabaseView(load.keyspace, schema.prefixes, copy, size_of)
+def _new_view(keyspace: Keyspace, schema: Schema, fields: tuple[bytes, ...] | None) -> View:
+    """None selects all `fields`."""
+    copy = partial(_copy, schema, fields, keyspace.now_ms)
+    return DatabaseView(keyspace, schema.prefixes, copy, size_of)
+
+
+def _copy(
+    schema: Schema, fields: tuple[bytes, ...] | None, now_ms: int, value: Value
+) -> Source | None:
+    if not has_type(schema, value):
+        return None
+    return whole_source(value, now_ms) if fields is None else partial_source(fields, value, now_ms)
 
 
 def _source_of(read: Callable[[], Value], now_ms: int) -> Source:

@@ -17,6 +17,7 @@ from respkv.scripts.preemption import checkpoint, in_steps, is_running
 from respkv.search.aggregation.cursors import Cursors
 from respkv.search.deadlines import DocumentDeadlines
 from respkv.search.documents import Source, has_type, partial_source
+from respkv.search.paused import PausedSearches
 from respkv.search.schema import Schema, parse_schema
 from respkv.steps import Steps
 from respkv.storage.damage import RecordLost, RecordUnreadable
@@ -116,6 +117,7 @@ class LocalIndex:
         self.peak_bytes = 0
         self.backlog: dict[bytes, None] = {}
         self.deadlines = DocumentDeadlines()
+        self.searches = PausedSearches()
         self._keyspace = keyspace
         self._database = keyspace.databases[0]
         self._is_large = walk is not None and walk.total > INLINE_BUILD_KEYS
@@ -169,9 +171,15 @@ class LocalIndex:
         """Return how many keys must still be indexed, without those ahead of the walk."""
         return self.backlog_size() + len(self._found)
 
+    def awaits_searches(self) -> bool:
+        """Return whether the index must change, and paused searches still read it."""
+        return self.backlog_size() > 0 and bool(self.searches)
+
     def is_nearly_current(self, keys_max: int) -> bool:
         """Return whether so few and such small keys are left that a command can index them."""
         if self.is_building or self._job is not None or self.backlog_size() > keys_max:
+            return False
+        if self.awaits_searches():
             return False
         if any(map(self._database.may_be_uncached, self.backlog)):
             return False  # its size is unknown
@@ -187,7 +195,9 @@ class LocalIndex:
         return self.backlog_size() > 0
 
     def advance(self) -> int:
-        """Index for about a millisecond; return the work done."""
+        """Index for about a millisecond, unless a search must end first; return the work done."""
+        if self.searches.advance():
+            return 0
         work = 0
         while work < STEP_WORK and self.has_work():
             try:
@@ -257,6 +267,8 @@ class LocalIndex:
 
     def free_some(self) -> bool:
         """Free part of an index that is no longer used; return whether more is left."""
+        if self.searches.advance():
+            return True
         if self._job is not None:  # dropped, it would run to its end in one step
             with suppress(Exception):
                 if next(self._job, None) is not None:
@@ -269,7 +281,8 @@ class Indexer:
     """The indexes of one database. It reads the keyspace, and changes neither it nor its cache.
 
     `free` gets what is to be freed incrementally, and `added` each new index, whose build it must
-    begin. `counted` is called after `count_memory`, and may `stop` an index.
+    begin. `counted` is called after `count_memory`, and may `stop` an index. `may_retry`
+    returns whether a call would run again after `StillIndexing`.
     """
 
     def __init__(
@@ -280,7 +293,9 @@ class Indexer:
         free: Callable[[FreeSome], None],
         added: Callable[[LocalIndex], None],
         counted: "Callable[[Indexer], None]",
+        may_retry: Callable[[list[bytes]], bool],
     ) -> None:
+        self.may_retry = may_retry
         self.by_name: dict[bytes, LocalIndex] = {}
         # The indexes from before FT.ALTER or `rebuild`, kept current until their successors take over.
         self.previous: dict[bytes, LocalIndex] = {}

@@ -6,7 +6,7 @@ Encoding a million items takes 0.3 s or more, too long for one turn of the event
 from collections.abc import Sequence
 from typing import Any, Final
 
-from respkv.steps import Prefetch, Steps, free_some
+from respkv.steps import ENDS_SLICE, Prefetch, Steps, free_some
 from respkv.wire.reply import (
     CRLF,
     LARGE_BYTES,
@@ -56,6 +56,7 @@ class StreamedReply:
         self._parts: ArrayInParts | None = None  # source of further items
         self._unfetched = 0  # items still to fetch from `_parts`
         self._prefetch: Any = None  # the last step, if it was a `Prefetch`
+        self.ends_slice = False  # other clients should be served after the last part
         if isinstance(reply, SteppedReply) and not isinstance(reply, ArrayInParts):
             self._steps = reply.steps
             self._held = reply.held
@@ -205,11 +206,13 @@ class StreamedReply:
         Raises:
             Exception: whatever the steps raise.
         """
+        self.ends_slice = False
         if self._steps is not None:
             try:
                 steps: Any = self._steps  # compiled code would convert the step to a plain int
                 step = next(steps)
                 self._prefetch = step if type(step) is Prefetch else None
+                self.ends_slice = step == ENDS_SLICE
             except StopIteration as end:
                 self._steps = None
                 self._prepare(end.value)

@@ -6,6 +6,7 @@ from tests.planted_bugs.bug import PlantedBug
 
 _simulated = partial(PlantedBug, simulation="tests.simulation --with search --seconds 40")
 _modelled = partial(PlantedBug, test="tests/search/test_model.py")
+_paused = partial(PlantedBug, test="tests/search/test_long_searches.py")
 
 BUGS = [
     _simulated(
@@ -31,7 +32,12 @@ BUGS = [
     _simulated(
         "search: an aggregation does not wait for the index",
         "search/commands.py",
-        [("_complete(keyspace, argv)\n    request", "_find(keyspace, argv)[1]\n    request")],
+        [
+            (
+                "_complete(keyspace, argv), Sources(keyspace)\n    begin",
+                "_find(keyspace, argv)[1], Sources(keyspace)\n    begin",
+            )
+        ],
     ),
     _simulated(
         "search: expired documents stay until the sweep",
@@ -78,6 +84,21 @@ BUGS = [
         "search/indexer.py",
         [("            raise LogTimeBehind", "            pass")],
         test="tests/search/test_consistency.py::test_expired_keys_and_fields_are_not_found_before_the_sweep",
+    ),
+    _paused(
+        "search: the index changes under a paused search",
+        "search/indexer.py",
+        [("if self.searches.advance():\n            return 0", "if False:\n            return 0")],
+    ),
+    _paused(
+        "search: a paused search loads the present documents",
+        "search/documents.py",
+        [
+            (
+                "    return load.view\n",
+                "    return None if load.view is None else _new_view(load.keyspace, schema, fields)\n",
+            )
+        ],
     ),
     PlantedBug(
         "search: a saved index keeps deleted documents",

@@ -11,6 +11,9 @@ import pytest
 
 from respkv.errors import CommandError
 from respkv.search.index.index import Index
+from respkv.search.index.structures.codes import CodedQuery, Codes
+from respkv.search.index.structures.columns import Memory
+from respkv.search.index.structures.matrix import Matrix
 from respkv.search.schema import LANGUAGES, parse_schema
 from respkv.wire.reply import SteppedReply
 from tests.fuzz import search_queries
@@ -127,6 +130,24 @@ def test_the_few_nearest_of_many_vectors_begin_the_whole_order(metric: str, offs
         ]
         assert few[1:] == whole[1 : 2 + number % 4]
         hashes.index.remove(b"k%d" % number)
+
+
+@pytest.mark.parametrize("dimensions", [64, 77, 1_001])
+def test_no_product_is_outside_the_bounds_of_its_codes(dimensions: int) -> None:
+    generator = np.random.default_rng(dimensions)
+    lengths = generator.choice([0, 1e-160, 1e-9, 1, 1, 1, 1e30], (300, 1))
+    vectors = generator.normal(3, 1, (300, dimensions)) * lengths
+    vectors[::7] = generator.choice([-1, 1], (43, dimensions))  # each code is extreme
+    matrix, codes = Matrix(Memory(), dimensions, "f8"), Codes(Memory(), dimensions)
+    for document, vector in enumerate(vectors[np.argsort(lengths[:, 0] != 1)], 1):
+        if document % 5 == 0:
+            matrix.remove(document // 5)  # its row is used again
+        codes.update(matrix, *matrix.add(document, [vector]))
+    stored = np.concatenate(matrix.scan(0, codes.end))
+    for rows in (np.arange(1, codes.end), np.arange(1, codes.end, 9), np.array([5])):
+        for query in vectors[:20] / (np.linalg.norm(vectors[:20], axis=1)[:, None] + 1e-60):
+            products, errors = CodedQuery(codes, query, 1e-33).products(rows)
+            assert (abs(products - stored[rows] @ query) <= errors).all()
 
 
 def test_every_language_has_a_stemmer() -> None:

@@ -105,8 +105,8 @@ class StreamedOutput:
             if part:
                 parts.append(part)
                 size += len(part)
-                if size >= SLICE_BYTES:
-                    break
+            if size >= SLICE_BYTES or reply.ends_slice:
+                break
         if part is None:
             self._end_call(session)
         return b"".join(parts), part is not None

@@ -50,18 +50,24 @@ class DatabaseView(Generic[Copy]):
         self.lowest_key = b""  # a reader that goes by key raises it, which saves copies
         database.views.append(weakref.ref(self, database.views.remove))
 
-    def take(self, key: bytes) -> Copy:
-        """Return the copy of a key's value. Each key can be taken once.
+    def get(self, key: bytes) -> Copy:
+        """Return the copy of a key's value.
 
         Raises:
             CommandError: the keyspace has been replaced, or the view has failed.
             RecordDamaged: the record cannot be read.
         """
         self._check_open()
-        if (found := self._copies.pop(key, None)) is not None:
-            self.copied_bytes -= _ENTRY_BYTES + len(key) + self._size_of(found)
-        elif (found := self._read(key)) is None:  # it was removed after its name was lost
+        found = self._copies[key] if key in self._copies else self._read(key)
+        if found is None:  # it was removed after its name was lost
             raise CommandError(_UNREADABLE)
+        return found
+
+    def take(self, key: bytes) -> Copy:
+        """Like `get`, for the last time."""
+        found = self.get(key)
+        if self._copies.pop(key, None) is not None:
+            self.copied_bytes -= _ENTRY_BYTES + len(key) + self._size_of(found)
         return found
 
     def probe(self, keys: list[bytes], bytes_max: int) -> int:

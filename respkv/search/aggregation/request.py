@@ -85,6 +85,9 @@ class Aggregation(Query):
         fields = self.schema.fields.keys() & read if self.schema.is_json else set()
         return super().needed_fields() | fields
 
+    def named_fields(self) -> list[bytes] | None:
+        return None if self.loads_all else list(self._loaded.values())
+
     def loads(self, name: bytes) -> bool:
         """Return whether LOAD puts a field of this name into the row."""
         return name in self._loaded

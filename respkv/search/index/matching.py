@@ -4,6 +4,7 @@ Documents are passed as numpy arrays of distinct IDs, in no particular order. An
 the documents of its most selective condition, and tests only those against the others.
 """
 
+from collections.abc import Callable
 from operator import attrgetter
 from typing import Final
 
@@ -18,24 +19,36 @@ from respkv.search.index.structures.postings import Postings, to_array, to_bitma
 # A unit of work is about a nanosecond. It is counted, not timed, so load cannot fail a query.
 WORK_MAX: Final = 500_000_000
 _STEP_WORK: Final = 3000  # the calls around each charge
+# A search pauses after the first amount of work, and then after each second one.
+FIRST_SLICE_WORK: Final = 1_500_000
+SLICE_WORK: Final = 600_000
 _size: Final = attrgetter("size")
 
 
 class Context:
-    """What the conditions of one query share. `marks` is all zeros between uses."""
+    """What the conditions of one query share. `marks` is all zeros at each `charge`."""
 
-    def __init__(self, documents: BitMap, marks: Array, scorer: str) -> None:
+    def __init__(
+        self, documents: BitMap, marks: Array, scorer: str, pause: Callable[[], None] | None
+    ) -> None:
         self.scorer = scorer
         self.documents = documents
         self._marks = marks
+        self.pause = pause  # lets other clients run, but leaves the index as it is
         self.work_left: float = WORK_MAX
+        self._slice_end: float = max(WORK_MAX - FIRST_SLICE_WORK, 0)
 
     def charge(
         self, work: float, advice: str = "use fewer or more selective conditions, or a lower LIMIT"
     ) -> None:
+        """Count work before it is done. If it does not fit into this slice, pause first."""
         self.work_left -= work + _STEP_WORK
-        if self.work_left < 0:
-            raise invalid(f"the query exceeds the limit on the work of one search; {advice}")
+        if self.work_left < self._slice_end:
+            if self.work_left < 0:
+                raise invalid(f"the query exceeds the limit on the work of one search; {advice}")
+            self._slice_end = max(self.work_left + work - SLICE_WORK, 0.0)
+            if self.pause is not None:
+                self.pause()
 
     def contains(self, members: Array, ids: Array) -> Array:
         """Return for each of `ids` whether it is among `members`."""

@@ -95,7 +95,7 @@ class Results:
 
     def reply(self, load: Load) -> Reply:
         if is_long(len(self._keys) * (1 + len(self._selected) // 8), self.sources):
-            room = Room(load.keyspace if isinstance(load, Sources) else None)
+            room = load.room if isinstance(load, Sources) else Room()
             return SteppedReply(self._in_steps(room), [self.sources])
         if not self._request.has_content:
             return self._finish(None)

@@ -8,7 +8,7 @@ import numpy as np
 from pyroaring import BitMap
 
 from respkv.search.arguments import invalid, quoted
-from respkv.search.documents import Load, Source, select_fields, size_of, view_for
+from respkv.search.documents import Load, Source, pause_for, select_fields, size_of, view_for
 from respkv.search.index.documents import Documents, content_of, loaded
 from respkv.search.index.matching import Among, Context
 from respkv.search.index.ordering import Criterion, by_values, descending, select_page
@@ -31,13 +31,15 @@ class Matches:
     ) -> None:
         """`context` is that of another query of the same command, whose limit this one shares."""
         self._documents, self._query, self._load = documents, query, load
-        self._context = context or Context(documents.ids, documents.marks.values, query.scorer)
+        self._context = context or Context(
+            documents.ids, documents.marks.values, query.scorer, pause_for(load, query)
+        )
         self._plan = Plan(self._context, documents, query)
         self._matches = self._plan.root.matches()
         self._by_distance: Criterion | None = None
         if self._plan.nearest and query.nearest:
-            ids = self._plan.nearest.candidates(self._matches, query.nearest.count)
-            self._by_distance = by_values(self._context, ids, self._plan.nearest.of(ids))
+            ids, distances = self._plan.nearest.nearest(self._matches, query.nearest.count)
+            self._by_distance = by_values(self._context, ids, distances)
             nearest = self._select(ids, [self._by_distance], 0, query.nearest.count)
             self._matches = np.array(nearest, np.uint32)
         if self._plan.root.is_scored:
@@ -88,6 +90,7 @@ class Matches:
 
     def _sources(self, keys: list[bytes], advice: str) -> list[Source | Callable[[], Source]]:
         """Take the documents as they are now. Only those that must be copied cost by their size."""
+        self._context.pause = None
         self._context.charge(_LOAD_WORK * len(keys), advice)
         sources, size = [], 0
         for source in map(self._load, keys):
@@ -151,7 +154,7 @@ class Search(Matches):
         distances = self._plan.distances[name]
         ids, missing = self._split(distances.index.missing)
         needs_all = self._request.is_descending or distances is self._plan.nearest
-        few = ids if needs_all else distances.candidates(ids, stop)
+        few = ids if needs_all else distances.nearest(ids, stop)[0]
         page = self._select(few, self._directed([self._distance(name)]), start, stop)
         return page + self._select(missing, [], max(start - len(ids), 0), stop - len(ids))
 

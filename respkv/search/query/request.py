@@ -65,6 +65,10 @@ class Query:
             or (None in names and field.kind == "TEXT" and "NOINDEX" not in field.flags)
         }
 
+    def named_fields(self) -> list[bytes] | None:
+        """Return the fields that the reply may have besides those of the schema; None for all."""
+        raise NotImplementedError
+
     def _parse_option(self, option: str, arguments: Arguments, schema: Schema) -> None:
         match option:
             case "DIALECT":
@@ -121,6 +125,11 @@ class Request(Query):
 
     def needed_fields(self) -> set[bytes]:
         return super().needed_fields() | (self.schema.fields.keys() & {self.sort_by})
+
+    def named_fields(self) -> list[bytes] | None:
+        if self.returned is None:
+            return None if self.has_content else []
+        return list(self.returned.values())
 
     def _parse_option(self, option: str, arguments: Arguments, schema: Schema) -> None:
         match option:

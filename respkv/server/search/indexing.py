@@ -32,6 +32,7 @@ class Indexing:
         runtime: Runtime,
         keyspace: Callable[[], Keyspace],
         stepped: Callable[[], None],
+        may_retry: Callable[[list[bytes]], bool],
         budget: IndexBudget,
         saved: SavedIndexes | None,
     ) -> None:
@@ -40,6 +41,7 @@ class Indexing:
         self._runtime = runtime
         self._keyspace = keyspace
         self._stepped = stepped
+        self._may_retry = may_retry
         self._budget = budget
         self._saved = saved
         self._freeing = 0  # the number of indexes that are being freed
@@ -65,6 +67,7 @@ class Indexing:
                 self._free,
                 self._added,
                 self._counted,
+                self._may_retry,
             )
         indexer.collect()
         return indexer

@@ -51,7 +51,12 @@ class SearchScheduler:
             saved.lacks_memory = node.memory_limit.is_near
         self._budget = IndexBudget(node)
         self.indexing = Indexing(
-            node.runtime, lambda: node.replica.keyspace, self._stepped, self._budget, saved
+            node.runtime,
+            lambda: node.replica.keyspace,
+            self._stepped,
+            self._may_retry,
+            self._budget,
+            saved,
         )
         self._node = node
         self._backpressure = Backpressure(node)
@@ -146,18 +151,16 @@ class SearchScheduler:
         return True
 
     def retries(self, client: Session, argv: Argv) -> bool:
-        """Retry a call during whose ReadIndex round many writes were applied.
-
-        It must be the client's last command, since no later one may overtake it.
-        """
+        """Retry a call whose index has fallen behind during its ReadIndex round."""
+        if not _is_last(client, argv):
+            return False
         command = resolve(argv)
-        if argv is not client.last_search or client.last_command != command.display_name:
-            return False
-        if client.inbox.state != IDLE:
-            return False
         wait = self._defer(client, command, argv)
         self._node.call_soon(partial(self._wait, wait, command, argv))
         return True
+
+    def _may_retry(self, argv: Argv) -> bool:
+        return any([_is_last(client, argv) for client in self._node.clients.values()])
 
     def denial(self, user: User, argv: Argv) -> Denial | None:
         node = self._node
@@ -240,3 +243,12 @@ class SearchScheduler:
         done = partial(client.finish, client.inbox.begin_wait(reasons.LONG_WRITE))
         SteppedDrop(node.replica, node.loop, client, arguments, done).next_step()
         return True
+
+
+def _is_last(client: Session, argv: Argv) -> bool:
+    """Return whether a call is its client's last command, so that no later one can overtake it."""
+    return (
+        argv is client.last_search
+        and client.last_command == resolve(argv).display_name
+        and client.inbox.state == IDLE
+    )

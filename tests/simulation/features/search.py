@@ -13,6 +13,7 @@ from unittest.mock import patch
 
 from respkv.keyspace import key_walk
 from respkv.search import definitions, documents, indexer
+from respkv.search.index import matching
 from respkv.search.index.fields import base
 from respkv.server.search import backpressure, drop, scheduler
 from respkv.simulation.violation import Violation
@@ -39,6 +40,8 @@ SMALL_LIMITS = (
     ("DROP_STEP_KEYS", 3, (definitions, drop, scheduler)),
     ("STEP_KEYS", 2, (key_walk,)),
     ("LOADED_KEYS_MAX", 0, (documents,)),
+    ("FIRST_SLICE_WORK", 0, (matching,)),
+    ("SLICE_WORK", 20_000, (matching,)),
 )
 
 

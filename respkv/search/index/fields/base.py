@@ -5,6 +5,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from itertools import chain, islice
 from typing import Any, Final, Generic, TypeVar
 
+import numpy as np
 from pyroaring import BitMap
 
 from respkv.modules.json.budget import Budget
@@ -13,7 +14,7 @@ from respkv.scripts.preemption import checkpoint
 from respkv.search.arguments import invalid, quoted
 from respkv.search.index.matching import Context
 from respkv.search.index.ordering import Criterion
-from respkv.search.index.structures.columns import Array, Memory
+from respkv.search.index.structures.columns import Array, Column, Memory
 from respkv.search.schema import Field, Schema
 
 PACED_ITEMS: Final = 256  # between two pauses of a large document's indexing
@@ -37,6 +38,9 @@ class FieldIndex(ABC, Generic[Parsed]):
         self.field = field
         self.missing = BitMap()  # the documents without a value
         self.absent = BitMap()  # those of them that have not even null or an empty array
+        self.digests = Column(
+            memory, np.int64
+        )  # of what was selected, to skip it if it is unchanged
         self._memory = memory
         self._path = compile_path(field.identifier) if schema.is_json else None
 
@@ -68,6 +72,12 @@ class FieldIndex(ABC, Generic[Parsed]):
 
     @abstractmethod
     def remove(self, document: int) -> None: ...
+
+    def forget(self, document: int) -> None:
+        """Remove a document, also from `missing` and `absent`."""
+        self.remove(document)
+        self.missing.discard(document)
+        self.absent.discard(document)
 
     def first_values(self, ids: Array) -> FirstValues | None:
         """Return a copy of these documents' first values; None if the index does not keep them."""

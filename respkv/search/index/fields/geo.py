@@ -50,7 +50,8 @@ class InCircle(Condition):
         matrix = self._index.matrix
         self.context.charge(6 * matrix.rows.end)
         # Only points in a band of latitudes can match.
-        band = [abs(points[:, 2] - self._center[2]) <= self._chord for points in matrix.scan()]
+        batches = matrix.scan(0, matrix.rows.end)
+        band = [abs(points[:, 2] - self._center[2]) <= self._chord for points in batches]
         owners = self._owners_inside(np.flatnonzero(np.concatenate(band) if band else []))
         return self.context.distinct(owners[owners != 0])
 

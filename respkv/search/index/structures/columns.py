@@ -22,6 +22,11 @@ def reserve(count: int, dtype: DTypeLike) -> Array:
     return np.frombuffer(pages, dtype)
 
 
+def joined(parts: list[Array]) -> Array:
+    """Concatenate one or more arrays. A single one is not copied."""
+    return parts[0] if len(parts) == 1 else np.concatenate(parts)
+
+
 class Memory:
     """The estimated bytes of an index's live entries, and the lists that hold its data."""
 
@@ -57,6 +62,12 @@ class Column:
         except IndexError:
             self._grow(2 * position)
             self.values[position] = value
+
+    def set_all(self, start: int, values: Array) -> None:
+        stop = start + len(values)
+        if stop > len(self.values):
+            self._grow(2 * stop)
+        self.values[start:stop] = values
 
     def _grow(self, size: int) -> None:
         old = self.values

@@ -97,10 +97,12 @@ class Dictionary:
 
     def with_prefix(self, prefix: bytes) -> Iterator[tuple[list[bytes], "array[int]"]]:
         """Yield the strings that start with `prefix`, and their IDs, in order and in batches."""
+        end = prefix.rstrip(b"\xff")  # becomes the least string above all those, if there is one
+        end = end and end[:-1] + bytes([end[-1] + 1])
         for rank in range(bisect_right(self._bounds, prefix), len(self._leaves)):
             leaf = self._leaves[rank]
             start = bisect_left(leaf, prefix)
-            stop = bisect_right(leaf, prefix, start, key=lambda string: string[: len(prefix)])
+            stop = bisect_left(leaf, end, start) if end else len(leaf)
             yield leaf[start:stop], self._leaf_entries[rank][start:stop]
             if stop < len(leaf):
                 return

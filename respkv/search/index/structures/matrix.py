@@ -1,28 +1,92 @@
 """Rows of equal width, of which each document owns any number: vectors, or coordinates."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
 import numpy as np
 from numpy.typing import DTypeLike
 
-from respkv.search.index.structures.columns import Array, Column, IdPool, Memory, reserve
+from respkv.search.index.structures.columns import Array, Column, IdPool, Memory, joined, reserve
 
 _BLOCK_BYTES: Final = 4 << 20
-_BATCH_BYTES: Final = 1 << 18  # a copy of this size stays in the processor's cache
-_STREAMS: Final = 8
-# Shorter rows do not repay the additional calls of BLAS, and a row that fills a page is a stream.
-_STREAMED_ROW_BYTES: Final = range(512, 4_096)
+BATCH_BYTES: Final = 1 << 18  # a copy of this size stays in the processor's cache
+_COPY_FACTOR: Final = 3  # copying a row before it is read takes this many times as long
 
 
-class Matrix:
+class Blocks:
+    """Rows by their number. Wherever `rows` is an argument, its numbers ascend."""
+
     def __init__(self, memory: Memory, width: int, dtype: DTypeLike) -> None:
-        self._memory = memory
         self._width = width
         self._dtype = np.dtype(dtype)
-        self.row_bytes = width * self._dtype.itemsize
+        self.row_bytes: int = width * self._dtype.itemsize
         self._block_rows = _BLOCK_BYTES // self.row_bytes
         self._blocks: list[Array] = memory.register([], 1)
+
+    def set(self, row: int, value: Array) -> None:
+        """Replace a row, or add the next one."""
+        block = row // self._block_rows
+        if block == len(self._blocks):
+            zeros = reserve(self._block_rows * self._width, self._dtype)
+            self._blocks.append(zeros.reshape(-1, self._width))
+        self._blocks[block][row % self._block_rows] = value
+
+    def scan(self, start: int, stop: int) -> list[Array]:
+        """Return a range of rows, in batches and without copying."""
+        size = self._block_rows
+        return [
+            self._blocks[block][max(start - block * size, 0) : stop - block * size]
+            for block in range(start // size, min((stop - 1) // size + 1, len(self._blocks)))
+        ]
+
+    def gather(self, rows: Array) -> Iterator[Array]:
+        """Yield copies of some rows, in batches."""
+        size, batch_rows = self._block_rows, BATCH_BYTES // self.row_bytes
+        for start in range(0, len(rows), batch_rows):
+            batch = rows[start : start + batch_rows]
+            first: int = batch.item(0) // size
+            last: int = batch.item(-1) // size
+            if first == last:
+                yield self._blocks[first].take(batch - first * size if first else batch, 0)
+            elif len(batch) < 8 * (last - first):  # instead of several calls for each block
+                listed: list[int] = batch.tolist()
+                yield np.array([self._blocks[row // size][row % size] for row in listed])
+            else:
+                ends: list[int] = batch.searchsorted(np.arange(first, last + 2) * size).tolist()
+                offsets = batch % size
+                for at in range(last + 1 - first):
+                    if ends[at] < ends[at + 1]:
+                        yield self._blocks[first + at].take(offsets[ends[at] : ends[at + 1]], 0)
+
+    def products(self, rows: Array, multiply: Callable[[Array], Array]) -> Array:
+        """Return a number for each of some rows. `multiply` gives those of a batch."""
+        first: int = rows.item(0)
+        span: int = rows.item(-1) + 1 - first
+        if rows_read(rows) < span:
+            return joined([multiply(batch) for batch in self.gather(rows)])
+        products = joined([multiply(batch) for batch in self.scan(first, first + span)])
+        return products if span == len(rows) else products.take(rows - first)
+
+
+def rows_read(rows: Array) -> int:
+    """Return the cost of `Blocks.products`, as a number of adjacent rows."""
+    span: int = rows.item(-1) + 1 - rows.item(0)
+    return min(_COPY_FACTOR * len(rows), span)
+
+
+def at_rows(values: Array, rows: Array) -> Array:
+    """Return the values of some rows, whose numbers ascend. Without gaps, that needs no copy."""
+    first: int = rows.item(0)
+    last: int = rows.item(-1)
+    return values[first : last + 1] if last - first + 1 == len(rows) else values.take(rows)
+
+
+class Matrix(Blocks):
+    def __init__(self, memory: Memory, width: int, dtype: DTypeLike, other_bytes: int = 0) -> None:
+        """`other_bytes` is the memory that a row takes elsewhere."""
+        super().__init__(memory, width, dtype)
+        self._memory = memory
+        self._counted_bytes = self.row_bytes + 12 + other_bytes
         self.rows = IdPool()
         self.owners = Column(memory, np.uint32)  # 0 for an unused row
         self.first_rows = Column(memory, np.uint32)  # by document
@@ -32,59 +96,18 @@ class Matrix:
         rows = [0]
         for value in values:
             row = self.rows.allocate()
-            block, at = divmod(row, self._block_rows)
-            if block == len(self._blocks):
-                zeros = reserve(self._block_rows * self._width, self._dtype)
-                self._blocks.append(zeros.reshape(-1, self._width))
-            self._blocks[block][at] = value
+            self.set(row, value)
             self.owners.set(row, document)
             self._next_rows.set(row, rows[-1])
             rows.append(row)
         self.first_rows.set(document, rows[-1])
-        self._memory.used += (len(rows) - 1) * (self.row_bytes + 12)
+        self._memory.used += (len(rows) - 1) * self._counted_bytes
         return rows[1:]
 
     def remove(self, document: int) -> None:
-        row = self.first_rows.values.item(document)
+        row: int = self.first_rows.values.item(document)
         while row:
             self.owners.values[row] = 0
             self.rows.release(row)
-            self._memory.used -= self.row_bytes + 12
+            self._memory.used -= self._counted_bytes
             row = self._next_rows.values.item(row)
-
-    def scan(self) -> Iterator[Array]:
-        """Yield all rows, also the unused ones, in batches and without copying."""
-        for number, block in enumerate(self._blocks):
-            yield block[: self.rows.end - number * self._block_rows]
-
-    def products(self, vector: Array) -> Array:
-        """Return the product of each row, also of the unused ones, with a vector.
-
-        Memory sets the pace. BLAS reads several rows at once, and the processor prefetches them
-        faster if each continues a sequential stream than if they are neighbours.
-        """
-        products, start = np.empty(self.rows.end, self._dtype), 0
-        for block in self.scan():
-            out = products[start : start + len(block)]
-            start += len(block)
-            streamed = 0
-            if self.row_bytes in _STREAMED_ROW_BYTES and len(block) == self._block_rows:
-                streamed = len(block) // _STREAMS * _STREAMS
-                groups = block[:streamed].reshape(_STREAMS, -1, self._width).swapaxes(0, 1)
-                np.matmul(groups, vector, out=out[:streamed].reshape(_STREAMS, -1).T)
-            np.matmul(block[streamed:], vector, out=out[streamed:])
-        return products
-
-    def gather(self, rows: Array) -> Iterator[Array]:
-        """Yield copies of some rows, whose numbers ascend, in batches."""
-        start, batch_rows = 0, _BATCH_BYTES // self.row_bytes
-        if 0 < len(rows) <= min(len(self._blocks), batch_rows):  # instead of a batch for each
-            places = [divmod(row, self._block_rows) for row in rows.tolist()]
-            yield np.array([self._blocks[block][at] for block, at in places])
-            return
-        while start < len(rows):
-            block = rows.item(start) // self._block_rows
-            offsets = rows[start : start + batch_rows] - block * self._block_rows
-            offsets = offsets[offsets < self._block_rows]
-            yield self._blocks[block].take(offsets, axis=0)
-            start += len(offsets)
