@@ -9,13 +9,14 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from functools import partial
+from pathlib import Path
 from typing import NamedTuple
 
 from bench.applications.driver import send_to_all
 from bench.harness.client import REPLY_TIMEOUT_SECONDS
 from bench.harness.client import Client as CheckedClient
 from bench.harness.three_nodes import RespNodes
-from bench.overload.retry_storm import measure_capacity, timely_share
+from bench.overload.retry_storm import Clients, Generator
 from bench.storage.meters import MB, peak_of
 from respkv.wire.run import encode_command
 from tests.harness.client import Client
@@ -25,7 +26,7 @@ PIPELINE = 1_000
 CACHE_BYTES_PER_SET = 100  # less than half of what the keys need
 CACHE_BYTES_MIN = 4 << 20  # a peer needs some without any key
 POOLED_TIMEOUTS = 20
-LOGIN_TIMEOUT_SECONDS = 1
+LOGINS = Clients(logs_in=True)
 SECONDS_PER_DAY = 86_400
 
 
@@ -35,6 +36,7 @@ class Target(NamedTuple):
     nodes: RespNodes
     seconds: float
     stack: ExitStack
+    scratch: Path
 
     def connect(self, count: int, tls: ssl.SSLContext | None = None) -> list[Client]:
         """Open connections to the nodes in turn."""
@@ -56,31 +58,25 @@ class Target(NamedTuple):
         return lambda: max(node.resident_bytes(["Anon"]) - before[node] for node in before) / MB
 
 
-def _storm(
-    target: Target,
-    timeouts: int,
-    pooled: int = 0,
-    logs_in: bool = False,
-    timeout_seconds: float = 0,
-) -> float:
-    ports = target.nodes.client_ports()
-    if not (capacity := measure_capacity(ports, target.seconds)):
+def _storm(clients: Clients, target: Target, timeouts: int) -> float:
+    generator = Generator(target.scratch, target.nodes.client_ports(), clients)
+    if not (capacity := generator.capacity(target.seconds)):
         raise SystemExit("overload: too few replies to measure the capacity; raise --seconds")
-    return 100 * timely_share(ports, capacity, timeouts, pooled, logs_in, timeout_seconds)
+    return 100 * generator.timely_share(capacity, timeouts)
 
 
-def _wait_after_storm(target: Target, timeouts: int, logs_in: bool = False) -> float:
+def _wait_after_storm(clients: Clients, target: Target, timeouts: int) -> float:
     """Return the milliseconds for which a write waits behind the backlog of a storm."""
     [patient] = target.connect(1)
-    _storm(target, timeouts, logs_in=logs_in)
+    _storm(clients, target, timeouts)
     began = time.monotonic()
     if (reply := patient.call("SET", "after", "1")) != b"OK":
         raise RuntimeError(f"SET after the storm got {reply}")
     return 1000 * (time.monotonic() - began)
 
 
-def _pooled_storm(target: Target, connections: int) -> float:
-    return _storm(target, POOLED_TIMEOUTS, connections)
+def _pooled_storm(clients: Clients, target: Target, connections: int) -> float:
+    return _storm(clients._replace(pooled=connections), target, POOLED_TIMEOUTS)
 
 
 def _load(target: Target, keys: int, *options: bytes) -> int:
@@ -176,36 +172,43 @@ class Row(NamedTuple):
     needs_tls: bool = False
 
 
+def _storm_row(measure: Callable[[Target, int], float], sizes: tuple[int, int], kind: str) -> Row:
+    return Row(measure, sizes, f"timely replies in a retry storm {kind}", "% of capacity", 5)
+
+
 ROWS = {
-    "login-storm": Row(
-        partial(_storm, logs_in=True, timeout_seconds=LOGIN_TIMEOUT_SECONDS),
+    "login-storm": _storm_row(
+        partial(_storm, Clients(logs_in=True, timeout_seconds=1)),
         (6, 20),
-        "timely replies in a retry storm with logins and {:,} timeouts of 1 s",
-        "% of capacity",
-        5,
+        "with logins and {:,} timeouts of 1 s",
     ),
-    "retry-storm": Row(
-        _storm, (5, 50), "timely replies in a retry storm of {:,} timeouts", "% of capacity", 5
+    "short-login-storm": _storm_row(
+        partial(_storm, LOGINS), (6, 20), "with logins and {:,} short timeouts"
     ),
-    "pooled-storm": Row(
-        _pooled_storm,
-        (100, 1_000),
-        "timely replies in a retry storm from a pool of {:,}",
-        "% of capacity",
-        5,
+    "pooled-login-storm": _storm_row(
+        partial(_pooled_storm, LOGINS), (100, 1_000), "with logins, from a pool of {:,}"
     ),
-    "short-login-storm": Row(
-        partial(_storm, logs_in=True),
+    "unpooled-storm": _storm_row(
+        partial(_storm, Clients(logs_in=True, connects_each_time=True)),
         (6, 20),
-        "timely replies in a retry storm with logins and {:,} short timeouts",
-        "% of capacity",
-        5,
+        "with a login for each request and {:,} short timeouts",
+    ),
+    "retry-storm": _storm_row(partial(_storm, Clients()), (5, 50), "of {:,} timeouts"),
+    "slow-retry-storm": _storm_row(
+        partial(_storm, Clients(timeout_seconds=1)), (6, 20), "of {:,} timeouts of 1 s"
+    ),
+    "pooled-storm": _storm_row(
+        partial(_pooled_storm, Clients()), (100, 1_000), "from a pool of {:,}"
     ),
     "after-storm": Row(
-        _wait_after_storm, (6, 50), "wait of a write after a retry storm of {:,} timeouts", "ms", 50
+        partial(_wait_after_storm, Clients()),
+        (6, 50),
+        "wait of a write after a retry storm of {:,} timeouts",
+        "ms",
+        50,
     ),
     "after-login-storm": Row(
-        partial(_wait_after_storm, logs_in=True),
+        partial(_wait_after_storm, LOGINS),
         (6, 20),
         "wait of a write after a retry storm with logins and {:,} short timeouts",
         "ms",

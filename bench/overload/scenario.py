@@ -33,7 +33,8 @@ def _figure(bench: Bench, row: Row, mode: Mode, size: int) -> Figure:
             if row.needs_tls:
                 nodes.enable_tls(home)
             with running_nodes(nodes), ExitStack() as stack:
-                figure.add(build.name, row.measure(Target(nodes, bench.seconds, stack), size))
+                target = Target(nodes, bench.seconds, stack, bench.scratch)
+                figure.add(build.name, row.measure(target, size))
         figure.commands[build.name] = nodes.command_line().replace("everysec", "always")
 
     bench.run_rounds(figure.name, measure)
