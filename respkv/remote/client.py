@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 import hiredis
 from hiredis import ReplyError
 
+from respkv.network.dialing import dial
 from respkv.network.reply_reader import CHUNK_BYTES, UNFINISHED, ReplyReader
 from respkv.remote.linearizable import READWRITE, is_harmless
 from respkv.remote.refusals import is_cluster_disabled
@@ -69,7 +70,7 @@ class RespClient:
         self._has_tls = tls is not None
         self._has_received = False
         try:
-            self._socket = socket.create_connection((host, port), timeout)
+            self._socket = dial(host, port, timeout)
             if tls is not None:
                 self._socket = tls.wrap_socket(self._socket, server_hostname=host)
         except OSError as error:

@@ -5,11 +5,12 @@ codes of others, so its caller cannot tell whether a command has run.
 """
 
 import asyncio
+import socket
 import ssl
 import time
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, closing, nullcontext
 from typing import Any, Final, NamedTuple, cast
 
 import hiredis
@@ -18,6 +19,7 @@ from redis.exceptions import ResponseError
 from respkv.cluster.client_ids import HTTP_CLIENT_NAME
 from respkv.http.backend.caller import current_caller
 from respkv.http.problems import Unauthorized, refused
+from respkv.network.dialing import dialing
 from respkv.remote.client import pack_command
 from respkv.remote.linearizable import READWRITE, is_harmless
 from respkv.remote.slot_map import Address
@@ -191,9 +193,13 @@ class Pool:
             Problem: the node rejects the login (`Unauthorized`), or the database.
             OSError: the node is unreachable. This is never an `OutcomeUnknown`.
         """
-        loop = asyncio.get_running_loop()
         async with asyncio.timeout(CONNECT_SECONDS):
-            _, connection = await loop.create_connection(Connection, *address, ssl=self._tls)
+            _, connection = await asyncio.get_running_loop().create_connection(
+                Connection,
+                sock=await _dial(address),
+                ssl=self._tls,
+                server_hostname=address[0] if self._tls else None,
+            )
         try:
             await self._log_in(connection)
             if self._is_observer:
@@ -306,6 +312,16 @@ class Pool:
     def _discard(self, connection: Connection) -> None:
         connection.close()
         self._open.discard(connection)
+
+
+async def _dial(address: Address) -> socket.socket:
+    found = await asyncio.get_running_loop().getaddrinfo(*address, type=socket.SOCK_STREAM)
+    with closing(dialing(found, CONNECT_SECONDS)) as steps:
+        try:
+            while True:
+                await asyncio.sleep(next(steps))
+        except StopIteration as end:
+            return cast(socket.socket, end.value)
 
 
 async def _read_linearizably(connection: Connection) -> None:
