@@ -1,7 +1,6 @@
 """`respkv cluster` reports success only for its own goal, and says what it waits for."""
 
 import json
-import socket
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
@@ -67,10 +66,10 @@ def operate(monkeypatch, capsys):
         )
         cluster = stack.enter_context(kind(*options, count=count))
 
-        def connect(where, seconds):
-            return next(at for at in cluster.nodes if at.port == where[1]).connect(seconds)
+        def connect(_, port, seconds):
+            return next(at for at in cluster.nodes if at.port == port).connect(seconds)
 
-        monkeypatch.setattr(socket, "create_connection", connect)
+        monkeypatch.setattr("respkv.remote.client.dial", connect)
         # The simulated world runs in one thread at a time.
         monkeypatch.setattr(ThreadPoolExecutor, "map", staticmethod(map))
         return Operator(cluster, capsys)

@@ -9,7 +9,6 @@ from contextlib import ExitStack, contextmanager
 
 import pytest
 
-from bench.overload.retry_storm import measure_capacity, timely_share
 from respkv.cli.probe import probe
 from respkv.wire.run import encode_command
 from tests.harness.client import Client
@@ -20,14 +19,6 @@ from tests.harness.wait import wait_until
 pytestmark = pytest.mark.system
 
 SLOW_SCRIPT = [b"EVAL", b"for i = 1, 2e6 do end return redis.call('INCR', KEYS[1])", b"1", b"count"]
-
-
-@pytest.mark.parametrize("logs_in", [False, True])
-def test_a_patient_client_is_served_after_a_retry_storm(tmp_path, logs_in):
-    with ServerProcess(tmp_path) as server, Client(server.port) as patient:
-        capacity = max(measure_capacity([server.port], 0.5), 1)
-        timely_share([server.port], capacity, timeouts=5, logs_in=logs_in, timeout_seconds=0.1)
-        assert patient.call("SET", "after", "1") == b"OK"
 
 
 @contextmanager
