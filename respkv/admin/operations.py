@@ -1,8 +1,9 @@
-"""Describes running repairs and splits from the nodes' INFO, for the CLI and the dashboard."""
+"""Describes running repairs, moves and splits from the nodes' INFO, for the CLI and the dashboard."""
 
 from collections.abc import Collection
 from typing import Any
 
+from respkv.admin.formatting import plural
 from respkv.admin.health import Fields, best_informed, node_ids
 from respkv.cluster.repair.status import NOT_NEEDED, UNSTABLE, RepairStatus, parse_repairs
 
@@ -37,7 +38,7 @@ def split_line(split: dict[str, Any]) -> str:
 
 
 def operation_lines(infos: Collection[Fields], addresses: dict[str, str]) -> list[str]:
-    """Return a line for each repair and unstable node, for held moves and for splits.
+    """Return a line for each repair and unstable node, for moves and for splits.
 
     `addresses` is keyed by node id.
     """
@@ -45,6 +46,8 @@ def operation_lines(infos: Collection[Fields], addresses: dict[str, str]) -> lis
     fields = best_informed(infos)
     for node_id in node_ids(fields, fields.get("unstable_nodes", "")):
         lines.append(f"{addresses.get(node_id, node_id)} {UNSTABLE}")
+    if count := int(fields.get("moving_partitions", 0)):
+        lines.append(f"moving the replicas of {plural(count, 'partition')}")
     if obstacle := fields.get("move_obstacle"):
         lines.append(f"moves are held back: {obstacle}")
     split = split_of(infos)

@@ -100,7 +100,7 @@ class HealthReport(NamedTuple):
 
     conditions: Sequence[str] = ()
     unreached: Sequence[int] = ()  # the peers that it does not hear
-    behind: Sequence[int] = ()  # with CATCHING_UP: the partitions that this applies to
+    behind: Sequence[int] = ()  # the partitions whose replicas are catching up
     is_outside_leader_zones: bool = False  # by its own options
 
 
@@ -132,6 +132,8 @@ class Health:
         names = list(report.conditions)
         if partition is not None and CATCHING_UP in names and partition not in report.behind:
             names.remove(CATCHING_UP)
+        elif not names and partition in report.behind:  # a learner, which leaves its node healthy
+            names.append(CATCHING_UP)
         if number in self._cut:
             names.append(LINK_CUT)
         if number in self._unstable:

@@ -112,7 +112,7 @@ class Overview(TypedDict):
     problems: list[str]  # of the nodes, their clients and the backup
     advice: list[Finding]  # the same problems, each with its next step
     warnings: list[Finding]  # they leave the state as it is
-    operations: list[str]  # the countdown or progress of each repair, and of splits
+    operations: list[str]  # the countdown or progress of each repair, and of moves and splits
     failures_tolerated: int | None  # additional node failures; None if not reported
     backup: Backup
     is_cluster: bool

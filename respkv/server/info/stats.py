@@ -26,7 +26,7 @@ def take_sample(node: Node) -> None:
     is_over_limit = memory.limit_bytes > 0 and memory.used_bytes() > memory.limit_bytes
     samples, now_ms = node.stats.samples, node.runtime.monotonic_ms()
     samples.add(now_ms, _totals(node), is_over_limit)
-    if now_ms >= samples.recent.due_ms and not node.loading:  # a replay repeats old evictions
+    if now_ms >= samples.recent.due_ms:
         samples.recent.add(now_ms, _harm(node))
 
 
@@ -39,7 +39,7 @@ def _harm(node: Node) -> dict[str, int]:
         "closed_clients": stats.input_limit_closes
         + stats.output_limit_closes
         + stats.evicted_clients,
-        "evicted_keys": sum([each.keyspace.local.stats.evicted for each in node.replicas()]),
+        "evicted_keys": node.memory.victims_logged,
     }
 
 

@@ -160,7 +160,9 @@ def test_a_failover_and_an_outage_are_seen_live_and_nothing_is_lost(page, cluste
     page.get_by_role("button", name=f"Kill :{cluster.ports[2]}").click()
     expect(state).to_have_text("degraded")
     expect(page.get_by_role("heading", name="Degraded: 1 of 3 nodes down")).to_be_visible()
-    expect(page.get_by_role("list", name="Repairs and splits")).to_contain_text("repair is held")
+    expect(page.get_by_role("list", name="Repairs, moves and splits")).to_contain_text(
+        "repair is held"
+    )
     expect(page.locator(".plot .election").first).to_be_attached()
     page.get_by_role("button", name=f"Kill :{cluster.ports[1]}").click()
     expect(page.get_by_role("dialog")).to_contain_text("neither read nor written")

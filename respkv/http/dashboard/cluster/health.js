@@ -76,7 +76,7 @@ export function problemCard({ advice, warnings, reason }) {
 
 /** Return the countdown or progress of repairs and splits. */
 export function operationCard({ operations }) {
-  return operations.length > 0 && h("ul", { class: "notice", "aria-label": "Repairs and splits", "data-id": "operations" }, operations.map((line) => h("li", null, shortened(line))));
+  return operations.length > 0 && h("ul", { class: "notice", "aria-label": "Repairs, moves and splits", "data-id": "operations" }, operations.map((line) => h("li", null, shortened(line))));
 }
 
 // --- tiles: each function returns a figure, its severity, and an explanation -------------------------
