@@ -238,7 +238,7 @@ class Selector:
         elif name == b"RESPKV.LARGEST":
             name = b"SCAN"
         elif command.flags & INTERNAL:  # sent by the admin tools; no rule can name these
-            if name in (b"RESPKV.NOTE", b"RESPKV.PIPELINE"):  # they access no data themselves
+            if name in (b"RESPKV.NOTE", b"RESPKV.PIPELINE", b"RESPKV.DENIED"):  # no data access
                 return None
             if name.startswith(
                 (b"RESPKV.IMPORT", b"RESPKV.RESTORE")

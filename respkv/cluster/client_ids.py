@@ -5,7 +5,7 @@ from itertools import count
 from typing import Final
 
 HTTP_CLIENT_NAME: Final = "respkv-http"  # of the connections of `respkv http`, in CLIENT LIST
-TOP_CLIENT_NAME: Final = "respkv-top"  # of those that collect the view of `respkv top`
+TOP_CLIENT_NAME: Final = "respkv-top"  # of those that scan for `respkv top` or the key browser
 OWN_CLIENT_NAMES: Final = (HTTP_CLIENT_NAME.encode(), TOP_CLIENT_NAME.encode())
 STEP: Final = 1 << 24  # JavaScript needs ids below 2**53: that is 500 million clients
 

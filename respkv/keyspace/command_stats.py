@@ -113,6 +113,7 @@ class CommandStats:
         self._calls = vec[i64]()  # indexed by `number_of`
         self.rejected: dict[str, int] = {}  # calls that were refused before they ran
         self.failed: dict[str, int] = {}
+        self.observed: dict[str, int] = {}  # the calls of `respkv top` and of the key browser
         self.spent: dict[str, CommandTimes] = {}
         self.waits = WaitTimes()
 
@@ -148,6 +149,10 @@ class CommandStats:
         return {
             name: calls for name, calls in zip(_numbers, list(self._calls), strict=False) if calls
         }
+
+    def note_observer(self, name: str, calls: int) -> None:
+        """Mark calls that were counted as not those of an application."""
+        self.observed[name] = self.observed.get(name, 0) + calls
 
     def reject(self, name: str) -> None:
         """Count a call that is refused before it runs."""
@@ -289,7 +294,7 @@ class CommandStats:
         self._by_handler.clear()
         self._by_spelling.clear()
         self._calls, self.total_calls = vec[i64](), 0
-        self.rejected, self.failed, self.spent = {}, {}, {}
+        self.rejected, self.failed, self.observed, self.spent = {}, {}, {}, {}
         self.waits = WaitTimes()
 
     def _times_of(self, handler: Any, argv: list[bytes]) -> CommandTimes:

@@ -1,13 +1,14 @@
 // The application shell: login, page routing, the cluster's state on every page, and the theme toggle.
 //
 // A page is a module with a `title`, `enter(main)`, and `update(main)`, which is called every second.
+// The Data page also follows the rest of the URL fragment, and may object to leaving.
 
 import { health, hero } from "./cluster/health.js";
 import * as nodes from "./cluster/nodes.js";
 import * as overview from "./cluster/overview.js";
 import * as data from "./data/data.js";
 import * as diagnose from "./diagnose.js";
-import { request } from "./lib/api.js";
+import { loadPermissions, request } from "./lib/api.js";
 import { draw, h, toast } from "./lib/dom.js";
 import { clock, duration, visible } from "./lib/format.js";
 import { live, start } from "./lib/live.js";
@@ -17,11 +18,20 @@ import { showLogin } from "./login.js";
 const pages = new Map(Object.entries({ overview, nodes, data, diagnose }));
 const main = document.getElementById("main");
 let page = null;
+let address = location.hash; // that is shown
 let isLoggedOut = false;
+
+async function navigate() {
+  const wanted = location.hash;
+  const mayGo = !document.querySelector("dialog") && (await data.mayGoTo(wanted));
+  history.replaceState(null, "", (mayGo ? wanted : address) || "#");
+  if (mayGo) show();
+}
 
 function show() {
   if (isLoggedOut) return;
-  const name = location.hash.slice(1).split("/")[0] || "overview";
+  address = location.hash;
+  const name = location.hash.slice(1).split(/[/?]/)[0] || "overview";
   const next = pages.get(name) ?? overview;
   if (next !== page) {
     const isFirst = page === null;
@@ -64,7 +74,9 @@ function showState() {
 }
 
 function showUser({ user, can_log_out: canLogOut }) {
-  const logOut = () => request("session", { method: "DELETE" }).then(() => location.reload(), (error) => toast(error.message, "bad"));
+  const logOut = async () => {
+    if (await data.mayGoTo("")) request("session", { method: "DELETE" }).then(() => location.reload(), (error) => toast(error.message, "bad"));
+  };
   if (canLogOut) draw(document.getElementById("user"), h("span", { class: "hide-small" }, visible(user)), button("Log out", logOut, { class: "quiet" }));
 }
 
@@ -84,15 +96,29 @@ document.querySelector(".skip").onclick = (event) => {
   event.preventDefault(); // the URL fragment is used for routing
   main.focus();
 };
-addEventListener("hashchange", show);
+addEventListener("hashchange", navigate);
+addEventListener("beforeunload", (event) => {
+  if (data.hasUnsavedEdits()) event.preventDefault();
+});
+// The second click of a double click would repeat an action, or hit the button that has taken its place.
+addEventListener("click", (event) => {
+  if (event.detail < 2 || !event.target.closest("button") || event.target.closest(".pager, .more, .choice, #theme")) return;
+  event.preventDefault();
+  event.stopPropagation();
+}, true);
 addEventListener("unauthorized", () => {
   if (isLoggedOut) return;
   isLoggedOut = true;
   document.body.className = "logged-out";
   document.querySelector("dialog")?.close();
+  const unsaved = data.hasUnsavedEdits() ? main.querySelector(".card.value") : null;
   showLogin(main, page !== null);
+  if (unsaved) main.append(h("p", { class: "notice degraded" }, "Your edit is not saved. Copy it before you log in."), unsaved);
 });
 
 await request("session").then(showUser, () => {}); // the stream reports every failure other than a 401
 show();
-if (!isLoggedOut) start(update);
+if (!isLoggedOut) {
+  loadPermissions().then(update);
+  start(update);
+}

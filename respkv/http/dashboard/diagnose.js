@@ -1,20 +1,28 @@
 // The Diagnose page: the tables of `respkv top`, slow commands, time per command and clients.
 
-import { asText, command, request } from "./lib/api.js";
+import { asText, command, mayRun, request } from "./lib/api.js";
 import { ask, draw, h, s, toast } from "./lib/dom.js";
-import { bytes, count, duration, latency, moment, plural, quoted, rate, visible } from "./lib/format.js";
+import { addressOf, bytes, count, duration, latency, moment, plural, quoted, rate, typeName, unescape, visible } from "./lib/format.js";
 import { nodeOf } from "./lib/live.js";
 import { button, chip, choice, column, empty, table } from "./lib/parts.js";
 
 export const title = "Diagnose";
 
 const PERIOD_MS = 2000;
-const CLIENTS_MAX = 200; // rows
+const CLIENTS_PAGE = 200; // rows
 
 let page = null;
 let loaded = {}; // by route: {data} or {error}; missing until the first response
 let threshold; // slowlog-log-slower-than; undefined until requested, and null if unknown
-const order = { slowlog: "time", commands: "total_ms" };
+const order = { slowlog: "time", commands: "total_ms", clients: "newest" };
+const CLIENT_ORDERS = {
+  newest: (a, b) => a.age_seconds - b.age_seconds || (a.id < b.id ? 1 : -1), // an ID may be a BigInt
+  oldest: (a, b) => CLIENT_ORDERS.newest(b, a),
+  idle: (a, b) => b.idle_seconds - a.idle_seconds,
+  name: (a, b) => clientName(a).localeCompare(clientName(b), "en", { numeric: true }),
+};
+let clientFilter = "";
+let clientsShown = CLIENTS_PAGE;
 
 export function enter(main) {
   page = h("div", { class: "page diagnose" });
@@ -26,6 +34,7 @@ export function enter(main) {
 
 async function fetchThreshold() {
   threshold = null;
+  if (!mayRun("config|get")) return;
   threshold = await command("CONFIG", "GET", "slowlog-log-slower-than").then(([, value]) => Number(value), () => null);
 }
 
@@ -44,7 +53,7 @@ export function update() {
     page,
     h("div", { class: "title" }, h("h1", null, "Diagnose"), h("p", null, "Commands, clients and keys of the reachable nodes")),
     ...top(),
-    h("h2", { class: "question" }, "Logs and connections"),
+    h("h2", { class: "question", "data-id": "logs" }, "Logs and connections"),
     card("Slow commands", "slowlog", slowCommands),
     card("Time by command", "commands", commandTimes),
     card("Clients", "clients", clients),
@@ -56,7 +65,7 @@ function card(name, route, content) {
   const { data, error } = loaded[route] ?? {};
   const failure = error && (error.status === 403 ? empty("No permission", error.message) : empty("Unavailable", error.message));
   const [beside, ...body] = data ? content(data) : [null, failure ?? h("p", { class: "wait" }, "Loading …")];
-  return h("section", { class: `card of-${route}`, "aria-label": name }, h("header", null, h("h2", null, name), beside), body);
+  return h("section", { class: `card of-${route}`, "aria-label": name, "data-id": route }, h("header", null, h("h2", null, name), beside), body);
 }
 
 const sorted = (route, rows) => [...rows].sort((a, b) => b[order[route]] - a[order[route]]);
@@ -119,7 +128,7 @@ function commandTimes(commands) {
   return [
     sorter("commands", [["total_ms", "By total"], ["mean_ms", "By mean"]]),
     rows.length ? table("Command times", columns, rows) : empty("No commands yet", "Statistics appear here once clients send commands."),
-    h("p", { class: "hint" }, "Execution time since each node started."),
+    h("p", { class: "hint" }, "Execution time since each node started, without the dashboard's scans."),
   ];
 }
 
@@ -135,7 +144,18 @@ async function closeClient(client) {
 }
 
 function clients(all) {
-  const rows = all.slice(0, CLIENTS_MAX).map((client) =>
+  const wanted = clientFilter.trim().toLowerCase();
+  const textOf = (client) => [client.name, client.address, client.user, client.command, nodeOf(client.node)?.address].join(" ").toLowerCase();
+  const found = all.filter((client) => textOf(client).includes(wanted)).sort(CLIENT_ORDERS[order.clients]);
+  const oninput = (event) => {
+    clientFilter = event.target.value;
+    update();
+  };
+  const showMore = () => {
+    clientsShown += CLIENTS_PAGE;
+    update();
+  };
+  const rows = found.slice(0, clientsShown).map((client) =>
     h(
       "tr",
       { "data-id": `${client.node}/${client.id}` },
@@ -145,13 +165,16 @@ function clients(all) {
       h("td", { class: "mono hide-small" }, client.command),
       h("td", { class: "number hide-small" }, duration(client.idle_seconds)),
       h("td", { class: "number hide-small" }, duration(client.age_seconds)),
-      h("td", { class: "number buttons" }, button("Close", () => closeClient(client), { class: "quiet", "aria-label": `Close ${client.address}` })),
+      h("td", { class: "number buttons" }, button("Close", () => closeClient(client), { class: "quiet", "aria-label": `Close ${client.address}`, disabled: !mayRun("client|kill") })),
     ),
   );
   const columns = [column("Client"), column("User", "hide-small"), column("Node"), column("Last command", "hide-small"), column("Idle", "number hide-small"), column("Age", "number hide-small"), column("")];
   return [
-    h("p", { class: "hint" }, `${count(all.length)} connected, not counting HTTP`, all.length > CLIENTS_MAX && `; ${CLIENTS_MAX} shown`),
-    rows.length ? table("Connections", columns, rows) : empty("No clients", "Client connections are listed here."),
+    sorter("clients", [["newest", "Newest"], ["oldest", "Oldest"], ["idle", "Most idle"], ["name", "By name"]]),
+    h("div", { class: "row" }, h("input", { type: "search", value: clientFilter, oninput, placeholder: "Name, address, user or command", "aria-label": "Filter connections", autocomplete: "off", spellcheck: "false" })),
+    h("p", { class: "hint" }, `${count(all.length)} connected, not counting HTTP`, wanted && `; ${count(found.length)} found`, found.length > rows.length && `; ${count(rows.length)} shown`),
+    rows.length ? table("Connections", columns, rows) : all.length ? empty("No matches", "No connection contains this text.") : empty("No clients", "Client connections are listed here."),
+    found.length > rows.length && button("Show more", showMore, { class: "quiet more" }),
   ];
 }
 
@@ -176,7 +199,7 @@ function top() {
     ...tables.flatMap(([name, { question, title, columns, rows, note }], at) => {
       const isHalf = tables.some(([other, each]) => other !== name && each.question === question);
       const head = columns.map(([, heading, unit]) => column(heading, unit in NUMBERS ? "number" : ""));
-      const body = rows.map((row) => h("tr", null, columns.map(([field, , unit]) => cell(name, row, field, unit))));
+      const body = rows.map((row) => h("tr", null, columns.map(([field, , unit]) => cell(row, field, unit))));
       const shown = rows.length ? table(`Rows: ${title}`, head, body) : h("p", { class: "hint" }, "Nothing to show.");
       const section = h("section", { class: `card of-top${isHalf ? " half" : ""}`, "aria-label": title }, h("header", null, h("h3", null, title), h("p", { class: "hint" }, note)), shown);
       return question === tables[at - 1]?.[1].question ? [section] : [h("h2", { class: "question" }, question), section];
@@ -184,11 +207,12 @@ function top() {
   ];
 }
 
-function cell(name, row, field, unit) {
+function cell(row, field, unit) {
   const value = row[field];
   if (unit in NUMBERS) return h("td", { class: "number" }, value === null ? "–" : NUMBERS[unit](value));
   if (unit === "parts") return h("td", null, Object.entries(value).map(([cause, ms], at) => h(at ? "span" : "strong", null, `${at ? ", " : ""}${cause} ${latency(ms)}`)));
-  if (unit === "word" || value === null) return h("td", null, value ?? "–");
-  const isBrowsable = name === "largest" && row.db === 0; // the Data page has only that database
-  return h("td", { class: "mono", title: value }, isBrowsable ? h("a", { href: `#data/${encodeURIComponent(value)}` }, value) : value);
+  if (unit === "word" || value === null) return h("td", null, typeName(value) ?? "–");
+  const name = unescape(value);
+  const place = field === "key" ? { key: name } : field === "prefix" && !name.endsWith(")") && { folder: name }; // but not "(no prefix)"
+  return h("td", { class: "mono", title: visible(name) }, place ? h("a", { href: addressOf({ db: row.db, ...place }) }, visible(name)) : visible(name));
 }

@@ -9,7 +9,8 @@ from respkv.cluster.info_parser import parse_info_value
 MONITORING_COMMANDS: Final = frozenset(
     """info command client|list auth hello client|setinfo client|setname slowlog|get slowlog|len
     respkv.cluster respkv.form respkv.members respkv.probe respkv.semantics cluster|slots
-    acl|getuser config|get latency|latest respkv.top respkv.largest client|no-touch""".split()
+    acl|getuser config|get latency|latest respkv.top respkv.largest respkv.denied
+    client|no-touch""".split()
 )
 COMMAND_KINDS: Final = ("read", "write", "other")
 EVICTED: Final = "evicted keys"  # no error code has a space
@@ -20,7 +21,21 @@ _TIMERS: Final = {  # the INFO fields with the count and the total time
     "admission": ("admissions_waited", "admission_wait_seconds"),
     "fsync": ("syncs", "sync_seconds"),
 }
+_COUNTS: Final = ("calls", "usec", "failed_calls", "rejected_calls")  # calls excludes rejected ones
 _HISTOGRAMS: Final = ("write_wait", "read_wait", "read_execution")
+
+
+def application_commands(fields: dict[str, str]) -> dict[str, Counter[str]]:
+    """Return INFO commandstats without monitoring. Our scans take their share of the time along."""
+    observed, found = parse_info_value(fields.get("observer_calls", "")), {}
+    for name, value in fields.items():
+        command = name.removeprefix("cmdstat_")
+        if command != name and command not in MONITORING_COMMANDS:
+            parts = parse_info_value(value)
+            counts = found[command] = Counter({each: int(parts.get(each, 0)) for each in _COUNTS})
+            if own := min(int(observed.get(command, 0)), counts["calls"]):
+                counts.subtract({"calls": own, "usec": counts["usec"] * own // counts["calls"]})
+    return found
 
 
 class Activity:
@@ -38,13 +53,12 @@ class Activity:
     def from_info(cls, fields: dict[str, str], kinds: dict[str, str]) -> "Activity":
         """Read a node's counters. `kinds` maps command names to "read" or "write"."""
         activity = cls()
+        for command, counts in application_commands(fields).items():
+            kind = kinds.get(command, "other")
+            activity.calls[kind] += counts["calls"]
+            activity.usec[kind] += counts["usec"]
         for name, value in fields.items():
-            command = name.removeprefix("cmdstat_")
-            if command != name and command not in MONITORING_COMMANDS:
-                parts, kind = parse_info_value(value), kinds.get(command, "other")
-                activity.calls[kind] += int(parts["calls"])
-                activity.usec[kind] += int(parts["usec"])
-            elif (code := name.removeprefix("errorstat_")) != name and code not in _REDIRECTS:
+            if (code := name.removeprefix("errorstat_")) != name and code not in _REDIRECTS:
                 activity.errors[code] = int(parse_info_value(value)["count"])
         activity.evictions = int(fields.get("evicted_keys", 0))
         for timer, (count, seconds) in _TIMERS.items():

@@ -8,6 +8,7 @@ import asyncio
 import contextlib
 import logging
 import time
+from collections import Counter
 from dataclasses import asdict
 from typing import Any, Final, TypeAlias, cast
 
@@ -59,13 +60,13 @@ class NodeInfo:
         self.partitions = parse_partitions(info)
         clock = self.number("server_time_usec") / 1e6
         self.clock: Bounds = clock - received, clock - requested
-        self.keys = 0
+        self.keys: Counter[int] = Counter()  # by database
         for name, value in self.fields.items():
             if name.startswith("db") and name[2:].isdigit():
-                self.keys += int(parse_info_value(value)["keys"])
+                self.keys[int(name[2:])] = int(parse_info_value(value)["keys"])
         follows = any([row["role"] != "leader" for row in self.partitions])
         if follows and self.fields.get("redis_mode") == "standalone":
-            self.keys = 0  # in replicated mode the leader reports the same keys
+            self.keys.clear()  # in replicated mode the leader reports the same keys
 
     def number(self, field: str) -> int:
         """Return an integer field, or 0 if it is missing."""
@@ -271,6 +272,8 @@ class Collector:
             can_grow=bool(self.ring_ids),
             is_dev=self._is_dev,
             keys=sum([row["keys"] for row in rows]),
+            keys_by_database=dict(sum([each.keys for each in answers.values()], Counter[int]())),
+            database_count=newest.number("database_count"),
             clients=sum([row["clients"] for row in rows]),
             memory_bytes=sum([row["memory_bytes"] for row in rows]),
             reads_per_second=round(total.calls["read"] / seconds, 1),
@@ -403,7 +406,7 @@ def _node_row(
         abilities=condition.ability_names(),
         leads=sum([survey.leads(node["id"], row) for row in partitions]),
         copies=len(partitions),
-        keys=known.keys,
+        keys=known.keys.total(),
         memory_bytes=known.number("used_memory"),
         memory_limit_bytes=known.number("maxmemory"),
         evicts=known.fields.get("maxmemory_policy", "noeviction") != "noeviction",

@@ -20,6 +20,7 @@ class EventLog:
         self.events: deque[Event] = deque(maxlen=EVENTS_MAX)
         self._before: Overview | None = None
         self._leaders: dict[int, tuple[str, int]] = {}  # last known leader and term, by partition
+        self._addresses: dict[str, str] = {}  # by node id, also of former members
         self._totals: dict[str, int] = {}  # the highest so far, of the fields in `_REDELIVERY`
 
     def record(self, now: Overview, infos: dict[str, dict[str, str]]) -> None:
@@ -54,11 +55,12 @@ class EventLog:
                 if previous != current:
                     elected.setdefault((previous[0], leader), []).append(row["partition"])
                 self._leaders[row["partition"]] = current
-        names = addresses_of(now["nodes"])
+        names = self._addresses
+        names |= addresses_of(now["nodes"])
         return [
             f"{names[new]} was re-elected for {partitions_text(numbers)}"
             if new == old
-            else f"{names[new]} took over {partitions_text(numbers)} from {names.get(old, old)}"
+            else f"{names[new]} took over {partitions_text(numbers)} from {names[old]}"
             for (old, new), numbers in elected.items()
         ]
 

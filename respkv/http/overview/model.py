@@ -119,6 +119,8 @@ class Overview(TypedDict):
     can_grow: bool  # other nodes can join: see `/cluster/nodes`
     is_dev: bool  # a dev-cluster, whose nodes can be killed: see `/dev`
     keys: int  # of the partitions that have a leader
+    keys_by_database: dict[int, int]  # the same, for the databases that have any
+    database_count: int  # 0 if no node reports it
     clients: int
     memory_bytes: int
     reads_per_second: float

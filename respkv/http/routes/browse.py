@@ -8,11 +8,13 @@ from fastapi import APIRouter, Body, Query, Request
 from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
 
 from respkv.commands.common.scan_cursor import cursor_after, decode_cursor
+from respkv.http.backend.client import Nodes
 from respkv.http.backend.key_details import Key, KeyDetails, key_details
 from respkv.http.codec.values import from_base64, text_or_base64
 from respkv.http.overview.model import Overview
 from respkv.http.problems import Problem, unavailable
 from respkv.http.routes.common import DB_OPTION, database_of, options_of, problems
+from respkv.http.routes.diagnose import view_of
 
 SEPARATOR: Final = b":"
 SCAN_COUNT: Final = 2000  # small enough that other clients hardly wait
@@ -58,7 +60,7 @@ async def browse(
     options = options_of(request, "prefix", "match", "cursor", "db")  # keys need not be UTF-8
     start = options.get("prefix", b"")
     pattern = _GLOB_CHARACTER.sub(rb"\\\g<0>", start) + (options.get("match") or b"*")
-    nodes = database_of(request)
+    nodes = _observer_of(request)
     leaderless = _leaderless(await request.app.state.collector.latest())
     layout, at = await nodes.layout(), int(cursor or 0)
     groups: dict[bytes, list[bytes]] = {}
@@ -94,6 +96,10 @@ async def browse(
     )
 
 
+def _observer_of(request: Request) -> Nodes:
+    return view_of(request).client_of(database_of(request).db)
+
+
 def _leaderless(overview: Overview) -> set[int]:
     """Return the partitions to skip.
 
@@ -120,4 +126,4 @@ async def details(
         ]
     except (KeyError, ValueError):
         raise Problem(400, 'Each key must be a Unicode string or {"base64": "..."}') from None
-    return await key_details(database_of(request), names)
+    return await key_details(_observer_of(request), names)

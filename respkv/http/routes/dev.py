@@ -22,18 +22,28 @@ class Verb(StrEnum):
     start = "start"
 
 
+@router.get("/nodes", responses=problems(503))
+def list_processes(request: Request) -> list[dict[str, Any]]:
+    """List the nodes that the dev-cluster has started: their number, port and process state."""
+    nodes: list[dict[str, Any]] = _ask_supervisor(request, "status")["nodes"]
+    return nodes
+
+
 # The names `Verb`, `verb` and `give_order` are part of the OpenAPI document.
 @router.post("/nodes/{number}/{verb}", responses=problems(400, 409, 503))
 def give_order(request: Request, number: int, verb: Verb) -> dict[str, Any]:
     """Kill (SIGKILL), pause, resume or start a node of the dev-cluster; `number` starts at 1."""
+    node: dict[str, Any] = _ask_supervisor(request, verb.value, str(number))["node"]
+    return node
+
+
+def _ask_supervisor(request: Request, *words: str) -> dict[str, Any]:
     try:
-        answer = send_request(request.app.state.dev_control, verb.value, str(number))
+        return send_request(request.app.state.dev_control, *words)
     except DevError as error:
         raise Problem(409, str(error), title="Invalid action for the node's state") from None
     except OSError:
         raise unavailable("The dev-cluster is unreachable") from None
-    node: dict[str, Any] = answer["node"]
-    return node
 
 
 @router.get("/writer")

@@ -2,18 +2,19 @@
 
 import asyncio
 import time
+from collections import Counter, defaultdict
 from typing import Any, Final
 
 from fastapi import APIRouter, Request
 from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
 
 from respkv.cluster.client_ids import OWN_CLIENT_NAMES, may_have_issued
-from respkv.cluster.info_parser import parse_info, parse_info_value
+from respkv.cluster.info_parser import parse_info
 from respkv.http.backend.client import NODE_ERRORS
 from respkv.http.backend.connection import Login
 from respkv.http.backend.key_details import Key, key_details
 from respkv.http.codec.values import text_or_base64
-from respkv.http.overview.activity import MONITORING_COMMANDS
+from respkv.http.overview.activity import application_commands
 from respkv.http.overview.model import NodeRow
 from respkv.http.problems import Problem, unavailable
 from respkv.http.routes.common import nodes_of, problems
@@ -92,10 +93,11 @@ class Sample(TypedDict):
 @router.get("/top")
 async def top(request: Request) -> Report:
     """Return the report of `respkv top`. Repeat the request to get rates and to advance the scan."""
-    return await _view_of(request).report()
+    return await view_of(request).report()
 
 
-def _view_of(request: Request) -> View:
+def view_of(request: Request) -> View:
+    """Return the user's view. Statistics and eviction ignore the reads of its clients."""
     nodes = nodes_of(request)
     views: dict[Login, View] = request.app.state.views
     if nodes.login not in views:
@@ -140,26 +142,20 @@ async def slowlog(request: Request) -> SlowLog:
 @router.get("/commands")
 async def commands(request: Request) -> list[CommandRow]:
     """Return per-command statistics summed over all nodes, highest mean latency first."""
-    names = ("calls", "usec", "failed_calls", "rejected_calls")  # calls excludes rejected calls
-    sums: dict[str, list[int]] = {}
-    for _, info in await _ask_all(request, "INFO", "commandstats"):
-        for name, value in parse_info(info.decode()).items():
-            command = name.removeprefix("cmdstat_")
-            if command not in MONITORING_COMMANDS:
-                parts = parse_info_value(value)
-                before = sums.get(command, [0] * len(names))
-                more = [int(parts[each]) for each in names]
-                sums[command] = [sum(both) for both in zip(before, more, strict=True)]
+    sums: defaultdict[str, Counter[str]] = defaultdict(Counter)
+    for _, info in await _ask_all(request, "INFO", "commandstats", "activity"):
+        for command, counts in application_commands(parse_info(info.decode())).items():
+            sums[command].update(counts)
     rows = [
         CommandRow(
             command=command.replace("|", " ").upper(),
-            calls=calls + rejected,
-            failed=failed + rejected,
-            mean_ms=usec / calls / 1000,
-            total_ms=usec / 1000,
+            calls=counts["calls"] + counts["rejected_calls"],
+            failed=counts["failed_calls"] + counts["rejected_calls"],
+            mean_ms=counts["usec"] / counts["calls"] / 1000,
+            total_ms=counts["usec"] / 1000,
         )
-        for command, (calls, usec, failed, rejected) in sums.items()
-        if calls
+        for command, counts in sums.items()
+        if counts["calls"]
     ]
     return sorted(rows, key=lambda row: -row["mean_ms"])
 
@@ -237,7 +233,7 @@ async def _largest(
 ) -> tuple[str, list[KeyRow]]:
     """Sample one node's keys; return the next cursor (empty at the end) and their sizes."""
     names: list[bytes] = []
-    client, address = _view_of(request).client_of(db), (node["host"], node["port"])
+    client, address = view_of(request).client_of(db), (node["host"], node["port"])
     for _ in range(SCANS):  # each SCAN stops at the end of a partition
         try:
             reply = await client.try_node(

@@ -11,7 +11,7 @@ from respkv.http.backend.client import NODE_ERRORS
 from respkv.http.overview.collector import Collector
 from respkv.http.overview.model import NodeRow, Overview
 from respkv.http.problems import Problem
-from respkv.http.routes.common import nodes_of, problems, rest_of_path
+from respkv.http.routes.common import nodes_of, option, options_of, problems, rest_of_path
 from respkv.keyspace.slots import slot_of
 
 router = APIRouter(tags=["cluster"])
@@ -132,10 +132,17 @@ async def ring(request: Request) -> dict[str, Any]:
     return {"nodes": nodes, "partitions": partitions}
 
 
-@router.get("/cluster/owner/{key:rest}")
+@router.get(
+    "/cluster/owner/{key:rest}",
+    openapi_extra={
+        "parameters": [option("of", "Replaces the path, for keys such as `..`", {"type": "string"})]
+    },
+)
 async def owner(request: Request, key: str) -> dict[str, Any]:
     """Return a key's slot, partition, leader (`owner`, null if there is none) and followers."""
-    slot = slot_of(rest_of_path(request, "/cluster/owner/"))  # keys may be binary
+    given = None if key else options_of(request, "of").get("of")
+    name = given or rest_of_path(request, "/cluster/owner/")  # keys may be binary
+    key, slot = name.decode(errors="replace"), slot_of(name)
     latest = await _latest(request)
     nodes = {node["id"]: _brief(node) for node in latest["nodes"]}
     found = {"key": key, "slot": slot, "partition": None, "owner": None, "followers": []}

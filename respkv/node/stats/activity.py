@@ -27,6 +27,7 @@ def activity_fields(stats: CommandStats, own_clients: int) -> dict[str, object]:
     ]
     return {
         "http_clients": own_clients,
+        "observer_calls": ",".join([f"{name}={calls}" for name, calls in stats.observed.items()]),
         "write_wait_histogram_usec": _histogram([stats.waits.write]),
         "read_wait_histogram_usec": _histogram([stats.waits.read]),
         "read_execution_histogram_usec": _histogram(reads),

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Final
 
 from respkv.acl.commands import ORDERED, load_command
+from respkv.acl.denial import COMMAND
 from respkv.acl.file import parse_acl_file
 from respkv.acl.other_versions import with_all_channels
 from respkv.acl.selector import Selector, has_whitespace
@@ -20,6 +21,7 @@ from respkv.commands.table import (
     CONNECTION,
     DIVIDES,
     INDEXED,
+    INTERNAL,
     LOADING,
     NOSCRIPT,
     ON_ALL_NODES,
@@ -172,6 +174,28 @@ def dryrun(session: ClientSession, argv: Argv) -> Reply:
     if refusal is None and found.flags & INDEXED:
         refusal = session.node.search.denial(user, called)
     return OK if refusal is None else refusal.explanation(argv[2])
+
+
+@command(
+    name="RESPKV.DENIED", arity=-2, flags=CONNECTION | INTERNAL | LOADING | STALE, group="server"
+)
+def denied(session: ClientSession, argv: Argv) -> Reply:
+    """RESPKV.DENIED "name ..." [key]: return those commands that this user may not run on the key.
+
+    The dashboard disables its controls by it. ACL DRYRUN would tell about other users too.
+    """
+    _check_length(argv, 3)
+    user, key = session.permissions, argv[2:]
+
+    def is_denied(name: bytes) -> bool:
+        called = [*name.split(b"|"), *key]
+        found = find_called(called)
+        if user is None or found is None:
+            return False
+        refusal = user.denial(found, called + [b"0"] * (abs(found.arity) - len(called)))
+        return refusal is not None and (bool(key) or refusal.kind == COMMAND)
+
+    return [name for name in argv[1].split() if is_denied(name)]
 
 
 @command(name="ACL|GENPASS", arity=-2, flags=_ALWAYS, group="server")

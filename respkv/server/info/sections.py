@@ -373,6 +373,7 @@ def _partitions(node: Node) -> Fields:
     return {
         "cluster_partitions": cluster.view.partitions if cluster is not None else 1,
         "cluster_initial_partitions": cluster.view.layout.initial if cluster is not None else 1,
+        "database_count": 1 if node.in_cluster_mode else node.config["databases"],
         "node_zone": node.config["cluster-zone"],
         **members,
         **{

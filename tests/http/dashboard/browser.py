@@ -73,6 +73,28 @@ def open_page(page: Page, name: str) -> None:
     expect(page).to_have_title(f"{name} · respkv")
 
 
+def open_key(page: Page, key: str) -> Locator:
+    """Go to a key as a link does, and return its pane once it is loaded."""
+    page.evaluate("(name) => { location.hash = `#data/${encodeURIComponent(name)}` }", key)
+    pane = region(page, "Value")
+    expect(pane.get_by_role("heading", level=2)).to_have_text(key)
+    expect(pane.get_by_role("button", name="Delete")).to_be_visible()
+    return pane
+
+
+def button(parent: Page | Locator, name: str) -> Locator:
+    return parent.get_by_role("button", name=name, exact=True)
+
+
+def box(parent: Page | Locator, name: str) -> Locator:
+    return parent.get_by_role("textbox", name=name, exact=True)
+
+
+def confirm(page: Page, action: str) -> None:
+    button(page.get_by_role("dialog"), action).click()
+    expect(page.get_by_role("dialog")).to_have_count(0)
+
+
 def run(page: Page, line: str) -> None:
     """Enter a line in the console."""
     page.get_by_label("Command").fill(line)

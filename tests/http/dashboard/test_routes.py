@@ -40,3 +40,18 @@ def test_bad_input_is_refused(http):
         assert http.get(path).status_code == 400, path
     for keys in [{}], [{"base64": "!"}], [1], ["key"] * 201:
         assert http.post("/browse/details", json=keys).status_code == 400, keys
+
+
+def test_a_user_learns_which_commands_it_may_not_run(http):
+    rules = ["on", ">pw", "%R~*", "~own:*", "+@read", "+set", "+eval"]
+    http.post("/command", json=["ACL", "SETUSER", "editor", *rules]).raise_for_status()
+
+    def denied(*key):
+        argv = ["RESPKV.DENIED", "get SET eval del client|kill frob", *key]
+        return http.post("/command", json=argv, auth=("editor", "pw")).json()["result"]
+
+    try:
+        assert denied() == denied("own:1") == ["del", "client|kill"]
+        assert denied("other") == ["SET", "del", "client|kill"]
+    finally:
+        http.post("/command", json=["ACL", "DELUSER", "editor"])

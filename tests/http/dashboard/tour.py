@@ -32,8 +32,10 @@ from tests.http.dashboard.browser import (
 from tests.http.nginx import Nginx
 
 PASSWORD = "secret"
-# As in the manual.
-VIEWER_RULES = "~* +@read +info +slowlog|get +client|list +cluster|nodes +cluster|slots"
+VIEWER_RULES = re.findall(
+    r"ACL SETUSER viewer on >PASSWORD (.*)",
+    (Path(__file__).parents[3] / "docs/dashboard.md").read_text(),
+)[0]
 LOOKS = {"light": ("light", 1280), "dark": ("dark", 1280), "phone": ("light", 390)}
 HEADLINES = {  # each state has one node fewer than the one before
     "healthy": "Healthy",

@@ -1,68 +1,88 @@
 // Fault injection for a dev-cluster: kill or pause a node, and count lost writes.
 
-import { post, request } from "../lib/api.js";
+import { mayRun, post, request } from "../lib/api.js";
 import { ask, h, toast } from "../lib/dom.js";
 import { count } from "../lib/format.js";
 import { live } from "../lib/live.js";
-import { chip } from "../lib/parts.js";
+import { button, chip } from "../lib/parts.js";
 
-let writer = null; // {acknowledged, lost}
-let asked = 0;
+const HOST = "127.0.0.1";
+const PERIOD_MS = 900; // the page is redrawn every second
+const START_MS = 30000; // after this, a node that does not answer is no longer shown as starting
 
-const paused = new Set(); // node numbers; the overview cannot distinguish paused from killed
+const polls = new Map(); // by route: the latest `data`, and when it was `asked` for
+const pending = new Map(); // by port: the `action` in progress, and for a start, when it was `done`
 
-async function control(node, action) {
-  if (node.up && live.overview.failures_tolerated === 0 && live.overview.state !== "down") {
+/** Return a route's latest response, and fetch the next one if that is due. */
+function poll(route, redraw) {
+  const own = polls.get(route) ?? { asked: 0 };
+  polls.set(route, own);
+  if (Date.now() - own.asked < PERIOD_MS || !mayRun("cluster|meet")) return own.data;
+  const asked = (own.asked = Date.now());
+  request(route).then(
+    (data) => {
+      if (asked !== own.asked) return;
+      own.data = data;
+      redraw();
+    },
+    () => {}, // keep the previous response, and try again
+  );
+  return own.data;
+}
+
+/** The supervisor's numbers stay when members come and go, so a process is found by its address. */
+const processOf = (node, processes) => processes?.find((each) => node.host === HOST && each.port === node.port);
+
+async function control(node, action, redraw) {
+  if (action !== "start" && node.up && live.overview.failures_tolerated === 0 && live.overview.state !== "down") {
     const label = action === "kill" ? "Kill" : "Pause";
     const consequence = "The cluster tolerates no more failures. Partitions that lose their quorum can be neither read nor written until you start a node again. No acknowledged write is lost.";
-    if (!(await ask(`${label} ${node.name} and risk an outage?`, consequence, label))) return undefined;
+    if (!(await ask(`${label} ${node.name} and risk an outage?`, consequence, label))) return;
   }
+  pending.set(node.port, { action });
+  redraw();
   try {
-    await post(`dev/nodes/${node.number}/${action}`);
-    if (action === "pause") paused.add(node.number);
-    else paused.delete(node.number);
+    const data = await request("dev/nodes"); // the command line may have acted since the last poll
+    const process = processOf(node, data);
+    const verb = action === "start" ? { paused: "resume", running: "" }[process.state] ?? "start" : action;
+    if (verb) Object.assign(process, await post(`dev/nodes/${process.node}/${verb}`));
+    polls.set("dev/nodes", { data, asked: Date.now() });
+    if (action === "start") pending.set(node.port, { action, done: Date.now() });
   } catch (error) {
-    if (action === "start" && error.status === 409) return control(node, "resume"); // the node was paused from elsewhere
     toast(error.message, "bad");
   }
-  return undefined;
+  if (!pending.get(node.port).done) pending.delete(node.port);
+  redraw();
 }
 
-/** Poll the demo writer's counters; it runs only while it is being polled. */
-async function askWriter() {
-  if (Date.now() - asked < 900) return;
-  asked = Date.now();
-  try {
-    writer = await request("dev/writer");
-  } catch (error) {
-    if (error.status === 403) asked = Infinity; // otherwise keep the counters, and try again
-  }
-}
-
-/** Return the buttons that stop a node, or start it again. */
-export function devButtons(node) {
-  const button = (action, text, hint) =>
-    h(
-      "button",
-      {
-        type: "button",
-        title: hint,
-        "aria-label": `${text} ${node.name}`,
-        onclick: () => control(node, action),
-      },
-      text,
-    );
+/** Return the buttons that stop a node, or start it again. They keep their places, and so the focus. */
+export function devButtons(node, redraw) {
+  const processes = poll("dev/nodes", redraw);
+  const state = processOf(node, processes)?.state;
+  if (processes && !state) return h("p", { class: "hint", "data-id": "by-hand" }, "Not started by the dev-cluster");
+  const done = pending.get(node.port)?.done;
+  if (done && (state !== "running" || (node.up && live.at > done + PERIOD_MS) || Date.now() > done + START_MS)) pending.delete(node.port);
+  const doing = pending.get(node.port);
+  const order = (action, text, title, isPossible) =>
+    button(text, () => isPossible && control(node, action, redraw), { title, "aria-label": `${text} ${node.name}`, "aria-disabled": String(!isPossible) });
+  const isStarting = doing?.action === "start";
   return h(
     "div",
-    { class: "row buttons" },
-    node.up
-      ? [button("kill", "Kill", "kill -9"), button("pause", "Pause", "Freeze the process; its connections stay open")]
-      : button(paused.has(node.number) ? "resume" : "start", "Start", "Start or resume the node with its data"),
+    { class: "row buttons", "data-id": "dev-buttons" },
+    order("kill", "Kill", "kill -9", ["running", "paused"].includes(state) && (!doing || Boolean(doing.done))),
+    (state ? state === "running" : node.up) && !isStarting
+      ? order("pause", "Pause", "Freeze the process; its connections stay open", Boolean(state) && !doing)
+      : order("start", isStarting ? "Starting …" : "Start", "Start or resume the node with its data", Boolean(state) && !doing),
   );
 }
 
-export function devPanel() {
-  askWriter();
+function role(node) {
+  const total = live.overview.partitions.length;
+  return node.leads > 0 && h("span", { class: "pill ok" }, total > 1 ? `leads ${node.leads} of ${total}` : "leader");
+}
+
+export function devPanel(redraw) {
+  const writer = poll("dev/writer", redraw); // it runs only while it is being polled
   return h(
     "section",
     { class: "card dev", "aria-label": "Fault injection" },
@@ -72,7 +92,7 @@ export function devPanel() {
       h("h2", null, "Try to break it"),
       h("p", null, "A test writer runs while this page is open. Kill a node: no acknowledged write is lost."),
     ),
-    live.nodes.map((node) => h("div", { class: "dev-node" }, chip(node), devButtons(node))),
+    live.nodes.map((node) => h("div", { class: "dev-node", "data-id": node.id }, h("div", { class: "row" }, chip(node), role(node)), devButtons(node, redraw))),
     writer &&
       h(
         "div",

@@ -1,9 +1,9 @@
 // Membership on the Nodes page: joining nodes, drain and remove, replica moves, replication factor.
 
-import { command, post, request } from "../lib/api.js";
+import { command, mayRun, post, request } from "../lib/api.js";
 import { ask, h, toast } from "../lib/dom.js";
 import { bytes, plural } from "../lib/format.js";
-import { live, nodeOf } from "../lib/live.js";
+import { live, nodeOf, shortened } from "../lib/live.js";
 import { chip } from "../lib/parts.js";
 
 const PERIOD_MS = 900; // the page is redrawn every second
@@ -19,7 +19,7 @@ function setMembers(response) {
 
 /** Fetch the member list, at most once per period, and then call `changed`. */
 export async function askMembers(changed) {
-  if (!live.overview.can_grow || Date.now() - asked < PERIOD_MS) return;
+  if (!live.overview.can_grow || !mayRun("cluster|meet") || Date.now() - asked < PERIOD_MS) return;
   asked = Infinity;
   try {
     setMembers(await request("cluster/nodes"));
@@ -36,16 +36,18 @@ async function submit(path, options) {
     const response = await (options ? request(path, options) : post(path));
     if (response.members) setMembers(response);
   } catch (error) {
-    toast(error.message, "bad");
+    toast(shortened(error.message), "bad");
   }
 }
 
-/** Ask before a request to RESPKV.MEMBERS, adding the cluster's warnings about fault tolerance. */
+/** Ask before a request to RESPKV.MEMBERS, with the cluster's warnings. If it would refuse, say so instead. */
 async function confirmChange(title, consequence, action, ...argv) {
-  const { warnings } = await command("RESPKV.MEMBERS", "PREVIEW", ...argv).then(JSON.parse, () => ({
+  const { warnings, refusal } = await command("RESPKV.MEMBERS", "PREVIEW", ...argv).then(JSON.parse, () => ({
     warnings: ["the effect on fault tolerance could not be checked"],
   }));
-  return ask(title, [consequence, warnings.map((warning) => h("strong", null, `Warning: ${warning}.`))], action);
+  if (!refusal) return ask(title, [consequence, warnings.map((warning) => h("strong", null, `Warning: ${warning}.`))], action);
+  toast(`Not possible: ${shortened(refusal)}`, "bad");
+  return false;
 }
 
 const isSharded = () => live.overview.partitions.length > 1; // in replicated mode every node has all data
@@ -68,23 +70,31 @@ export function dutyPill(member) {
 
 // --- actions on a member -------------------------------------------------------------------------
 
+/** Return what becomes of the replicas of a node that is drained or removed. */
+function handover(node, member) {
+  const successor = node.leads ? ` and the leadership of ${plural(node.leads, "partition")}` : "";
+  if (!isSharded()) return `Every other node keeps its copy of the data${node.leads ? ", and one of them becomes the leader" : ""}.`;
+  if (!member.copies) return "It holds no replicas.";
+  const hasSpare = members.members.filter((other) => other.id !== member.id && other.duty === "holding").length >= members.copies;
+  return hasSpare ? `Other nodes take over its ${plural(member.copies, "replica")}${successor}.` : "No other node can take over its replicas.";
+}
+
 async function drain(node, member) {
-  const text =
-    `Other nodes take over its ${plural(member.copies, "replica")} and the partitions it leads. ` +
-    "It remains a member without data until you reactivate or remove it.";
+  const text = `${handover(node, member)} It remains a member without data until you reactivate or remove it.`;
   if (await confirmChange(`Drain ${node.name}?`, text, "Drain", "DRAIN", node.id))
     await submit(`cluster/nodes/${node.id}`, send("PATCH", { duty: "drained" }));
 }
 
 async function remove(node, member) {
-  const isReplaced = members.waiting.some((other) => other.address === member.address);
-  const hasSpare = isSharded() && members.members.filter((other) => other !== member && other.duty === "holding").length >= members.copies;
-  const replicas = hasSpare ? `Other nodes take over its ${plural(member.copies, "replica")}.` : "No other node can take over its replicas.";
-  const text = member.up
-    ? `The node leaves the cluster permanently, and its process exits. ${replicas}`
-    : "The node is unreachable, so it is removed immediately and its data is abandoned. It cannot rejoin. " +
-      (isReplaced ? "The new node waiting at its address replaces it." : replicas);
-  if (await confirmChange(`Remove ${node.name}?`, text, "Remove", "REMOVE", node.id)) await submit(`cluster/nodes/${node.id}`, send("DELETE"));
+  const title = `Remove ${node.name}?`;
+  const isReplaced = !member.up && members.waiting.some((other) => other.address === member.address);
+  const fate = member.up
+    ? "The node leaves the cluster permanently, and its process exits."
+    : "The node is unreachable, so it is removed immediately and its data is abandoned. It cannot rejoin.";
+  const asked = isReplaced
+    ? ask(title, `${fate} The new node waiting at its address replaces it.`, "Remove")
+    : confirmChange(title, `${fate} ${handover(node, member)}`, "Remove", "REMOVE", node.id);
+  if (await asked) await submit(`cluster/nodes/${node.id}`, send("DELETE"));
 }
 
 export function memberButtons(node) {
@@ -165,7 +175,7 @@ export function movesCard() {
     { class: "card moves", "data-id": "moves" },
     h("header", null, h("h2", null, split ? "Splitting partitions" : "Moving replicas"), h("button", { type: "button", onclick: stop }, "Stop")),
     !split && h("progress", { "aria-label": "Partitions moved", max: total || 1, value: total ? done : 1 }),
-    h("p", { class: "hint", role: "status" }, [text, ...members.waits_for].join("; ")),
+    h("p", { class: "hint", role: "status" }, shortened([text, ...members.waits_for].join("; "))),
     h("ul", null, members.moves.map(moveRow)),
   );
 }
@@ -192,7 +202,7 @@ async function rebalance() {
     const text = `Replicas of ${plural(moves.length, "partition")} move to their positions on the hash ring. This undoes manual moves.`;
     if (await ask("Rebalance the cluster?", text, "Rebalance")) await submit("cluster/rebalance");
   } catch (error) {
-    toast(error.message, "bad");
+    toast(shortened(error.message), "bad");
   }
   return undefined;
 }

@@ -1,11 +1,13 @@
 // The Nodes page: one card per node, with its statistics and membership actions.
 
+import { mayRun } from "../lib/api.js";
 import { draw, h } from "../lib/dom.js";
 import { bytes, clockOffset, count, duration, latency, plural, rate } from "../lib/format.js";
 import { live, shortened } from "../lib/live.js";
 import { chip, facts } from "../lib/parts.js";
 import { fetchHistory, historyChart, nodeSeries, rangeBar } from "./charts.js";
 import { devButtons } from "./dev.js";
+import { operationCard } from "./health.js";
 import { askMembers, copiesCard, dutyPill, memberButtons, memberOf, movesCard, waitingCard } from "./members.js";
 
 export const title = "Nodes";
@@ -31,10 +33,11 @@ export function update(main) {
       h("p", null, `${up} of ${plural(nodes.length, "node")} up`, versions.size > 1 && ` · versions differ: ${[...versions].join(", ")}`),
       rangeBar(redraw),
     ),
-    movesCard(),
+    mayRun("cluster|meet") ? movesCard() : operationCard(overview),
     waitingCard(),
     h("div", { class: "cards", "data-id": "cards" }, nodes.map((node) => card(node, overview, redraw))),
     copiesCard(),
+    overview.can_grow && !mayRun("cluster|meet") && h("p", { class: "hint" }, "Adding, draining and removing nodes needs the ACL rule +cluster|meet."),
   );
 }
 
@@ -77,7 +80,7 @@ function card(node, overview, redraw) {
       : h("p", { class: "hint" }, "This node does not answer. Check its process and the network.", overview.state !== "down" && " Other nodes serve its keys, and it catches up when it returns."),
     h("p", { class: "address" }, h("code", null, node.address), node.id !== node.address && h("code", { title: node.id }, node.id.slice(0, 8))),
     memberButtons(node),
-    overview.is_dev && devButtons(node),
+    overview.is_dev && devButtons(node, redraw),
   );
 }
 

@@ -31,14 +31,14 @@ export function update(main) {
   draw(
     page,
     hero(),
-    overview.is_dev && devPanel(),
+    overview.is_dev && devPanel(redraw),
     problemCard(overview),
     operationCard(overview),
     live.nodes.map(cacheAdvice),
     tiles(overview),
     chartSection(redraw),
     eventCard(overview),
-    isSharded ? h("div", { class: "halves" }, ringCard(overview, main), partitionCard(overview)) : overview.is_cluster && partitionCard(overview),
+    isSharded ? h("div", { class: "halves", "data-id": "halves" }, ringCard(overview, main), partitionCard(overview)) : overview.is_cluster && partitionCard(overview),
   );
 }
 
@@ -92,7 +92,7 @@ async function findOwner(event, main) {
   if (!key) owner = null;
   else {
     try {
-      owner = { ...(await request(`cluster/owner/${inPath(key)}`)), key };
+      owner = { ...(await request(`cluster/owner/?of=${inPath(key)}`)), key };
     } catch (error) {
       owner = { error: error.message };
     }
@@ -109,17 +109,18 @@ function partitionCard(overview) {
       "tr",
       { class: row.leader ? "" : "bad" },
       h("th", { scope: "row" }, String(row.partition)),
-      h("td", { class: "slots" }, row.slots.map(([first, last]) => `${first}–${last}`).join(", ")),
-      [[row.keys, count], [row.bytes, bytes], [row.calls_per_second, rate]].map(([figure, format]) => h("td", { class: "slots" }, figure === null ? "?" : format(figure))),
+      h("td", { class: "slots hide-small" }, row.slots.map(([first, last]) => `${first}–${last}`).join(", ")),
+      [[row.keys, count], [row.bytes, bytes], [row.calls_per_second, rate]].map(([figure, format]) => h("td", { class: "slots hide-small" }, figure === null ? "?" : format(figure))),
       h("td", null, row.leader ? [chip(nodes.get(row.leader)), zoneOf(nodes.get(row.leader))] : h("span", { class: "chip none" }, "no leader")),
       h("td", null, row.followers.map((follower) => followerChip(nodes.get(follower.id), follower))),
     ),
   );
+  const columns = [column("No."), ["Slots", "Keys", "Size", "Requests/s"].map((name) => column(name, "hide-small")), column("Leader"), column("Followers (lag in entries)")];
   return h(
     "section",
     { class: "card" },
     h("h2", null, "Partitions"),
-    table("Partitions", ["No.", "Slots", "Keys", "Size", "Requests/s", "Leader", "Followers (lag in entries)"].map((name) => column(name)), rows, "partitions"),
+    table("Partitions", columns, rows, "partitions"),
   );
 }
 

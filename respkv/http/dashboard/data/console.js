@@ -1,6 +1,6 @@
 // The command console: input and replies in the syntax of redis-cli.
 
-import { command } from "../lib/api.js";
+import { command, commandIn, mayRun } from "../lib/api.js";
 import { ask, h } from "../lib/dom.js";
 import { quoted, unescape } from "../lib/format.js";
 
@@ -8,7 +8,7 @@ const LINES_MAX = 200;
 // Commands that need confirmation, with their consequence.
 const DANGEROUS = [
   [/^flushall /, "Every key in every database is deleted, on all nodes. Only a backup can bring them back."],
-  [/^flushdb /, "Every key in database 0 is deleted, on all nodes. Only a backup can bring them back."],
+  [/^flushdb /, "Every key in the selected database is deleted, on all nodes. Only a backup can bring them back."],
   [/^ft\.dropindex /, "The index is deleted, so its searches fail. With DD, all its documents are deleted too."],
   [/^swapdb /, "All clients of each database immediately see the keys of the other."],
   [/^keys /, "All matching keys are sent at once, which can overload the nodes and this page. The filter above is safe."],
@@ -59,10 +59,12 @@ export function reply(value, indent = "") {
     .join("\n");
 }
 
-// Multi-line replies such as INFO, and status replies, are printed without quotes.
-const shown = (value) => (typeof value === "string" && (value === "OK" || value === "PONG" || value.includes("\r\n")) ? value : reply(value));
+// Reports and status replies are printed without quotes.
+const REPORTS = /^(info|lolwut|client (list|info)|cluster (info|nodes)|memory (doctor|malloc-stats)|latency (doctor|graph)) /;
+const shown = (start, value) => (typeof value === "string" && (value === "OK" || value === "PONG" || REPORTS.test(start)) ? value : reply(value));
 
 async function summary(name) {
+  if (!mayRun("command|docs")) return "";
   if (!docs.has(name)) {
     docs.set(name, "");
     try {
@@ -75,8 +77,8 @@ async function summary(name) {
   return docs.get(name);
 }
 
-/** Return the console; `onChange` is called after each command. */
-export function makeConsole(onChange) {
+/** Return the console, which shares the page's `database()`. `onChange` is called after each command. */
+export function makeConsole({ database, selectDatabase, onChange }) {
   const log = h("div", { class: "log", role: "log", tabindex: "0", "aria-label": "Replies" });
   const hint = h("p", { class: "hint" });
   const input = h("input", { "aria-label": "Command", placeholder: "SET balance 100", autocomplete: "off", autocapitalize: "off", spellcheck: "false" });
@@ -87,22 +89,29 @@ export function makeConsole(onChange) {
     while (log.children.length > LINES_MAX) log.firstChild.remove();
     log.scrollTop = log.scrollHeight;
   };
+  const select = async ([, db, ...rest]) => {
+    if (rest.length || !/^\d{1,5}$/.test(db)) throw new Error("SELECT takes the number of a database");
+    await commandIn(db)("RESPKV.DENIED", ""); // fails if the database cannot be selected
+    if (!(await selectDatabase(Number(db)))) throw new Error("The database was not changed");
+    return "OK";
+  };
   const run = async (event) => {
     event.preventDefault();
     const line = input.value.trim();
     if (!line) return;
     const argv = words(line);
     if (!argv) return print(h("pre", { class: "bad" }, "Unbalanced quotes, or no space after a closing quote"));
-    const [, consequence] = DANGEROUS.find(([pattern]) => pattern.test(`${argv.join(" ").toLowerCase()} `)) ?? [];
+    const start = `${argv.join(" ").toLowerCase()} `;
+    const [, consequence] = DANGEROUS.find(([pattern]) => pattern.test(start)) ?? [];
     if (consequence && !(await ask(`Run ${argv[0].toUpperCase()}?`, consequence, "Run", line))) return input.focus();
     typed.push(line);
     at = typed.length;
     input.value = "";
     hint.textContent = "";
     const answer = h("pre", null, "…");
-    print(h("p", null, line), answer);
+    print(h("p", null, database() > 0 && `[${database()}] `, line), answer);
     try {
-      answer.textContent = shown(await command(...argv));
+      answer.textContent = start.startsWith("select ") ? await select(argv) : shown(start, await commandIn(database())(...argv));
     } catch (error) {
       answer.className = "bad";
       answer.textContent = error.message;

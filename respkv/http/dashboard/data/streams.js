@@ -1,6 +1,6 @@
 // The consumer groups of a stream, with their consumers and pending entries.
 
-import { command, pairs } from "../lib/api.js";
+import { pairs } from "../lib/api.js";
 import { h, toast } from "../lib/dom.js";
 import { count, duration, plural, visible } from "../lib/format.js";
 import { button, column, table } from "../lib/parts.js";
@@ -18,7 +18,7 @@ const omitted = (rows) => rows.length > ROWS_MAX && h("p", { class: "hint" }, `$
 export async function consumerGroups(key) {
   const section = (...content) => h("section", { class: "groups", "aria-label": "Consumer groups" }, h("h3", null, "Consumer groups"), content);
   try {
-    const groups = records(await command("XINFO", "GROUPS", key));
+    const groups = records(await key.run("XINFO", "GROUPS", key.name));
     if (!groups.length) return section(h("p", { class: "hint" }, "This stream has no consumer groups."));
     const opened = groups.find((group) => group.pending > 0);
     return section(groups.slice(0, ROWS_MAX).map((group) => groupPanel(key, group, group === opened)), omitted(groups));
@@ -39,7 +39,7 @@ function groupPanel(key, group, open) {
 }
 
 async function consumers(key, group) {
-  const all = records(await command("XINFO", "CONSUMERS", key, group.name)).sort((a, b) => b.pending - a.pending);
+  const all = records(await key.run("XINFO", "CONSUMERS", key.name, group.name)).sort((a, b) => b.pending - a.pending);
   const rows = all.slice(0, ROWS_MAX).map((each) => h("tr", null, name(each.name), number(count(each.pending)), elapsed(each.idle)));
   return rows.length > 0 && [table("Consumers", [column("Consumer"), column("Pending", "number"), column("Idle", "number")], rows), omitted(all)];
 }
@@ -50,7 +50,7 @@ async function pendingEntries(key, group) {
   let from = "-";
   async function load() {
     more.disabled = true;
-    const entries = await command("XPENDING", key, group.name, from, "+", PAGE).finally(() => (more.disabled = false));
+    const entries = await key.run("XPENDING", key.name, group.name, from, "+", PAGE).finally(() => (more.disabled = false));
     for (const [id, consumer, idle, deliveries] of entries) {
       list.querySelector("tbody").append(h("tr", null, name(id), name(consumer), elapsed(idle), number(count(deliveries))));
       from = `(${id}`;

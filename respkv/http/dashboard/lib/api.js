@@ -40,13 +40,16 @@ export function post(path, body) {
 // Keys and values are JavaScript strings. A byte that is not UTF-8 becomes a lone surrogate, U+DC80 to
 // U+DCFF, as with Python's surrogateescape. The server encodes such values as {"base64": ...}.
 
+const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+const encoder = new TextEncoder();
+
 function fromBytes(bytes) {
   let text = "";
   for (let at = 0; at < bytes.length; ) {
     const lead = bytes[at];
     const length = lead < 0x80 ? 1 : lead < 0xe0 ? 2 : lead < 0xf0 ? 3 : 4;
     try {
-      text += new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes.subarray(at, at + length));
+      text += decoder.decode(bytes.subarray(at, at + length));
       at += length;
     } catch {
       text += String.fromCharCode(0xdc00 + lead);
@@ -59,10 +62,13 @@ function fromBytes(bytes) {
 function toBytes(text) {
   const parts = Array.from(text, (character) => {
     const code = character.codePointAt(0);
-    return code >= 0xdc80 && code <= 0xdcff ? [code - 0xdc00] : [...new TextEncoder().encode(character)];
+    return code >= 0xdc80 && code <= 0xdcff ? [code - 0xdc00] : [...encoder.encode(character)];
   });
   return parts.flat();
 }
+
+/** Return a string as it would come back from the server: bytes that are valid UTF-8 become characters. */
+export const canonical = (text) => (text.isWellFormed() ? text : fromBytes(Uint8Array.from(toBytes(text))));
 
 /** Decode a reply recursively, converting {"base64": ...} and {"error": ...} to strings. */
 export function asText(value) {
@@ -87,7 +93,24 @@ export const inPath = (text) =>
 /** Convert a flat reply of names and values to [name, value] pairs. */
 export const pairs = (flat) => flat.flatMap((name, index) => (index % 2 ? [] : [[name, flat[index + 1]]]));
 
-/** Run a Redis command and return the reply. */
-export async function command(...argv) {
-  return asText((await post("command", argv.map(asArgument))).result);
+/** Return a function that runs a Redis command in a database, and returns the reply. */
+export const commandIn = (db) => async (...argv) => asText((await post(`command?db=${db}`, argv.map(asArgument))).result);
+
+export const command = commandIn(0);
+
+// --- permissions: they only disable controls, and the nodes enforce them ----------------------------
+
+const GLOBAL_COMMANDS = ["eval", "client|kill", "cluster|meet", "command|docs", "config|get"];
+let denied = new Set();
+
+/** Return the set of those commands that the user may not run, on `key` if it is given; empty if no node tells. */
+export async function deniedCommands(names, ...key) {
+  return new Set(await command("RESPKV.DENIED", names.join(" "), ...key).catch(() => []));
 }
+
+export async function loadPermissions() {
+  denied = await deniedCommands(GLOBAL_COMMANDS);
+}
+
+/** Return whether the user may run one of `GLOBAL_COMMANDS`. */
+export const mayRun = (name) => !denied.has(name);

@@ -40,10 +40,11 @@ const idOf = (element) => element?.dataset?.id ?? "";
 export function draw(parent, ...children) {
   const wanted = shown(children);
   const ids = new Set(wanted.map(idOf));
+  const present = new Set(Array.from(parent.childNodes, idOf).filter(Boolean));
   wanted.forEach((child, index) => {
     const next = child instanceof Node ? child : document.createTextNode(child);
-    while (idOf(parent.childNodes[index]) && !ids.has(idOf(parent.childNodes[index])))
-      parent.childNodes[index].remove();
+    const isInTheWay = (node) => node && (idOf(node) ? !ids.has(idOf(node)) : present.has(idOf(next)));
+    while (isInTheWay(parent.childNodes[index])) parent.childNodes[index].remove();
     const now = parent.childNodes[index];
     if (!now || idOf(now) !== idOf(next)) parent.insertBefore(next, now ?? null);
     else if (now !== next) match(now, next);

@@ -46,7 +46,8 @@ export function moment(seconds) {
 const many = (word) => (/[^aeiou]y$/.test(word) ? `${word.slice(0, -1)}ies` : `${word}s`);
 export const plural = (number, word) => `${count(number)} ${number === 1 ? word : many(word)}`;
 
-const HIDDEN = /[\p{Cc}\p{Cf}\p{Cs}\u2028\u2029]/gu;
+const HIDDEN = /(?!\u200d\p{Extended_Pictographic})[\p{Cc}\p{Cf}\p{Cs}\u2028\u2029]/gu; // but not the joiner of an emoji
+const NOT_TEXT = /[^\P{Cc}\t\n\r]|\p{Cs}/u;
 
 function escaped(character) {
   const known = { "\n": "\\n", "\r": "\\r", "\t": "\\t" }[character];
@@ -65,27 +66,55 @@ export const escape = (text) => visible(text.replaceAll("\\", "\\\\"));
 /** Quote a string as redis-cli does. */
 export const quoted = (text) => `"${escape(text).replaceAll('"', '\\"')}"`;
 
-/** Return the URL fragment of a key on the Data page. */
-export const addressOf = (key) => `#data/${encodeURIComponent(escape(key))}`;
+/** Return whether a text box can hold a value: it is UTF-8, without control characters, and has one kind of line break. */
+export const isText = (value) => !NOT_TEXT.test(value) && !(value.includes("\r") && /\r(?!\n)|(?<!\r)\n/.test(value));
 
-/** Return the key that a URL fragment names, or null. */
-export function keyOf(address) {
+/** Return text as it is, and anything else escaped. */
+export const readable = (value) => (isText(value) ? value : escape(value));
+
+/** Return the glob patterns for a search: for the text itself, and with wildcards also as a pattern. */
+export function patternsOf(text) {
+  const literal = `*${text.replace(/[\\*?[\]]/g, "\\$&")}*`;
+  return /[*?]|\[.+\]/s.test(text) ? [literal, text.replaceAll("\\", "\\\\")] : [literal];
+}
+
+/** Return the URL fragment of a place on the Data page. */
+export function addressOf({ db = 0, key = null, folder = "", isNew = false }) {
+  const query = new URLSearchParams({ ...(db && { db }), ...(folder && { folder: escape(folder) }), ...(isNew && { new: 1 }) });
+  return `#data${key === null ? "" : `/${encodeURIComponent(escape(key))}`}${query.size ? `?${query}` : ""}`;
+}
+
+/** Return the place that a URL fragment names, or null if that is on another page. */
+export function placeOf(address) {
+  const match = /^#data(?:\/([^?]*))?(?:\?(.*))?$/s.exec(address);
+  if (!match) return null;
+  const query = new URLSearchParams(match[2]);
+  const place = { db: Number(/^\d{1,5}$/.exec(query.get("db")) ?? 0), key: null, folder: "", isNew: query.has("new") };
   try {
-    return address.startsWith("#data/") ? unescape(decodeURIComponent(address.slice("#data/".length))) : null;
+    return { ...place, key: match[1] === undefined ? null : unescape(decodeURIComponent(match[1])), folder: unescape(query.get("folder") ?? "") };
   } catch {
-    return null; // a mistyped escape
+    return place; // a mistyped escape
   }
 }
 
+/** Like `unescape`, but throw an error for an escape that would not be stored as it is written. */
+export function unescapeStrictly(text) {
+  for (const [whole, known, code] of text.matchAll(/\\(?:([\\nrt"]|x[0-9a-fA-F]{2})|u\{([0-9a-fA-F]{1,6})\}|.?)/gs)) {
+    const number = parseInt(code, 16);
+    if (!known && !(number < 0xd800 || (number > 0xdfff && number <= 0x10ffff))) throw new Error(`${whole} is not an escape. Write a backslash as \\\\`);
+  }
+  return unescape(text);
+}
+
 export function unescape(text) {
-  const known = { n: "\n", r: "\r", t: "\t" };
+  const known = { n: "\n", r: "\r", t: "\t", a: "\x07", b: "\b" };
   return text.replace(/\\(?:x([0-9a-f]{2})|u\{([0-9a-f]{1,6})\}|(.))/gis, (_, byte, code, other) => {
     if (byte) return String.fromCharCode(parseInt(byte, 16) + (byte >= "8" ? 0xdc00 : 0));
     return code ? String.fromCodePoint(parseInt(code, 16)) : (known[other] ?? other);
   });
 }
 
-/** Return the nodes in a stable order, each with a short `name`, a `number` and a `colour` from 1 to 8. */
+/** Return the nodes in a stable order, each with a short `name` and a `colour` from 1 to 8. */
 export function named(nodes) {
   const hosts = new Set(nodes.map((node) => node.host));
   return [...nodes]
@@ -94,13 +123,12 @@ export function named(nodes) {
       ...node,
       name: hosts.size === 1 ? `:${node.port}` : hosts.size === nodes.length ? node.host : `${node.host}:${node.port}`,
       address: `${node.host}:${node.port}`,
-      number: index + 1, // matches the numbering of a dev-cluster
       colour: (index % 8) + 1,
     }));
 }
 
 /** Return the name to show for a reply of TYPE. */
-export const typeName = (type) => (type === "ReJSON-RL" ? "json" : type);
+export const typeName = (type) => ({ "ReJSON-RL": "json", "MBbloom--": "bloom" })[type] ?? type;
 
 /** Indent valid JSON. Its numbers and strings are copied, because JavaScript rounds large numbers. */
 export function indentJson(text) {
@@ -113,4 +141,13 @@ export function indentJson(text) {
     if (["]", "}"].includes(token)) return newLine() + token;
     return token === ":" ? ": " : token.trim();
   });
+}
+
+/** Return a JSON object or array indented, and null for any other text. */
+export function indentedJson(text) {
+  try {
+    return typeof JSON.parse(text) === "object" ? indentJson(text) : null;
+  } catch {
+    return null;
+  }
 }

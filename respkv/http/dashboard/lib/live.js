@@ -12,8 +12,11 @@ export const live = { overview: null, nodes: [], isOld: true, at: 0, error: null
 
 export const nodeOf = (id) => live.nodes.find((node) => node.id === id);
 
-/** Replace node addresses in a message with the short names used on the page. */
-export const shortened = (text) => live.nodes.reduce((shorter, node) => shorter.replaceAll(node.address, node.name), text);
+/** Replace the IDs and addresses of nodes in a message with the short names used on the page. */
+export function shortened(text) {
+  const nameOf = (word) => live.nodes.find((node) => [node.id, node.address].includes(word))?.name ?? word;
+  return text.replace(/node [0-9a-f]{40} at /g, "").replace(/[0-9a-f]{40}|[\w.:-]+:\d+/g, nameOf);
+}
 
 /** Return the partitions whose keys cannot be read or written. */
 export const leaderless = () => live.overview?.partitions.filter((row) => !row.leader) ?? [];

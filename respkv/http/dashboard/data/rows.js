@@ -1,0 +1,189 @@
+// The rows of a hash, list, set, sorted set or stream: one page at a time, with a search.
+
+import { ask, draw, h, toast } from "../lib/dom.js";
+import { count, indentedJson, readable, visible } from "../lib/format.js";
+import { button, column } from "../lib/parts.js";
+import { COLLECTIONS } from "./collections.js";
+import { editor } from "./editor.js";
+import { addForm } from "./forms.js";
+
+const PAGE_ROWS = 100;
+const PAGE_BYTES = 4e6; // a page of large rows has fewer
+const SEARCHED_ROWS_MIN = 10;
+const SHORT = 120; // characters; a longer text is folded
+const DEBOUNCE_MS = 200;
+export const TEXT_BYTES_MAX = 256 * 1024; // longer values are read-only
+
+let serial = 0;
+
+/** Return the part of a text that tells it from its neighbours. The jobs of a queue mostly begin alike. */
+function excerpt(text, neighbours) {
+  const sharedWith = (other) => {
+    let length = 0;
+    while (length < text.length && text[length] === other[length]) length++;
+    return length < text.length ? length : 0;
+  };
+  const whole = (at) => (text.codePointAt(at - 1) > 0xffff ? at + 1 : at);
+  const part = (from, length) => visible(text.slice(whole(from), whole(from + length))) + (from + length < text.length ? "…" : "");
+  const shared = Math.max(0, ...neighbours.filter((other) => typeof other === "string").map(sharedWith));
+  return shared < SHORT / 2 ? part(0, SHORT - 40) + part(text.length - 40, 40) : part(0, 20) + part(shared - 20, SHORT - 20);
+}
+
+/** Show a text, or its `editing` element. A long one is folded, and opens in full, formatted if it is JSON. */
+function folded(text, neighbours, editing) {
+  if (text.length <= SHORT) return editing ?? h("pre", null, readable(text));
+  const content = h("div");
+  const fill = () => {
+    const pretty = indentedJson(text);
+    content.replaceChildren(...(editing && (pretty ?? text) === text ? [] : [h("pre", { class: "full", tabindex: "0" }, readable(pretty ?? text))]), editing ?? "");
+  };
+  return h("details", { ontoggle: () => content.hasChildNodes() || fill() }, h("summary", null, excerpt(text, neighbours)), content);
+}
+
+/** Return a row. The `name` of a list's row changes if its item moves while it is being edited. */
+function makeRow(key, kind, [name, value], neighbours) {
+  const { member, columns, hasScores } = COLLECTIONS[kind];
+  const row = { name, value, isRemoved: false, isDirty: () => !row.isRemoved && Boolean(row.editor?.isDirty()), rename };
+  const nameCell = h("td", { class: kind === "list" ? "index" : "name" });
+  const drop = button("Remove", remove, { class: "quiet", disabled: !key.may(kind, "remove") });
+  const near = (part) => neighbours.map((other) => other?.[part]);
+
+  function rename(newName) {
+    row.name = newName;
+    const label = visible(String(newName).slice(0, SHORT));
+    nameCell.replaceChildren(folded(String(newName), near(0)));
+    drop.ariaLabel = `Remove ${label}`;
+    if (row.editor) row.editor.area.ariaLabel = `Value of ${label}`;
+  }
+
+  async function remove() {
+    const seen = { name: row.name, old: kind === "stream" ? null : (row.editor?.stored() ?? value) };
+    const further = kind === "stream" ? "Consumers that have not read it never will." : "Removing the last one deletes the key.";
+    if (!(await ask(`Remove this ${member}?`, `It is deleted permanently. ${further}`, "Remove", visible(kind === "list" ? seen.old : seen.name)))) return;
+    try {
+      const { outcome } = await key.edit({ kind, action: "remove", ...seen });
+      if (outcome === "done") row.isRemoved = true;
+      else toast(`Not removed: the ${member} was changed concurrently. Showing what is stored now`, "bad");
+    } catch (error) {
+      toast(error.message, "bad");
+    }
+    key.reload();
+  }
+
+  function valueCell() {
+    if (kind === "stream") return value.map(([field, content], at) => h("div", { class: "field" }, h("pre", null, `${visible(field)}: `), folded(content, near(1).map((fields) => fields?.[at]?.[1]))));
+    if (value.length <= TEXT_BYTES_MAX) {
+      const store = (old, typed) => key.edit({ kind, action: "save", name: row.name, old, value: typed });
+      row.editor = editor("", value, { store, reload: key.reload, isNumber: hasScores, isLarge: value.length > SHORT, isReadOnly: !key.may(kind, "save") });
+    }
+    return folded(value, near(1), row.editor?.element);
+  }
+
+  row.element = h("tr", { "data-id": `row${++serial}` }, nameCell, columns.length > 1 && h("td", null, valueCell()), h("td", { class: "acts" }, drop));
+  rename(name);
+  return row;
+}
+
+/** Return the body of an open key that is a collection. */
+export function rowTable(key, kind) {
+  const collection = COLLECTIONS[kind];
+  const adding = addForm(key, kind);
+  const [pager, body] = [h("div", { class: "row buttons pager" }), h("tbody")];
+  const status = h("p", { class: "hint", role: "status" });
+  const search = h("input", { type: "search", placeholder: `Search the ${collection.member}s: text, or a pattern`, "aria-label": `Search the ${collection.member}s`, autocomplete: "off", spellcheck: "false" });
+  const table = h("div", { class: "scroll" }, h("table", { class: "members" }, h("thead", null, h("tr", null, [...collection.columns, ""].map((name) => column(name)))), body));
+  let rows = [];
+  let position;
+  let searched = ""; // the text to which `position` belongs
+  let size = 0;
+  let limit = PAGE_ROWS;
+  let loads = 0;
+  let timer = 0;
+
+  /** Keep the rows that are unchanged or being edited. An edited row that is not on the page comes first. */
+  function merge(found) {
+    rows = rows.filter((row) => !row.isRemoved);
+    const edited = rows.filter((row) => row.isDirty());
+    const kept = new Map(rows.map((row) => [row.name, row]));
+    for (const row of kind === "list" ? edited : []) {
+      const places = found.filter(([, value]) => value === row.editor.stored());
+      if (places.length !== 1 || places[0][0] === row.name) continue;
+      if (kept.get(row.name) === row) kept.delete(row.name);
+      row.rename(places[0][0]);
+      kept.set(row.name, row);
+    }
+    const page = found.map(([name, value], at) => {
+      const row = kept.get(name);
+      const isInline = row?.editor && Math.max(row.value.length, value.length) <= SHORT;
+      if (row && (row.isDirty() || isInline || kind === "stream" || row.value === value)) {
+        row.editor?.update(value);
+        return row;
+      }
+      const made = makeRow(key, kind, [name, value], [found[at - 1], found[at + 1]]);
+      if (row?.editor?.stored() === value) made.element.querySelector("td:nth-child(2) > details")?.setAttribute("open", ""); // just saved
+      return made;
+    });
+    rows = [...edited.filter((row) => !page.includes(row)), ...page];
+    draw(body, rows.map((row) => row.element));
+  }
+
+  async function read() {
+    const own = ++loads;
+    const isCurrent = () => own === loads && table.isConnected;
+    if (searched) status.textContent = "Searching …";
+    const page = await (searched ? collection.search : collection.read)(key.run, key.name, position, { limit, size, search: searched, isCurrent });
+    if (!isCurrent()) return;
+    merge(page.rows);
+    drawPager(page);
+  }
+
+  function go(next) {
+    position = next;
+    read().then(() => table.scrollTo(0, 0), (error) => (status.textContent = error.message));
+  }
+
+  function drawPager({ rows: found, first, previous, next }) {
+    const step = (text, isPossible, to) => button(text, () => isPossible && go(to), { "aria-disabled": String(!isPossible) });
+    const { last, jump } = searched ? {} : collection;
+    const onsubmit = (event) => {
+      event.preventDefault();
+      go(jump.position(event.target.elements[0].value));
+    };
+    const hasPages = position !== undefined || next !== undefined;
+    draw(
+      pager,
+      hasPages && [step("First", position !== undefined && (previous !== undefined || !found.length), undefined), step("Previous", previous !== undefined, previous), step("Next", next !== undefined, next)],
+      hasPages && last && step("Last", next !== undefined, last(limit)),
+      hasPages && jump && h("form", { class: "row", onsubmit }, h("input", { "aria-label": jump.label, placeholder: jump.label, pattern: jump.pattern, required: true }), h("button", null, "Go")),
+    );
+    const range = first === undefined || !found.length ? count(found.length) : `${count(first)} to ${count(first + found.length - 1)}`;
+    const matches = `${count(found.length)} found${hasPages ? " on this page" : ""}. The search is case-sensitive.`;
+    status.textContent = searched ? matches : hasPages ? `Showing ${range} of ${count(size)}` : "";
+  }
+
+  search.oninput = () => {
+    clearTimeout(timer);
+    timer = setTimeout(() => {
+      searched = search.value;
+      go(undefined);
+    }, DEBOUNCE_MS);
+  };
+
+  return {
+    element: h("div", { class: "value" }, adding.element, collection.search && search, pager, status, table),
+    isDirty: () => adding.isDirty() || rows.some((row) => row.isDirty()),
+    /** Show the current page anew. `facts` is null if the key is gone. */
+    async update(facts) {
+      if (!facts) {
+        loads++;
+        merge([]);
+        for (const row of rows) row.editor.update(null);
+        return drawPager({ rows: [] });
+      }
+      size = facts.size;
+      limit = Math.max(2, Math.min(PAGE_ROWS, Math.floor((PAGE_BYTES * size) / (facts.memory || 1)) || PAGE_ROWS));
+      search.hidden = size < SEARCHED_ROWS_MIN && !search.value;
+      return read();
+    },
+  };
+}
