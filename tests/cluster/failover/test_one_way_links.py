@@ -9,7 +9,7 @@ from tests.harness.simulated import SimulatedReplicatedCluster
 
 @pytest.mark.slow
 @pytest.mark.parametrize("leads", [True, False])
-@pytest.mark.parametrize("command", ["GET n", "INCR other", "BLPOP jobs 0"])
+@pytest.mark.parametrize("command", ["GET n", "INCR other", "BLPOP queue:jobs 0"])
 def test_a_node_that_cannot_send_leaves_service_and_returns(leads, command):
     with SimulatedReplicatedCluster() as group:
         node = group.leader() if leads else group.followers()[0]
