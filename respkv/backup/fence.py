@@ -25,11 +25,11 @@ class Fence:
     Create it before looking at the target: `begin` fails if another run has begun or ended since.
     """
 
-    def __init__(self, router: Router) -> None:
+    def __init__(self, router: Router, run_prefix: str = "") -> None:
         self.db = 0  # of the queued commands
         self._router = router
         self._pipeline = Pipeline(router)
-        self._run = secrets.token_hex(8)
+        self.run = run_prefix + secrets.token_hex(8)
         status = target_status(router)
         layout = layout_of(status)
         self._partition_of_slot = layout.partition_of_slot()
@@ -98,7 +98,7 @@ class Fence:
 
     def aborting_command(self, temporary: bytes) -> Command:
         """Return the command that deletes a half-built value, and refuses its late batches."""
-        return COMMAND, b"ABORT", temporary, self._run.encode()
+        return COMMAND, b"ABORT", temporary, self.run.encode()
 
     def _partition_of(self, key: bytes) -> int:
         return self._partition_of_slot[slot_of(key)] if len(self._serials) > 1 else 0
@@ -108,13 +108,13 @@ class Fence:
             self._serials[partition] += 1
             key, batch = self._keys[partition], b"".join(commands)
             pieces = [batch[at : at + PIECE_BYTES] for at in range(0, len(batch), PIECE_BYTES)]
-            words = COMMAND, b"APPLY", key, self._run, self._serials[partition], self.db, *pieces
+            words = COMMAND, b"APPLY", key, self.run, self._serials[partition], self.db, *pieces
             self._pipeline.add(key, pack_command(words), 1)
         self._queued, self._queued_bytes = {}, 0
         self._pipeline.send()
 
     def _call(self, subcommand: bytes, key: bytes, *words: bytes | str | int) -> Any:
-        return self._router.call(COMMAND, subcommand, key, self._run, *words, key=key)
+        return self._router.call(COMMAND, subcommand, key, self.run, *words, key=key)
 
 
 def open_fence(router: Router) -> Fence | None:

@@ -19,6 +19,7 @@ from respkv.backup.history.cut import Cut
 from respkv.backup.history.replay import replay
 from respkv.backup.history.source import History
 from respkv.backup.index_plan import plan_indexes
+from respkv.backup.key_state import KeyState, state_of
 from respkv.backup.key_writer import Existing, KeyWriter
 from respkv.backup.progress import progress_bar
 from respkv.commands.arguments import INT64_MAX
@@ -49,6 +50,7 @@ UNFENCED: Final = (
 )
 UNFINISHED_IMPORT: Final = "At that moment an import was unfinished, so keys may be missing."
 PROGRESS_KEYS: Final = 1_000
+COMPARED_BYTES_MAX: Final = 32 << 20  # a dry run makes the target dump no larger value
 # As the rule `reset`, which would also give each user the flag sanitize-payload
 _RESET_RULES: Final = (b"resetpass", b"resetkeys", b"resetchannels", b"clearselectors", b"-@all")
 
@@ -74,6 +76,7 @@ class Outcome:
     keys: int = 0  # written
     expired: int = 0  # alive at the cut, but not any more
     kept: int = 0  # not written, because the target has them
+    unchanged: int = 0  # in a dry run: not among `keys`, because the target has the same state
     replaced: int | None = 0  # of `keys`, those that the target had; None: unknown
     existing_keys: list[Candidate] = field(default_factory=list)  # `Conflicts.largest`
     shift_ms: int = 0
@@ -174,8 +177,7 @@ class Restore:
             self._marker = json.dumps({"request": request, "time_ms": self._cut.time_ms})
         if self._fence is None:
             outcome.warnings.append(UNFENCED)
-        seconds, microseconds = map(int, router.call(b"TIME"))
-        self._now_ms = 1000 * seconds + microseconds // 1000
+        self._now_ms = router.time_ms()
         if options.shifts_deadlines:
             outcome.shift_ms = max(0, self._now_ms - self._cut.time_ms)
         evictions = EvictionWatch(lambda: node_infos(router))
@@ -244,7 +246,13 @@ class Restore:
             outcome.kept = conflicts.count
             outcome.keys -= conflicts.count
         elif self._options.is_dry_run:
-            outcome.replaced = conflicts.count
+            outcome.replaced, outcome.unchanged = conflicts.count, conflicts.unchanged
+            outcome.keys -= conflicts.unchanged
+        if conflicts.uncompared:
+            outcome.warnings.append(
+                f"{conflicts.uncompared:,} of the keys count as changed without a comparison: they "
+                f"exceed {COMPARED_BYTES_MAX >> 20} MiB, or the target refuses DUMP."
+            )
 
     def _candidates(self, db: int, database: Database, offset_ms: int) -> Iterator[Candidate]:
         matches, now_ms = self._options.matches, self._now_ms - offset_ms - self.outcome.shift_ms
@@ -254,6 +262,17 @@ class Restore:
                 elements = len(value) if isinstance(value, Container) else 1
                 yield Candidate(elements, db, self._options.prefix + key)
 
+    def _state_of(
+        self, keyspace: Keyspace, db: int, offset_ms: int, found: Candidate
+    ) -> KeyState | None:
+        key = found.key.removeprefix(self._options.prefix)
+        value = keyspace.databases[db].glance(key)
+        assert value is not None
+        size = value.memory_bytes() if isinstance(value, Container) else len(value)
+        if size > COMPARED_BYTES_MAX:
+            return None
+        return state_of(keyspace, db, key, offset_ms + self.outcome.shift_ms)
+
     def _restore_partition(
         self, writer: KeyWriter, bar: Any, keyspace: Keyspace, offset_ms: int
     ) -> None:
@@ -262,7 +281,10 @@ class Restore:
         options = self._options
         if options.matches and (options.is_dry_run or options.keeps_existing):
             for db, database in databases:
-                self._conflicts.look_up(db, self._candidates(db, database, offset_ms))
+                source_db = db if options.db is None else options.db
+                state = partial(self._state_of, keyspace, source_db, offset_ms)
+                candidates = self._candidates(db, database, offset_ms)
+                self._conflicts.look_up(db, candidates, None if options.keeps_existing else state)
         if not (self.outcome.has_begun or options.is_dry_run):
             self._begin()
         keys = sum([database.size() for _, database in databases])

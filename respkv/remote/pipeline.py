@@ -1,6 +1,6 @@
 """Pipelines idempotent requests to the nodes that serve their keys, and repeats them on failure."""
 
-from typing import Final
+from typing import Any, Final
 
 from hiredis import ReplyError
 
@@ -15,6 +15,31 @@ BATCH_REQUESTS: Final = 4_000
 BATCH_BYTES: Final = 1 << 20
 
 Request = tuple[bytes, bytes, int]  # a key, encoded commands on its slot, and their number
+
+
+def replies_to(
+    router: Router, commands: list[tuple[bytes, bytes]], tolerated: tuple[str, ...] = ()
+) -> list[Any]:
+    """Run idempotent commands, each a key and its encoded form; raises like `Router.retrying`.
+
+    An error with a `tolerated` code is returned as a reply.
+    """
+
+    def attempt() -> list[Any]:
+        by_node: dict[Address, list[int]] = {}
+        for number, (key, _) in enumerate(commands):
+            by_node.setdefault(router.address_of(key), []).append(number)
+        replies: list[Any] = [None] * len(commands)
+        for address, numbers in by_node.items():
+            client = router.client(address)
+            client.send(b"".join([commands[number][1] for number in numbers]))
+            for number in numbers:
+                reply = replies[number] = client.receive()
+                if isinstance(reply, ReplyError) and code_of(reply) not in tolerated:
+                    raise Refused(str(reply))
+        return replies
+
+    return router.retrying(attempt)
 
 
 class Pipeline:

@@ -74,6 +74,11 @@ class Router:
             lambda: self.call_once(self.nodes[0] if key is None else self.address_of(key), *argv)
         )
 
+    def time_ms(self) -> int:
+        """Return the deployment's Unix time."""
+        seconds, microseconds = map(int, self.call(b"TIME"))
+        return 1000 * seconds + microseconds // 1000
+
     def call_once(self, address: Address, *argv: bytes | str | int | float) -> Any:
         """Run a command at a node.
 

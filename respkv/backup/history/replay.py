@@ -24,21 +24,28 @@ from respkv.steps import FREED_AT_ONCE
 # Takes a partition's state, which is usable only during the call, and its log's last clock offset.
 # If the clock was corrected after the cut, the state's own offset is wrong.
 Consumer = Callable[[Keyspace, int], None]
+# Applies an entry to the keyspace of the partition with this number.
+Applier = Callable[[int, Keyspace, Entry], None]
 
 
 def replay(
-    history: History, cut: Cut, consume: Consumer, cache_bytes: int = CACHE_BYTES
+    history: History,
+    cut: Cut,
+    consume: Consumer,
+    cache_bytes: int = CACHE_BYTES,
+    apply: Applier = lambda _, keyspace, entry: apply_entry(keyspace, entry),
 ) -> list[str]:
     """Give `consume` each partition that exists at a cut; return warnings about missing writes.
 
     Raises:
         BackupError: a newer release wrote the history, or the temporary files have failed.
     """
-    return _Replay(history, cut, consume).run(cache_bytes)
+    return _Replay(history, cut, consume, apply).run(cache_bytes)
 
 
 class _Replay:
-    def __init__(self, history: History, cut: Cut, consume: Consumer) -> None:
+    def __init__(self, history: History, cut: Cut, consume: Consumer, apply: Applier) -> None:
+        self._apply = apply
         self._history = history
         self._cut = cut
         self._consume = consume
@@ -88,7 +95,7 @@ class _Replay:
 
         keyspace.node.services = NoNode(child_backing)
         for entry in self._entries(partition, keyspace):
-            apply_entry(keyspace, entry)
+            self._apply(partition.number, keyspace, entry)
             while keyspace.free_some(FREED_AT_ONCE):
                 pass
             scratch.maintain(keyspace)

@@ -1,4 +1,4 @@
-"""`respkv backup log`: finds writes by time, command and key."""
+"""`respkv backup log`: finds writes by time, user, command and key."""
 
 import heapq
 from collections.abc import Iterable, Iterator
@@ -9,6 +9,7 @@ from respkv.backup.history.flushes import each_flush_once
 from respkv.backup.history.source import History, PartitionHistory
 from respkv.backup.history.writes import DROP_INDEX, FLUSHES, IMPORT, POPULATE, Write, writes_in
 from respkv.commands.common.glob import Matcher
+from respkv.entry import Entry
 
 _CHANGE_ANY_KEY: Final = (*FLUSHES, b"SWAPDB", IMPORT, POPULATE)
 
@@ -21,6 +22,12 @@ class Query:
     until_ms: int | None
     commands: frozenset[bytes]  # in upper case
     key_matches: Matcher | None
+    users: frozenset[bytes]
+
+    def overlaps(self, history: History) -> bool:
+        """Return whether a history has a part of the period."""
+        is_late = self.until_ms is not None and history.start_ms > self.until_ms
+        return not is_late and history.end_ms >= (self.since_ms or 0)
 
     def accepts(self, write: Write) -> bool:
         """Return whether a write has a wanted command and may have changed a wanted key."""
@@ -32,26 +39,47 @@ class Query:
         return any(map(self.key_matches, write.named_keys()))
 
 
-def find_writes(histories: Iterable[History], query: Query) -> Iterator[Write]:
-    """Yield the matching writes of each history by time, each once though histories overlap."""
-    seen: dict[int, tuple[int, int]] = {}  # by partition: the last time and index of earlier ones
-    for history in histories:
-        found = [
-            _writes_of(each, query, seen.get(each.number, (0, 0))) for each in history.partitions
-        ]
-        yield from _each_drop_once(each_flush_once(heapq.merge(*found)))
+class Search:
+    """Searches histories in turn, and finds each write once although they overlap."""
+
+    def __init__(self, query: Query) -> None:
+        self.query = query
+        self.unjudged = 0  # anonymous writes that only the filter by user has left out
+        self._seen: dict[int, tuple[int, int]] = {}  # by partition: the last time and index
+
+    def writes(self, history: History) -> Iterator[Write]:
+        """Yield the matching writes by time. Call `finish` before the next history."""
+        found = heapq.merge(*map(self._writes_of, history.partitions))
+        return filter(self._has_user, _each_drop_once(each_flush_once(found)))
+
+    def finish(self, history: History) -> None:
+        """Leave a history's entries out from now on."""
         for partition in history.partitions:
             last = partition.log_range.last
-            seen[partition.number] = last.time_ms, last.entry
+            self._seen[partition.number] = last.time_ms, last.entry
 
+    def accepts(self, write: Write) -> bool:
+        """Return whether a write of an entry that the search `covers` matches."""
+        return self.query.accepts(write) and self._has_user(write)
 
-def _writes_of(partition: PartitionHistory, query: Query, seen: tuple[int, int]) -> Iterator[Write]:
-    for entry in partition.entries():
-        time_ms = partition.log_range.to_unix_ms(entry.time_ms)
-        if query.until_ms is not None and time_ms > query.until_ms:
-            return
-        if (entry.time_ms, entry.index) > seen and time_ms >= (query.since_ms or 0):
-            yield from filter(query.accepts, writes_in(partition, entry))
+    def covers(self, partition: PartitionHistory, entry: Entry) -> bool:
+        """Return whether an entry is in the period, and in no finished history."""
+        query, time_ms = self.query, partition.log_range.to_unix_ms(entry.time_ms)
+        is_new = (entry.time_ms, entry.index) > self._seen.get(partition.number, (0, 0))
+        return is_new and (query.since_ms or 0) <= time_ms <= (query.until_ms or time_ms)
+
+    def _writes_of(self, partition: PartitionHistory) -> Iterator[Write]:
+        until_ms = self.query.until_ms
+        for entry in partition.entries():
+            if until_ms is not None and partition.log_range.to_unix_ms(entry.time_ms) > until_ms:
+                return
+            if self.covers(partition, entry):
+                yield from filter(self.query.accepts, writes_in(partition, entry))
+
+    def _has_user(self, write: Write) -> bool:
+        users = self.query.users
+        self.unjudged += bool(users) and write.is_anonymous
+        return not users or write.user in users
 
 
 def _each_drop_once(writes: Iterable[Write]) -> Iterator[Write]:

@@ -50,8 +50,9 @@ class Spool:
         self._extents = [array("Q") for _ in range(partitions)]  # offset, size, offset, ...
 
     def add(self, partition: int, block: bytes) -> None:
-        """Append a block; all blocks are added before the first is read."""
+        """Append a block."""
         try:
+            self._file.seek(self._size)
             rest = memoryview(block)
             while rest:
                 rest = rest[self._file.write(rest) :]
@@ -110,6 +111,22 @@ class StoredHistories:
         history = self._load(begun[-1] if begun else heads[0], time_ms, None)
         return history, cut_at(history, time_ms)
 
+    def since(self, time_ms: int) -> list[History]:
+        """Return the newest generation with all writes from a Unix time on, and the later ones."""
+        heads = self._catalog.heads
+        usable = [
+            head
+            for head in heads
+            if head.start_ms < time_ms or not any([each.exact_from_ms for each in head.ranges])
+        ]
+        self._refuse_damage_after(usable[-1].number if usable else 0)
+        if not usable:
+            raise OutOfRange(
+                f"{self._store.url} lacks the state before {format_time(time_ms)}: the earliest "
+                f"time for --since is {format_time(min([head.start_ms for head in heads]) + 1)}"
+            )
+        return [self._load(head, None, None) for head in heads[heads.index(usable[-1]) :]]
+
     def before(self, write_id: WriteId) -> tuple[History, Cut]:
         """Return the state before a write, from the newest generation that holds it."""
         error = unknown_write(self._store.url, write_id)
@@ -149,16 +166,20 @@ class StoredHistories:
                         return entries[write_id.entry - entries[0].index].time_ms
         return None
 
-    def logs(self, since_ms: int | None, until_ms: int | None) -> Iterator[History]:
+    def logs(
+        self, since_ms: int | None, until_ms: int | None, are_replayed: bool = False
+    ) -> Iterator[History]:
         """Yield the entries of each generation, at least those between two Unix times.
 
-        A generation's entries end at a damaged object, which its history's warnings name.
+        A generation's entries end at a damaged object, which its history's warnings name. Those
+        that `are_replayed` begin at their base.
         """
         for head in self._catalog.heads:
             with closing(Spool(len(head.ranges))) as spool:
                 history = self._history(head, spool, head.skew_ms)
                 try:
                     first = 1 if since_ms is None else self._first_object_since(head, since_ms)
+                    first = 1 if are_replayed and first <= head.log_objects else first
                     for header, blocks in LogReader(self._store, head).read(first):
                         for block in blocks:
                             spool.add(unpack_block(block)[0], block)

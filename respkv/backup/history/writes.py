@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 import respkv.server.commands  # noqa: F401 - declares all commands, which entries and ACL rules name
 from respkv.backup.history.source import PartitionHistory
+from respkv.commands.generic.restores import KEPT, undone_keys
 from respkv.commands.geo.store import GEOSTORE
 from respkv.commands.table import (
     INTERNAL,
@@ -18,17 +19,19 @@ from respkv.commands.table import (
 )
 from respkv.entry import COMMANDS, FORWARDED, Entry
 from respkv.errors import CommandError
+from respkv.keyspace.cluster_wide.functions import unpack
 from respkv.keyspace.cluster_wide.indexes import IndexDefinitions
 from respkv.keyspace.cluster_wide.settings import EDIT, RESET, SET
 from respkv.keyspace.cluster_wide.versioned import ALL, DROP, PUT
 from respkv.keyspace.positions.requests import unwrapped
 from respkv.replica.principal import PRINCIPAL_COMMAND
 from respkv.replica.protocol.forward import commands_of
+from respkv.semantics import HISTORY_SEMANTICS
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Argv, encode_command
 
 FLUSHES: Final = (b"FLUSHALL", b"FLUSHDB")
-# The internal commands that are shown, and their names. Their arguments may hold password hashes.
+# The internal commands that are shown, and their names. `_arguments` hides their passwords.
 _SHOWN_AS: Final = {
     b"RESPKV.USERS": b"ACL",
     b"RESPKV.LIBRARIES": b"FUNCTION",
@@ -39,10 +42,14 @@ POPULATE: Final = b"RESPKV.POPULATE"
 DROP_INDEX: Final = b"FT.DROPINDEX"
 _SET_INDEXES: Final = b"RESPKV.SETINDEXES"
 _DROPPING: Final = b"RESPKV.DROPPING"
-_RESTORE: Final = b"RESPKV.RESTORE"
-_RETURN: Final = b"RESPKV.RETURN"  # it has tokens, whose keys only a replay would find
+RESTORE: Final = b"RESPKV.RESTORE"
+EVICT: Final = b"RESPKV.EVICT"
+RETURN: Final = b"RESPKV.RETURN"  # it has tokens, whose keys only a replay would find
 _LOGGED_SCRIPT: Final = b"RESPKV.EVAL"  # older semantics log a script instead of its effects
 _BATCH_AT: Final = 6  # the first argument of APPLY that holds commands
+EVENT: Final = -1  # as a step: no command, but what a replay has seen happen to a key before it
+_PASSWORD_RULE: Final = re.compile(rb"(?<= )#\w+")
+_HIDDEN: Final = b"(hidden)"
 _SUBCOMMANDS: Final = {
     b"ACL": {PUT: b"SETUSER", DROP: b"DELUSER", ALL: b"LOAD"},
     b"FUNCTION": {PUT: b"LOAD", DROP: b"DELETE", ALL: b"FLUSH|RESTORE"},
@@ -84,10 +91,12 @@ class Write(NamedTuple):
     time_ms: int  # Unix time
     id: WriteId
     db: int
-    user: bytes  # empty if unknown
+    user: bytes  # empty for a node's own write, or if `is_anonymous`
     name: bytes  # in upper case
     argv: Argv
     subcommand: bytes = b""
+    is_anonymous: bool = False  # a client's write that an earlier release logged without its user
+    deadlines: tuple[int, ...] = ()  # of `named_keys` after it, if replayed: Unix time, or 0
 
     def index_name(self) -> bytes | None:
         """Return the name of the search index that the command creates or drops."""
@@ -95,7 +104,11 @@ class Write(NamedTuple):
 
     def named_keys(self) -> list[bytes]:
         """Return the keys that the command names."""
-        if self.name == b"RESPKV.EVICT":
+        if self.id.step == EVENT:
+            return self.argv[1:2]
+        if self.name in _SHOWN_AS.values():
+            return []
+        if self.name == EVICT:
             return self.argv[2::2]
         if self.name == IMPORT:
             return []  # its key only routes it
@@ -146,25 +159,41 @@ def writes_in(partition: PartitionHistory, entry: Entry) -> Iterator[Write]:
             user = argv[1]
         else:
             write_id = WriteId(partition.number, entry.index, position)
+            is_anonymous = not user and entry.semantics < HISTORY_SEMANTICS
+            write = Write(time_ms, write_id, db, user, name, argv, b"", is_anonymous)
             if name in _SHOWN_AS:
                 if partition.number == 0:  # the others only copy its changes
                     name = _SHOWN_AS[name]
-                    yield Write(
-                        time_ms, write_id, 0, b"", name, [name], _SUBCOMMANDS[name][argv[2]]
-                    )
+                    action = _SUBCOMMANDS[name][argv[2]]
+                    call = [name, action, *_arguments(name, argv[2], argv[3:])]
+                    yield write._replace(db=0, name=name, argv=call, subcommand=action)
             elif name in (_SET_INDEXES, _DROPPING):
                 call = _index_call(argv)
-                yield Write(time_ms, write_id, 0, user, call[0], call)
-            elif name == b"RESPKV.EVICT":
+                yield write._replace(db=0, name=call[0], argv=call)
+            elif name == EVICT:
                 yield Write(time_ms, write_id, int(argv[1]), b"", name, argv)
-            elif name == _RETURN:
-                yield Write(time_ms, write_id, db, b"", name, argv)
+            elif name == RETURN:
+                yield Write(time_ms, write_id, db, b"", name, [name])
             elif name in (POPULATE, GEOSTORE, _LOGGED_SCRIPT):
-                yield Write(time_ms, write_id, db, user, name, argv)
-            elif name in (IMPORT, _RESTORE):
-                yield from _writes_of_tool(Write(time_ms, write_id, db, user, name, argv))
+                yield write
+            elif name in (IMPORT, RESTORE):
+                yield from _writes_of_tool(write)
             else:
-                yield from _if_write(Write(time_ms, write_id, db, user, name, argv))
+                yield from _if_write(write)
+
+
+def _arguments(name: bytes, action: bytes, items: Argv) -> Argv:
+    """Return what a change of users, options or libraries has stored, without any password."""
+    if action in (DROP, RESET):
+        return items
+    if name == b"FUNCTION":
+        return [unpack(item).code for item in items]
+    if name == b"ACL":  # an item without a name is the history of ACL files
+        return [_PASSWORD_RULE.sub(_HIDDEN, item) for item in items if not item.startswith(b" ")]
+    pairs = zip(items[::2], items[1::2], strict=True)
+    return [
+        word for at, value in pairs for word in (at, _HIDDEN if at == b"requirepass" else value)
+    ]
 
 
 def _index_call(argv: Argv) -> Argv:
@@ -192,14 +221,20 @@ def _writes_of_tool(call: Write) -> Iterator[Write]:
     argv, subcommand = call.argv, b"".join(call.argv[1:2]).upper()
     db = _database(argv[5:6])
     if subcommand == b"APPLY":
-        db = db if call.name == _RESTORE else 0
+        db = db if call.name == RESTORE else 0
         for step, inner in enumerate(_batch_of(argv)):
             name = inner[0].upper()
             db = _database(inner[1:]) if name == b"SELECT" else db
             write_id = call.id._replace(step=step)
             yield from _if_write(call._replace(id=write_id, db=db, name=name, argv=inner))
-    elif subcommand == b"CLEAR":
-        yield call._replace(db=db, subcommand=subcommand)
+    elif subcommand == b"UNDO":
+        with suppress(CommandError):
+            written = [each for each in undone_keys(argv) if each.deadline_ms != KEPT]
+            for step, each in enumerate(written):
+                inner, write_id = each.call(), call.id._replace(step=step)
+                yield call._replace(id=write_id, db=each.db, name=inner[0], argv=inner)
+    elif subcommand == b"CLEAR":  # its position may hold the source's URL
+        yield call._replace(db=db, subcommand=subcommand, argv=argv[:2])
     elif subcommand == b"DEADLINE":
         yield call._replace(name=b"PEXPIREAT", argv=[b"PEXPIREAT", *argv[2:]])
     elif subcommand == b"DELETE":
@@ -229,7 +264,7 @@ def entry_before(entry: Entry, position: int, step: int = 0) -> Entry:
         if not is_in_transaction:
             end = number
     payload = b"".join(map(encode_command, commands[:end]))
-    if step:
+    if step and commands[position][1].upper() == b"APPLY":
         batch = b"".join(map(encode_command, _batch_of(commands[position])[:step]))
         payload += encode_command([*commands[position][:_BATCH_AT], batch])
     return Entry(entry.term, entry.index, entry.time_ms, payload, COMMANDS, entry.semantics)

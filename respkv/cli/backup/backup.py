@@ -32,6 +32,8 @@ def backup(arguments: list[str]) -> int:
     options = common.parse(parser, arguments)
     if options.subcommand == "prune" and options.keep is None and options.keep_last is None:
         parser.error("state what to keep: --keep DURATION, --keep-last NUMBER, or both")
+    if options.subcommand in ("list", "verify", "copy", "prune"):
+        common.check_no_login(parser, options)
     return common.run_reporting_errors("respkv backup", options, options.run)
 
 
@@ -85,7 +87,13 @@ def _parser() -> argparse.ArgumentParser:
         help="keep at least this many generations (default: 1)",
     )
     pruning.add_argument("--dry-run", action="store_true", help="only show what would be deleted")
-    log.add_options(add("log", log.run, "find writes, and print their IDs", has_url=False))
+    summary = "find writes, and print their IDs"
+    log.add_options(
+        subcommands.add_parser(  # its --user replaces the login, which needs a parent of its own
+            "log", parents=[common.shared_options()], help=summary, description=summary,
+            conflict_handler="resolve",
+        )
+    )  # fmt: skip
     add("release", _release, "after a backup was abandoned, stop keeping the log for it", False)
     return parser
 

@@ -7,6 +7,7 @@ import sys
 from collections.abc import Callable
 from typing import Any, Final, TypeVar
 
+from respkv.backup.times import parse_time
 from respkv.cli.connection_options import (
     add_options,
     current_file_password,
@@ -58,6 +59,45 @@ def add_source_options(parser: argparse.ArgumentParser) -> None:
         metavar="DIR",
         help="instead of a backup, read the data directories of stopped nodes, or snapshot files",
     )
+
+
+def add_period_options(parser: argparse.ArgumentParser, subject: str) -> None:
+    """Add --since and --until."""
+    add, time = parser.add_argument, option_type(parse_time)
+    add("--since", type=time, metavar="TIME", help=f"{subject} from this time on: {TIME_HELP}")
+    add("--until", type=time, metavar="TIME", help=f"{subject} up to this time")
+
+
+def period(options: argparse.Namespace) -> tuple[int | None, int | None]:
+    """Return --since and --until as Unix times, and print how they were understood."""
+    for given in filter(None, (options.since, options.until)):
+        print(given[1], file=sys.stderr)
+    since_ms, until_ms = [given and given[0] for given in (options.since, options.until)]
+    if options.since and options.until and since_ms > until_ms:
+        raise ToolError("--since is later than --until: swap them")
+    return since_ms, until_ms
+
+
+def parse_user(text: str) -> str:
+    """Return the name of an ACL user, or raise ValueError."""
+    if not text:
+        raise ValueError("the name is empty; clients without a login are the user default")
+    return text
+
+
+def check_no_login(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:
+    """For a tool that connects to no server: refuse --user, unless it has a password.
+
+    A script may pass the same login to all tools, so that only gets a warning.
+    """
+    message = (
+        "--user is a login and no filter, and this command connects to no server; to find a "
+        "user's writes, run respkv backup log --user"
+    )
+    if options.user and not options.password:
+        parser.error(message)
+    if options.user:
+        print(f"{parser.prog}: warning: {message}", file=sys.stderr)
 
 
 def option_type(parse: Callable[[str], Parsed]) -> Callable[[str], Parsed]:

@@ -1,34 +1,46 @@
 """`respkv backup log`: prints the writes that match a query, with their IDs."""
 
 import argparse
+import os
 import sys
 from collections import deque
 from collections.abc import Iterator
 from contextlib import ExitStack
 from typing import Any, Final
 
-from respkv.admin.formatting import shown
+from respkv.admin.formatting import plural, shown
 from respkv.backup.catalog import read_catalog
 from respkv.backup.errors import BackupError
-from respkv.backup.history.search import Query, find_writes
+from respkv.backup.history.expiries import with_expiries
+from respkv.backup.history.search import Query, Search
 from respkv.backup.history.source import History
 from respkv.backup.history.stored import StoredHistories
 from respkv.backup.history.survivors import history_of_directories
-from respkv.backup.history.writes import Write, parse_command_name
+from respkv.backup.history.writes import EVENT, Write, parse_command_name
 from respkv.backup.store import open_store
-from respkv.backup.times import format_time, parse_time
+from respkv.backup.times import format_time
 from respkv.cli.backup import common
 from respkv.cli.backup.common import option_type
+from respkv.http.codec.values import text_or_base64
 
 KEYS_SHOWN: Final = 5
+ARGUMENTS_SHOWN: Final = 50
+_LAST_TIME_MS: Final = 253_402_300_799_999  # in the year 9999; a deadline may be later
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of the subcommand."""
     common.add_source_options(parser)
-    time = option_type(parse_time)
-    parser.add_argument("--since", type=time, metavar="TIME", help=common.TIME_HELP)
-    parser.add_argument("--until", type=time, metavar="TIME")
+    common.add_period_options(parser, "writes")
+    parser.add_argument(
+        "--user",
+        dest="users",
+        type=option_type(common.parse_user),
+        action="append",
+        default=[],
+        metavar="NAME",
+        help="writes of this ACL user; may be repeated",
+    )
     parser.add_argument(
         "--command",
         type=option_type(parse_command_name),
@@ -39,34 +51,63 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     )
     common.add_match_option(parser, "writes that name a matching key, and flushes")
     parser.add_argument(
+        "--values",
+        action="store_true",
+        help="show arguments and expiry times, and with --match when keys expired; replays the log",
+    )
+    parser.add_argument(
         "--limit",
-        type=int,
+        type=option_type(_parse_limit),
         default=100,
         metavar="NUMBER",
         help="show only the last matches (default: 100; 0: all)",
     )
+    parser.set_defaults(run=run, user="")
+
+
+def _parse_limit(text: str) -> int:
+    if not text.isdecimal():
+        raise ValueError("use a number of writes, or 0 for all")
+    return int(text)
 
 
 def run(options: argparse.Namespace) -> int:
     """Print the matching writes, oldest first; return 1 if damage may hide others."""
-    for given in filter(None, (options.since, options.until)):
-        print(given[1], file=sys.stderr)
-    since_ms, until_ms = [given and given[0] for given in (options.since, options.until)]
-    if options.since and options.until and since_ms > until_ms:
-        raise BackupError("--since is later than --until: swap them")
-    query = Query(since_ms, until_ms, frozenset(options.command), options.match)
-    last: deque[Write] = deque(maxlen=options.limit if options.limit > 0 else None)
+    users = frozenset(map(os.fsencode, options.users))
+    search = Search(
+        Query(*common.period(options), frozenset(options.command), options.match, users)
+    )
+    last: deque[Write] = deque(maxlen=options.limit or None)
     count = 0
     damage: list[str] = []
     with ExitStack() as resources:
-        for write in find_writes(_histories(options, query, damage, resources), query):
-            last.append(write)
-            count += 1
-    lines = [f"{'id':18}  {'time':24}  {'db':>2}  {'user':10}  command", *map(_line, last)]
-    result = {"matches": count, "writes": list(map(_fields, last)), "problems": damage}
+        for history in _histories(options, search.query, damage, resources):
+            found: deque[Write] = deque(maxlen=last.maxlen)
+            for write in search.writes(history):
+                found.append(write)
+                count += 1
+            writes = list(found)
+            if options.values and (found or (options.match and search.query.overlaps(history))):
+                try:
+                    writes = with_expiries(history, search, found)
+                except BackupError as error:
+                    damage.append(str(error))
+            count += len(writes) - len(found)
+            last += writes
+            search.finish(history)
+    lines = [f"{'id':18}  {'time':24}  {'db':>2}  {'user':10}  command"]
+    lines += [_line(write, options.values) for write in last]
+    fields = [_fields(write, options.values) for write in last]
+    result = {"matches": count, "writes": fields, "unjudged": search.unjudged, "problems": damage}
     common.show(options, result, lines if last else ["no write matches"])
     if count > len(last):
         print(f"These are the last {len(last)} of {count:,} matches; see --limit.", file=sys.stderr)
+    if search.unjudged:
+        print(
+            f"Could not judge {plural(search.unjudged, 'write')} from before respkv cluster "
+            "upgrade, for which the log names no user; omit --user to see all.",
+            file=sys.stderr,
+        )
     for problem in damage:
         print(f"respkv backup: {problem}, so some writes could not be searched", file=sys.stderr)
     return 1 if damage else 0
@@ -85,7 +126,8 @@ def _histories(
     catalog = read_catalog(store)
     _show_reach(catalog.ranges(), [])
     damage += map(str, catalog.damaged.values())
-    for history in StoredHistories(store, catalog, resources).logs(query.since_ms, query.until_ms):
+    stored = StoredHistories(store, catalog, resources)
+    for history in stored.logs(query.since_ms, query.until_ms, options.values):
         damage += history.warnings
         yield history
 
@@ -98,30 +140,42 @@ def _show_reach(ranges: list[tuple[int, int]], warnings: list[str]) -> None:
         print(line, file=sys.stderr)
 
 
-def _fields(write: Write) -> dict[str, Any]:
+def _fields(write: Write, has_values: bool) -> dict[str, Any]:
     index = write.index_name()
-    return {
-        "id": str(write.id),
+    fields: dict[str, Any] = {
+        "id": None if write.id.step == EVENT else str(write.id),
         "time": format_time(write.time_ms),
         "db": write.db,
-        "user": write.user.decode(errors="backslashreplace") or None,
+        "user": text_or_base64(write.user) or None,
         "command": write.name.decode(errors="backslashreplace"),
         "subcommand": write.subcommand.decode(errors="backslashreplace") or None,
-        "keys": [key.decode(errors="backslashreplace") for key in write.named_keys()],
-        **({} if index is None else {"index": index.decode(errors="backslashreplace")}),
+        "keys": list(map(text_or_base64, write.named_keys())),
+        **({} if index is None else {"index": text_or_base64(index)}),
     }
+    if has_values:
+        fields["arguments"] = list(map(text_or_base64, write.argv[1:]))
+        fields["expires"] = [_expiry(each) if each else None for each in write.deadlines]
+    return fields
 
 
-def _line(write: Write) -> str:
-    keys = write.named_keys() if write.index_name() is None else write.argv[1:]
-    words = [
-        _quoted(word)
-        for word in (write.name, *filter(None, [write.subcommand]), *keys[:KEYS_SHOWN])
-    ]
-    if len(keys) > KEYS_SHOWN:
-        words.append(f"(and {len(keys) - KEYS_SHOWN:,} more keys)")
+def _line(write: Write, has_values: bool) -> str:
+    if has_values:
+        head, rest, limit, noun = [write.name], write.argv[1:], ARGUMENTS_SHOWN, "arguments"
+    else:
+        head, limit, noun = [write.name, *filter(None, [write.subcommand])], KEYS_SHOWN, "keys"
+        rest = write.named_keys() if write.index_name() is None else write.argv[1:]
+    words = list(map(_quoted, head + rest[:limit]))
+    if len(rest) > limit:
+        words.append(f"(and {len(rest) - limit:,} more {noun})")
+    deadlines = [each for each in zip(write.named_keys(), write.deadlines, strict=False) if each[1]]
+    words += [f" ({_quoted(key)} expires {_expiry(at)})" for key, at in deadlines[:KEYS_SHOWN]]
     time, user = format_time(write.time_ms), _quoted(write.user or b"-")
-    return f"{write.id!s:18}  {time}  {write.db:2}  {user:10}  {' '.join(words)}"
+    write_id = "-" if write.id.step == EVENT else str(write.id)
+    return f"{write_id:18}  {time}  {write.db:2}  {user:10}  {' '.join(words)}"
+
+
+def _expiry(time_ms: int) -> str:
+    return format_time(time_ms) if time_ms <= _LAST_TIME_MS else f"@{time_ms}"
 
 
 def _quoted(word: bytes) -> str:

@@ -34,6 +34,14 @@ def add_moment_options(parser: argparse.ArgumentParser) -> None:
     add("--accept-loss", action="store_true", help="with --from-dir: use damaged directories")
 
 
+def check_moment_options(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:
+    """Exit with a usage error if an option does not apply to the source."""
+    if options.generation is not None and options.from_dir:
+        parser.error("--generation applies only to a backup, not to --from-dir")
+    if options.accept_loss and not options.from_dir:
+        parser.error("--accept-loss applies only to --from-dir; omit it")
+
+
 def _parse_at(text: str) -> tuple[str, int, str]:
     return text, *parse_time(text)
 

@@ -16,8 +16,8 @@ from respkv.backup.history.cut import Cut, exactness
 from respkv.backup.history.source import History
 from respkv.backup.restore import Outcome, Restore, RestoreOptions, unfinished_restore
 from respkv.backup.times import format_duration, format_time
-from respkv.cli.backup import common
-from respkv.cli.backup.moment import add_moment_options, read_moment
+from respkv.cli.backup import common, undo
+from respkv.cli.backup.moment import add_moment_options, check_moment_options, read_moment
 from respkv.remote.client import Refused
 from respkv.remote.refusals import code_of
 from respkv.remote.router import Router
@@ -30,31 +30,48 @@ _NO_DEFAULT_USER: Final = (
     "All keys are restored, but the user 'default' may not be: check it with ACL GETUSER default, "
     "and set it with ACL SETUSER."
 )
+_NOT_FOR_UNDO: Final = (
+    "from-dir", "at", "before", "every-write", "generation", "match", "keep-existing", "db",
+    "shift-deadlines", "no-users", "no-indexes",
+)  # fmt: skip
 _KEYS_SHOWN: Final = 20
 _START_OVER: Final = "empty the target with FLUSHALL, and run this command again"
 
 
 def restore(arguments: list[str]) -> int:
-    """Run a restore; return 1 if it fails."""
+    """Run a restore; return 1 if it fails, and 3 if an undo is incomplete."""
     parser = _parser()
     options = common.parse(parser, arguments)
+    _check_undo_options(parser, options)
+    check_moment_options(parser, options)
     if options.keep_existing and options.match is None:
         parser.error("--keep-existing requires --match; use --match '*' for all keys")
     if options.prefix == "":
         parser.error("--prefix is empty; omit it to restore the keys under their own names")
-    if options.prefix and options.match is None:
+    if options.prefix and options.match is None and not options.undo_user:
         parser.error("--prefix requires --match; use --match '*' for all keys")
-    if options.generation is not None and options.from_dir:
-        parser.error("--generation applies only to a backup, not to --from-dir")
     gc.disable()  # collections would take longer than the replay; see `Restore.run`
     return common.run_reporting_errors("respkv restore", options, _run)
+
+
+def _check_undo_options(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:
+    if not options.undo_user:
+        if options.since or options.until:
+            parser.error("--since and --until require --undo-user; choose a moment with --at")
+        return
+    if not options.since:
+        parser.error("--undo-user requires --since TIME; respkv backup log --user finds it")
+    for name in _NOT_FOR_UNDO:
+        value = getattr(options, name.replace("-", "_"))
+        if value is not None and value is not False:
+            parser.error(f"--{name} cannot be combined with --undo-user; omit one of them")
 
 
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="respkv restore",
         description="Write a past state into a running respkv, which must be empty unless --match "
-        "is given. The source is never changed. By default, its latest state is restored.",
+        "or --undo-user is given. The source is never changed. By default, its latest state is restored.",
         parents=[common.shared_options()],
     )
     common.add_source_options(parser)
@@ -64,7 +81,20 @@ def _parser() -> argparse.ArgumentParser:
         parser, "restore only these keys, into a live deployment, replacing keys of the same name"
     )
     add("--keep-existing", action="store_true", help="with --match: do not replace any key")
-    add("--prefix", metavar="TEXT", help="with --match: put this before each key's name")
+    add(
+        "--undo-user",
+        type=common.option_type(common.parse_user),
+        metavar="USER",
+        help="return the keys that this ACL user changed to their earlier state, unless they were "
+        "written since; exit with 3 if any such conflicts remain",
+    )
+    common.add_period_options(parser, "with --undo-user: the writes")
+    add(
+        "--prefix",
+        metavar="TEXT",
+        help="with --match: put this before each key's name; with --undo-user: restore the old "
+        "states of the conflicts under such names",
+    )
     add("--db", type=int, metavar="NUMBER", help="only this database; in cluster mode it becomes 0")
     add("--shift-deadlines", action="store_true", help="give each key the TTL that it had then")
     add("--no-users", action="store_true", help="do not restore ACL users")
@@ -76,7 +106,7 @@ def _parser() -> argparse.ArgumentParser:
 
 def _run(options: argparse.Namespace) -> int:
     try:
-        return _restore(options)
+        return undo.run(options) if options.undo_user else _restore(options)
     except Refused as refusal:
         if code_of(refusal) != "FENCED":
             raise
@@ -221,9 +251,11 @@ def _summary(outcome: Outcome, options: argparse.Namespace) -> list[str]:
         lines = [f"Nothing was written. This would restore into {target}: {'; '.join(parts)}."]
         if options.match is None:
             lines.append(f"The data takes about {megabytes(outcome.memory_bytes)} of memory.")
+        elif outcome.unchanged:
+            lines.append(f"That leaves out {outcome.unchanged:,} whose state would not change.")
         elif not (outcome.replaced or outcome.kept):
             lines.append("None of these keys was found in the target, so none would be replaced.")
-    if not (outcome.keys or outcome.kept or outcome.expired):
+    if not (outcome.keys or outcome.kept or outcome.expired or outcome.unchanged):
         lines.append(
             "No key existed at that moment, or none was selected. respkv backup log shows when "
             "keys were written and deleted."

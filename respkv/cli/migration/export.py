@@ -12,7 +12,7 @@ from respkv.admin.formatting import megabytes
 from respkv.backup.history.cut import exactness
 from respkv.backup.times import format_time
 from respkv.cli.backup import common
-from respkv.cli.backup.moment import add_moment_options, read_moment
+from respkv.cli.backup.moment import add_moment_options, check_moment_options, read_moment
 from respkv.cli.migration.common import TARGET_PASSWORD, URL_HELP, EventPrinter, parse_server
 from respkv.keyspace.rdb.dialects import parse_dialect
 from respkv.migration.export import current_history, export_history, new_file
@@ -30,6 +30,9 @@ def export(arguments: list[str]) -> int:
         options.generation is not None and not options.url
     ):
         parser.error("a past moment requires --from-backup URL")
+    check_moment_options(parser, options)
+    if options.url or options.from_dir:
+        common.check_no_login(parser, options)
     if options.follow is not None:
         server = parse_server(parser, options.follow, TARGET_PASSWORD)
         if options.file or options.dialect or server.db:

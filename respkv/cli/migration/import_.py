@@ -40,6 +40,8 @@ def import_(arguments: list[str]) -> int:
         parser.error("--no-pause and --no-compare require --finish")
     if options.dry_run and (options.finish or options.abort):
         parser.error("--dry-run cannot be combined with --finish or --abort")
+    if options.abort and (options.sources or options.db is not None or options.skip_unsupported):
+        parser.error("--abort ends the whole import: omit SOURCE, --db and --skip-unsupported")
     server = parse_server(parser, urls[0], SOURCE_PASSWORD) if urls else None
     if server is not None and options.db is None:
         options.db = server.db

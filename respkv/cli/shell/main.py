@@ -48,9 +48,9 @@ def _parser() -> argparse.ArgumentParser:
     mode("--eval", metavar="FILE", help="run a Lua script; the arguments are KEY ... , ARG ...")
     mode("--scan", action="store_true", help="list the keys; in cluster mode, those of all nodes")
     mode("--pipe", action="store_true", help="send the input's commands at once, to this node")
-    add("--pattern", default="*", help="with --scan: list only the keys that match")
-    add("--count", type=int, default=500, help="with --scan: keys for each request (default: 500)")
-    add("--pipe-timeout", type=int, default=30, metavar="S",
+    add("--pattern", help="with --scan: list only the keys that match")
+    add("--count", type=int, help="with --scan: keys for each request (default: 500)")
+    add("--pipe-timeout", type=int, metavar="S",
         help="with --pipe: the longest wait for a reply (default: 30; 0: no limit)")  # fmt: skip
     add_options(parser)
     parser.set_defaults(password=parser.get_default("password") or None)
@@ -80,8 +80,12 @@ def _command(options: argparse.Namespace) -> Argv:
     argv = [os.fsencode(word) for word in options.command[options.command[:1] == ["--"] :]]
     if argv and (options.scan or options.pipe):
         raise ValueError("--scan and --pipe take no command")
-    if options.pipe_timeout < 0:
-        raise ValueError("--pipe-timeout must not be negative")
+    if not options.scan and (options.pattern, options.count) != (None, None):
+        raise ValueError("--pattern and --count require --scan")
+    if options.pipe_timeout is not None and (options.pipe_timeout < 0 or not options.pipe):
+        raise ValueError("--pipe-timeout must not be negative, and requires --pipe")
+    if options.appends_input and not argv:
+        raise ValueError("-x requires a command, to which it adds the input")
     if options.eval is not None:
         try:
             script = utf8_text(options.eval)
@@ -124,11 +128,15 @@ def cli(arguments: list[str]) -> int:
             if argv:
                 return _run(session, argv, is_raw)
             if options.scan:
-                return _scan(session, os.fsencode(options.pattern), options.count, is_raw)
+                pattern = os.fsencode("*" if options.pattern is None else options.pattern)
+                return _scan(
+                    session, pattern, 500 if options.count is None else options.count, is_raw
+                )
             if options.pipe:
                 from respkv.cli.shell.pipe import Pipe
 
-                return Pipe(session.connection, options.pipe_timeout).run()
+                seconds = 30 if options.pipe_timeout is None else options.pipe_timeout
+                return Pipe(session.connection, seconds).run()
             if sys.stdin.isatty() and sys.stdout.isatty():
                 return _interact(session, is_raw)
             return _run_input(session, is_raw)

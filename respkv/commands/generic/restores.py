@@ -1,9 +1,12 @@
 """RESPKV.RESTORE: fences the runs of `respkv restore`; see `respkv/backup/DESIGN.md`.
 
 The first argument of each subcommand is a key of the partition. Every subcommand may be repeated.
+
+UNDO and UNCHANGED take six arguments for each key; see `UndoneKey`.
 """
 
-from typing import Final
+from typing import Final, NamedTuple
+from zlib import crc32
 
 from respkv.commands.arguments import parse_int64
 from respkv.commands.common.tool_commands import ToolCommand
@@ -27,7 +30,10 @@ from respkv.errors import (
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.restore import FINISHED, TEMPORARY_PREFIX, RestoreState
 from respkv.keyspace.type_table.table import MODULE_TYPES
-from respkv.semantics import RESTORE_SEMANTICS
+from respkv.keyspace.types.streams.groups import GroupDump
+from respkv.keyspace.types.streams.stream import Stream
+from respkv.keyspace.types.values import type_name
+from respkv.semantics import HISTORY_SEMANTICS, RESTORE_SEMANTICS
 from respkv.wire.reply import OK, Reply
 from respkv.wire.request import parse_batch
 
@@ -46,7 +52,26 @@ _MODULE_COMMANDS: Final = {
     each.piece_command: each.since for each in MODULE_TYPES.values() if each.piece_command
 }
 
+KEPT: Final = -1  # as a deadline: the key must be unchanged, but is not written
+
 _subcommand: Final = ToolCommand("RESPKV.RESTORE", RESTORE_SEMANTICS).subcommand
+
+
+class UndoneKey(NamedTuple):
+    """A key, its counter and `groups_checksum` as the tool has last seen them, and its old state."""
+
+    db: int
+    key: bytes
+    counter: int
+    checksum: int
+    payload: bytes  # for RESTORE; empty if the key did not exist
+    deadline_ms: int  # Unix time, 0 or `KEPT`
+
+    def call(self) -> Argv:
+        """Return the command that writes the old state."""
+        if not self.payload:
+            return [b"DEL", self.key]
+        return [b"RESTORE", self.key, b"%d" % self.deadline_ms, self.payload, b"ABSTTL", b"REPLACE"]
 
 
 @_subcommand("VERSION", 3, READONLY)
@@ -100,6 +125,65 @@ def apply(keyspace: Keyspace, argv: Argv) -> Reply:
         state.temporary, state.temporary_db = key if keyspace.contains_in(db, key) else b"", db
     _open_state(keyspace, argv[3])
     return OK
+
+
+@_subcommand("UNDO", -12, WRITE | DENYOOM, HISTORY_SEMANTICS)
+def undo(keyspace: Keyspace, argv: Argv) -> Reply:
+    """UNDO key run user since keys...: write all old states, unless a key has changed; reply 1 or 0.
+
+    The user and the time only tell a later run which writes this one has undone.
+    """
+    _open_state(keyspace, argv[3])
+    parse_int64(argv[5])
+    if not unchanged(keyspace, argv):
+        return 0
+    for each in undone_keys(argv):
+        if each.deadline_ms != KEPT:
+            _run_in(keyspace, each.db, [each.call()])
+    return 1
+
+
+@_subcommand("UNCHANGED", -9, READONLY, HISTORY_SEMANTICS)
+def unchanged(keyspace: Keyspace, argv: Argv) -> int:
+    """UNCHANGED key keys...: return whether UNDO would write. In doubt, a key counts as changed."""
+    selected_db = keyspace.db_index
+    try:
+        return int(all([_is_unchanged(keyspace, each) for each in undone_keys(argv)]))
+    finally:
+        keyspace.select(selected_db)
+
+
+def undone_keys(argv: Argv) -> list[UndoneKey]:
+    """Return the keys of UNDO or UNCHANGED, or raise CommandError."""
+    words, width = argv[6 if argv[1].upper() == b"UNDO" else 3 :], len(UndoneKey._fields)
+    if len(words) % width:
+        raise BadSyntax
+    rows = [words[at : at + width] for at in range(0, len(words), width)]
+    number = parse_int64
+    return [
+        UndoneKey(number(db), key, number(counter), number(checksum), payload, number(deadline))
+        for db, key, counter, checksum, payload, deadline in rows
+    ]
+
+
+def groups_checksum(keyspace: Keyspace, db: int, key: bytes) -> int:
+    """Return a checksum of what changes in a stream without its counter; 0 for any other key."""
+    database, checksum = keyspace.databases[db], 0
+    head = database.glance(key)
+    stream = database.peek(key) if head is not None and type_name(head) == "stream" else None
+    if isinstance(stream, Stream):
+        for piece in stream.pieces_of(0, [], [GroupDump(each) for each in stream.groups.values()]):
+            checksum = crc32(piece, checksum)
+    return checksum
+
+
+def _is_unchanged(keyspace: Keyspace, undone: UndoneKey) -> bool:
+    db, key = undone.db, undone.key
+    return (
+        0 <= db < len(keyspace.databases)
+        and groups_checksum(keyspace, db, key) == undone.checksum
+        and not keyspace.has_changed((db, key, undone.counter, -1))
+    )
 
 
 @_subcommand("CHECK", 4, READONLY)

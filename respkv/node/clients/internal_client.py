@@ -6,6 +6,7 @@ The class has its own module because it must be compiled: only compiled classes 
 from collections.abc import Callable
 
 from respkv.replica.client import Client
+from respkv.replica.principal import on_behalf_of
 from respkv.wire.reply import Reply
 
 
@@ -13,13 +14,20 @@ class InternalClient(Client):
     """A client without a socket, with one command in flight at a time.
 
     `answered` receives the reply. `lost` is called instead if the outcome is unknown.
+    The log attributes a write to `user`, whose permissions are not checked.
     """
 
     def __init__(
-        self, db: int, answered: Callable[[Reply], None], lost: Callable[[], None]
+        self,
+        db: int,
+        answered: Callable[[Reply], None],
+        lost: Callable[[], None],
+        user: bytes = b"",
     ) -> None:
         super().__init__()
         self.db = db
+        if user:
+            self.principal = on_behalf_of(user)
         self._answered = answered
         self._lost = lost
 

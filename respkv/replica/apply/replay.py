@@ -4,7 +4,7 @@ A command costs one dictionary lookup and one call. Building batch
 items, as for a client's commands, would double that.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from operator import length_hint
 from typing import Final
 
@@ -127,6 +127,8 @@ class EntryReplay:
             self._runs = iter(self._all_runs)
         self.entry = entry
         self.transactions: list[Transaction] | None = None  # a caller's list for those of the entry
+        self.wrap: Callable[[Handler], Handler] | None = None  # a tool's, for each run's handler
+        self.user = NODE.name  # as the payload has last named it
         self._keyspace = keyspace
         self._marks = marks
         self._time_slice = time_slice
@@ -184,7 +186,9 @@ class EntryReplay:
                 if not name:  # `_END_OF_PART`
                     continue
                 if name == PRINCIPAL_COMMAND:
-                    self._principal = read_principal(argvs[-1][1:])
+                    words = argvs[-1]
+                    self.user = words[1]
+                    self._principal = read_principal(words[1:]) if len(words) > 2 else NODE
                     continue
                 upper = name if name == b"MULTI" else name.upper()
                 if upper == b"SELECT":
@@ -205,6 +209,8 @@ class EntryReplay:
             if keyspace.db_index != self._db:
                 keyspace.select(self._db)
             self._handler = checked(handler, self._principal, keyspace)
+            if self.wrap is not None:
+                self._handler = self.wrap(self._handler)
             self._argvs, self._next = argvs, 0
             return True
         return False

@@ -95,7 +95,8 @@ def _change(session: ClientSession, argv: Argv, finish: Callable[[], Reply]) -> 
     def submit() -> None:
         if session.id in node.clients:  # otherwise the client's own user may be gone by now
             session.login.changes_users = True
-            node.change_users(argv, InternalClient(0, answered, session.close_unknown))
+            user = session.login.user_name
+            node.change_users(argv, InternalClient(0, answered, session.close_unknown, user))
 
     def answered(done: Reply) -> None:
         if isinstance(done, CommandError):

@@ -337,7 +337,7 @@ class MigrationTask:
             if isinstance(refusal, Moved) or node.runtime.monotonic_ms() >= deadline_ms:
                 raise copy_of(refusal)
             await asyncio.sleep(RETRY_SECONDS)
-        return InternalClient(self._db, self._answered, self._lost)
+        return InternalClient(self._db, self._answered, self._lost, self._session.login.user_name)
 
     async def _await_reply(self, submit: Callable[[], None]) -> Any:
         """Call `submit`, and await the replica's reply.

@@ -1,0 +1,1 @@
+"""`respkv restore --undo-user`: reverts one user's writes in a running deployment."""

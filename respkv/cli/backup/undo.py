@@ -1,0 +1,167 @@
+"""`respkv restore --undo-user`: reverts one user's writes, and reports the keys that it leaves."""
+
+import argparse
+import os
+import re
+import shlex
+import sys
+from contextlib import ExitStack, closing
+from typing import Any, Final
+
+from respkv.admin.formatting import plural, shown
+from respkv.backup.errors import BackupError
+from respkv.backup.fence import Fence
+from respkv.backup.restore import unfinished_restore
+from respkv.backup.store import open_store
+from respkv.backup.times import format_time
+from respkv.backup.undo.live_log import LiveLog
+from respkv.backup.undo.trace import RUN_PREFIX, Selection
+from respkv.backup.undo.undo import Conflict, Undo, UndoOutcome
+from respkv.cli.backup import common
+from respkv.http.codec.values import text_or_base64
+from respkv.remote.layout import target_status
+from respkv.remote.router import Router
+from respkv.semantics import HISTORY_SEMANTICS
+
+INCOMPLETE: Final = 3  # the exit status if some of the user's writes remain, or may
+_KEYS_SHOWN: Final = 100
+_COPIES: Final = {
+    "": "",
+    "written": "; its old state {verb} in {name}",
+    "absent": "; it did not exist before, or would have expired",
+    "taken": "; {name} has another value, so choose another prefix",
+}
+
+
+def run(options: argparse.Namespace) -> int:
+    """Undo, and return the exit status."""
+    since_ms, until_ms = common.period(options)
+    assert since_ms is not None
+    selection = Selection(os.fsencode(options.undo_user), since_ms, until_ms)
+    with ExitStack() as resources:
+        router = resources.enter_context(closing(Router(options.target, options.timeout)))
+        semantics = [each["semantics"] for each in target_status(router)["replicas"]]
+        if semantics and max(semantics) < HISTORY_SEMANTICS:
+            raise BackupError(
+                "the target cannot undo writes yet: upgrade all its nodes, and run respkv cluster "
+                "upgrade"
+            )
+        fence = Fence(router, RUN_PREFIX)
+        unfinished_restore(router, None)
+        log = LiveLog(open_store(options.url), since_ms, options.target, options.timeout, resources)
+        undo = Undo(log, selection, router, None if options.dry_run else fence, resources)
+        if options.dry_run:
+            undo.run(os.fsencode(options.prefix or ""))
+        else:
+            _run_fenced(undo, fence, options)
+    outcome, end_ms = undo.outcome, min(log.gaps.values(), default=None)
+    is_cut_short = end_ms is not None and (until_ms is None or until_ms > end_ms)
+    is_complete = not (outcome.conflicts or outcome.overtaken or outcome.findings.unjudged)
+    is_complete &= not is_cut_short
+    warnings = _warnings(outcome, end_ms if is_cut_short else None)
+    result = {
+        "restored": outcome.restored,
+        "deleted": outcome.deleted,
+        "unchanged": outcome.unchanged,
+        "conflicts": [_fields(each, options) for each in outcome.conflicts],
+        "unjudged": outcome.findings.unjudged,
+        "complete": is_complete,
+        "warnings": warnings,
+        "dry_run": options.dry_run,
+    }
+    lines = _summary(outcome, options) + [f"Warning: {each}" for each in warnings]
+    common.show(options, result, lines)
+    return 0 if is_complete else INCOMPLETE
+
+
+def _run_fenced(undo: Undo, fence: Fence, options: argparse.Namespace) -> None:
+    try:
+        fence.begin("")
+        undo.run(os.fsencode(options.prefix or ""))
+        fence.finish(has_marker=False)
+    except BaseException as error:
+        fence.abort()
+        note = f"Some keys may be undone already: run the command again, with {_period(options)}."
+        error.add_note(note)
+        if isinstance(error, KeyboardInterrupt):
+            print(f"respkv restore: interrupted. {note}", file=sys.stderr)
+        raise
+
+
+def _period(options: argparse.Namespace) -> str:
+    """Return the times as absolute ones: a relative time would mean another period by now."""
+    given = {"--since": options.since, "--until": options.until}
+    return " ".join([f"{name} {format_time(time[0])}" for name, time in given.items() if time])
+
+
+def _history_command(conflicts: list[Conflict], options: argparse.Namespace) -> str:
+    words = ["respkv", "backup", "log", options.url, "--values", "--limit", "0"]
+    words += ["--since", format_time(options.since[0])]
+    for key in dict.fromkeys([each.key for each in conflicts]):
+        escaped = re.sub(rb"[][*?\\]|^-", rb"\\\g<0>", key)
+        words += ["--match", re.sub(rb"[^ -~]", b"?", escaped).decode()]
+    return shlex.join(words)
+
+
+def _fields(conflict: Conflict, options: argparse.Namespace) -> dict[str, Any]:
+    return vars(conflict) | {
+        "key": text_or_base64(conflict.key),
+        "copy": conflict.copy or None,
+        "history": _history_command([conflict], options),
+    }
+
+
+def _summary(outcome: UndoOutcome, options: argparse.Namespace) -> list[str]:
+    is_dry_run, conflicts = options.dry_run, outcome.conflicts
+    restored, deleted = plural(outcome.restored, "key"), plural(outcome.deleted, "key")
+    lines = [f"Restored {restored}, and deleted {deleted}."]
+    if is_dry_run:
+        lines = [f"Nothing was written. This would restore {restored}, and delete {deleted}."]
+    if outcome.unchanged:
+        lines.append(f"Already in the old state: {plural(outcome.unchanged, 'key')}.")
+    if not (outcome.restored or outcome.deleted or outcome.unchanged or conflicts):
+        lines.append(
+            f"The user {options.undo_user!r} changed no key in that time, or all are undone "
+            "already. respkv backup log shows who wrote when."
+        )
+    if not conflicts:
+        return lines
+    lines.append(
+        f"{'This would leave' if is_dry_run else 'Left'} {plural(len(conflicts), 'key')} alone:"
+    )
+    for each in conflicts[:_KEYS_SHOWN]:
+        name = shown(os.fsencode(options.prefix or "") + each.key)
+        copy = _COPIES[each.copy].format(name=name, verb="would be" if is_dry_run else "is")
+        place = f" in database {each.db}" if each.db else ""
+        lines.append(f"  {shown(each.key)}{place}: {each.reason}{copy}")
+    if len(conflicts) > _KEYS_SHOWN:
+        lines.append(f"  These are the first {_KEYS_SHOWN}; --json lists all.")
+    lines.append("This shows their history, as far as the backup has it:")
+    lines.append(f"  {_history_command(conflicts[:_KEYS_SHOWN], options)}")
+    if not options.prefix:
+        lines.append(f"To get their old states too, repeat with {_period(options)} --prefix old:")
+    return lines
+
+
+def _warnings(outcome: UndoOutcome, end_ms: int | None) -> list[str]:
+    findings = outcome.findings
+    warnings = [
+        f"{shown(each.key)} was undone just after it was {each.reason}. That write had changed "
+        "nothing, but may be needed now."
+        for each in outcome.overtaken
+    ]
+    if end_ms is not None:
+        warnings.append(
+            f"The backup has no log directly after {format_time(end_ms)}, and neither have the "
+            "nodes, so later writes of this user are not undone. respkv backup follow prevents that."
+        )
+    if findings.unjudged:
+        warnings.append(
+            f"Could not judge {plural(findings.unjudged, 'write')} from before respkv cluster "
+            "upgrade, for which the log names no user. Such writes are not undone."
+        )
+    if findings.others:
+        warnings.append(
+            f"This user also changed {', '.join(sorted(findings.others))}. Only keys are undone."
+        )
+    return warnings
