@@ -185,6 +185,19 @@ def test_existing_keys_are_named_and_can_be_restored_under_a_prefix(source, url,
     assert live.run("LLEN jobs", "LLEN old:jobs", "GET old:name") == [1, 5_000, b"old"]
 
 
+@pytest.mark.parametrize("kind", ["source", "cluster"])
+def test_a_dry_run_counts_only_the_keys_that_would_change(url, kind, request):
+    live = request.getfixturevalue(kind)
+    live.run(*[f"SET {key} 1 EX 1000" for key in ("same", "value", "deadline", "gone", "type")])
+    live.run("SADD set a b c", "XADD stream 1-1 a 1")
+    create(url, live)
+    live.run("INCR value", "PERSIST deadline", "DEL gone", "DEL type", "RPUSH type 1")
+    live.run("SREM set a", "SADD set a")
+    planned = restore_into(live, url, "--match", "*", "--dry-run")
+    assert (planned["keys"], planned["replaced"], planned["unchanged"]) == (4, 3, 3)
+    assert {each["key"] for each in planned["existing_keys"]} == {"value", "deadline", "type"}
+
+
 def test_a_collision_under_a_prefix_names_each_key_unambiguously(source, url):
     names = {b"\xff\0": r"\xff\x00", rb"\xff": r"\\xff", "é\n".encode(): r"é\n"}
     source.run(*[("SET", key, "1") for key in names])

@@ -80,7 +80,7 @@ def test_a_transfer_is_undone_whole_or_not_at_all(source, bad, good, url):
     source.run("MSET a 10 b 10 c 10 d 10 e 10")
     since = quiet_moment()
     for pair in ("ab", "bc", "de"):
-        bad.call("EVAL", TRANSFER, 2, *pair, 1)
+        bad.call("EVAL", TRANSFER, "2", *pair, "1")
     bad.run("SET [new] 1")
     good.run("INCRBY a 100", "INCR [new]")
     create(url, source)
@@ -148,12 +148,12 @@ def test_reads_failures_and_expiries_are_no_conflicts(source, bad, good, url):
 def test_a_blocked_call_is_its_own_users_write(source, bad, good, url):
     since = quiet_moment()
     with good.connect() as worker, bad.connect() as thief:
-        worker.send("BLMOVE", "jobs", "running", "LEFT", "LEFT", 0)
-        thief.send("BLPOP", "mail", 0)
+        worker.send("BLMOVE", "jobs", "running", "LEFT", "LEFT", "0")
+        thief.send("BLPOP", "mail", "0")
         wait_until(lambda: source.info("blocked_clients") == "2")
         bad.run("RPUSH jobs wrong")
         good.run("RPUSH mail letter")
-        assert (worker.receive(), thief.receive()) == (b"wrong", [b"mail", b"letter"])
+        assert (worker.reply(), thief.reply()) == (b"wrong", [b"mail", b"letter"])
     create(url, source)
     assert conflicts_of(undo(source, url, since)) == {"jobs": "a blocked client was served from it"}
     assert source.run("LRANGE running 0 -1", "LRANGE mail 0 -1") == [[b"wrong"], [b"letter"]]
@@ -166,7 +166,7 @@ def test_a_returned_job_is_a_conflict_and_appears_in_the_history(tmp_path, url):
         source.run("RPUSH jobs first second")
         since, last = quiet_moment(), nodes.nodes[-1]
         with source.connect(last.port) as worker:
-            assert worker.call("BLPOP", "jobs", 0) == [b"jobs", b"first"]
+            assert worker.call("BLPOP", "jobs", "0") == [b"jobs", b"first"]
             bad.run("RPUSH jobs wrong")
             last.kill_group()
         wait_until(lambda: source.state().keys[0, b"jobs"][1][0] == b"first")

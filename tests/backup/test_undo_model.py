@@ -64,7 +64,7 @@ def write_at_random(rng, model, users, count):
             elif form == "transaction":
                 assert isinstance(client.pipeline(("MULTI",), *calls, ("EXEC",))[-1], list)
             else:
-                assert client.call("EVAL", SCRIPT, 1, keys[0], json.dumps(calls)) is None
+                assert client.call("EVAL", SCRIPT, "1", keys[0], json.dumps(calls)) is None
         for step in [[call] for call in calls] if form == "plain" else [calls]:
             model.write(name, step)
 

@@ -1,7 +1,7 @@
 """Causes each accident of `docs/backup.md`, and runs the commands of its runbook as printed.
 
 Clients keep writing after each accident, and the whole keyspace is compared after each runbook.
-Only addresses and the IDs of writes are rewritten. The output must be as the page shows it.
+Only addresses and the IDs and times of writes are rewritten. The output must be as the page shows it.
 """
 
 import os
@@ -26,7 +26,7 @@ from tests.manual.pages import DOCS
 pytestmark = pytest.mark.system
 
 VARYING = re.compile(r"\d+-\d+-[\dT:.Z]+|[\d.]+:\d+|\d+\.\d+")  # IDs, times, addresses, sizes
-LOGGED_WRITE = re.compile(r"^(\d+-\d+-\d+) .* default +(.*)", re.MULTILINE)
+LOGGED_WRITE = re.compile(r"^(\d+-\d+-\d+) +(\S+) .* (?:default|canary) +(.*)", re.MULTILINE)
 
 
 def examples_by_heading() -> dict[str, list[tuple[str, str]]]:
@@ -74,11 +74,13 @@ class Terminal:
             done = subprocess.run(
                 words, capture_output=True, text=True, timeout=WAIT_TIMEOUT_SECONDS, **self._place()
             )
-            assert done.returncode == 0, f"{command}\n{done.stdout}{done.stderr}"
+            assert done.returncode == (3 if "Left 1 key" in shown else 0), (
+                f"{command}\n{done.stdout}{done.stderr}"
+            )
             assert is_as_shown(done.stdout, shown), f"{command}\n{done.stdout}"
-            real_ids = {write: real_id for real_id, write in LOGGED_WRITE.findall(done.stdout)}
-            for shown_id, write in LOGGED_WRITE.findall(shown):
-                self._write_ids[shown_id] = real_ids[write]
+            real = {write: names for *names, write in LOGGED_WRITE.findall(done.stdout)}
+            for *names, write in LOGGED_WRITE.findall(shown):
+                self._write_ids.update(zip(names, real[write], strict=True))
 
     def _words(self, command: str) -> list[str]:
         for host, port in self._ports.items():
@@ -148,6 +150,17 @@ def test_each_runbook_restores_lost_data_and_keeps_live_data(
     wait_until_stored()
     terminal.follow("Bring back some keys")
     before_flush = original | {"user:10": "changed since"}
+    assert contents(production) == before_flush
+
+    production.execute_command("ACL SETUSER canary on >secret ~* +@all")
+    with redis.Redis(port=first.port, username="canary", password="secret") as canary:
+        for key in ("user:1", "user:10", "user:11"):
+            canary.set(key, "wrong")
+    production.set("user:10", "changed since")
+    wait_until_stored()
+    terminal.follow("Undo a bad deploy")
+    production.acl_deluser("canary")
+    assert production.getdel("old:user:10") == "changed since"
     assert contents(production) == before_flush
 
     production.flushall()

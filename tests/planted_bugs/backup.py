@@ -3,8 +3,21 @@
 from tests.planted_bugs.bug import PlantedBug
 
 FOLLOW = "tests/backup/test_follow.py::"
+UNDO = "tests/backup/test_undo.py::"
 
 BUGS = [
+    PlantedBug(
+        "undo writes keys that have changed since the tool's last read",
+        "commands/generic/restores.py",
+        [("    if not unchanged(keyspace, argv):", "    if False:")],
+        test=UNDO + "test_without_the_latest_log_the_nodes_still_refuse_changed_keys",
+    ),
+    PlantedBug(
+        "undo divides a transaction",
+        "backup/undo/trace.py",
+        [("            if not self._is_divisible:", "            if False:")],
+        test=UNDO + "test_a_transfer_is_undone_whole_or_not_at_all",
+    ),
     PlantedBug(
         "backup joins the logs of two histories",
         "backup/capture/recorder.py",

@@ -29,6 +29,7 @@ from tests.backup.tools import (
     restore_into,
     succeed,
 )
+from tests.backup.undoing import logged_in, undo
 from tests.cluster.split.splits import partitions_at, request_split, split, wait_for_split
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.simulated import SimulatedCluster
@@ -81,6 +82,23 @@ def test_one_generation_restores_moments_before_during_and_after_splits(target, 
         target.clear()
         restore_into(target, url, "--before", flush["id"])
         assert list(map(int, target.call("MGET", *KEYS))) == moments[count][0]
+
+
+def test_an_undo_follows_the_keys_through_splits_that_the_backup_lacks(url, tmp_path):
+    with LocalCluster(tmp_path, "--cluster-partitions", "1", count=1) as cluster:
+        source = Deployment(*cluster.nodes)
+        bad = logged_in(source, "bad")
+        increment(cluster)
+        since = quiet_moment()
+        with Follow(url, source.port) as follow:
+            bad.run(*[("INCRBY", key, "100") for key in KEYS[:40]])
+            split(cluster, 2)
+            follow.stop()
+        split(cluster, 4)
+        bad.run(*[("INCRBY", key, "100") for key in KEYS[20:]])
+        source.run(*[("INCR", key) for key in KEYS[::7]])
+        assert {each["key"] for each in undo(source, url, since)["conflicts"]} == set(KEYS[::7])
+        assert [value == 2 for value in increment(cluster)] == [at % 7 > 0 for at in range(60)]
 
 
 def test_no_tool_writes_by_an_outdated_layout(source, url, tmp_path):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.semantics import LUA_SEMANTICS
+from respkv.semantics import HISTORY_SEMANTICS, LUA_SEMANTICS
 from tests.commands.reference import Ours
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 
@@ -52,3 +52,18 @@ def test_all_nodes_switch_with_the_cluster(kind) -> None:
             for node in cluster.nodes:
                 calls = ["EVAL", body, "0"], ["EVAL_RO", body, "0"], "FCALL hash 0"
                 assert node.pipeline(*calls) == [result] * 3
+
+
+@pytest.mark.parametrize("semantics", [HISTORY_SEMANTICS - 1, HISTORY_SEMANTICS])
+def test_only_an_upgraded_cluster_names_the_users_of_scripts(semantics: int) -> None:
+    """Release 0.8.0 cannot read RESPKV.AUTHOR without a version."""
+    with SimulatedReplicatedCluster() as cluster:
+        for each in cluster.nodes:
+            each.machine.member.view.semantics = semantics
+            each.machine.member.partitions.use_semantics()
+        node = cluster.leader_of(b"k")
+        assert node.call("EVAL", "return redis.call('INCR', KEYS[1])", "1", "k") == 1
+        log = node.machine.node.replica.raft.log
+        (entry,) = log.slice(log.last_index, log.last_index)
+        assert b"INCR" in entry.payload
+        assert (b"default" in entry.payload) == (semantics == HISTORY_SEMANTICS)
