@@ -121,8 +121,8 @@ def _summary(outcome: UndoOutcome, options: argparse.Namespace) -> list[str]:
         lines.append(f"Already in the old state: {plural(outcome.unchanged, 'key')}.")
     if not (outcome.restored or outcome.deleted or outcome.unchanged or conflicts):
         lines.append(
-            f"The user {options.undo_user!r} changed no key in that time, or all are undone "
-            "already. respkv backup log shows who wrote when."
+            f"Found no write of {options.undo_user!r} in that time that is left to undo. respkv "
+            "backup log shows who wrote when."
         )
     if not conflicts:
         return lines
