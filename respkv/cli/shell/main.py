@@ -50,7 +50,7 @@ def _parser() -> argparse.ArgumentParser:
     mode("--pipe", action="store_true", help="send the input's commands at once, to this node")
     add("--pattern", help="with --scan: list only the keys that match")
     add("--count", type=int, help="with --scan: keys for each request (default: 500)")
-    add("--pipe-timeout", type=int, metavar="S",
+    add("--pipe-timeout", type=int, default=30, metavar="S",
         help="with --pipe: the longest wait for a reply (default: 30; 0: no limit)")  # fmt: skip
     add_options(parser)
     parser.set_defaults(password=parser.get_default("password") or None)
@@ -82,8 +82,8 @@ def _command(options: argparse.Namespace) -> Argv:
         raise ValueError("--scan and --pipe take no command")
     if not options.scan and (options.pattern, options.count) != (None, None):
         raise ValueError("--pattern and --count require --scan")
-    if options.pipe_timeout is not None and (options.pipe_timeout < 0 or not options.pipe):
-        raise ValueError("--pipe-timeout must not be negative, and requires --pipe")
+    if options.pipe_timeout < 0:
+        raise ValueError("--pipe-timeout must not be negative")
     if options.appends_input and not argv:
         raise ValueError("-x requires a command, to which it adds the input")
     if options.eval is not None:
@@ -135,8 +135,7 @@ def cli(arguments: list[str]) -> int:
             if options.pipe:
                 from respkv.cli.shell.pipe import Pipe
 
-                seconds = 30 if options.pipe_timeout is None else options.pipe_timeout
-                return Pipe(session.connection, seconds).run()
+                return Pipe(session.connection, options.pipe_timeout).run()
             if sys.stdin.isatty() and sys.stdout.isatty():
                 return _interact(session, is_raw)
             return _run_input(session, is_raw)
