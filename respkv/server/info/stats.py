@@ -85,7 +85,12 @@ def stats_fields(node: Node) -> dict[str, object]:
         "expire_cycle_cpu_milliseconds": int(
             1000
             * sum(
-                [spent[name].seconds for name in ("respkv.sweep", "respkv.expire") if name in spent]
+                [
+                    spent[name].seconds
+                    for name in ("respkv.sweep", "respkv.expire")
+                    if name in spent
+                ],
+                0.0,
             )
         ),
         "evicted_keys": sum([keyspace.local.stats.evicted for keyspace in keyspaces]),
