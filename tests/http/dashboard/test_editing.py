@@ -207,8 +207,8 @@ def test_an_edit_of_a_list_item_never_hits_the_item_that_took_its_index(data_pag
     assert stored.lrange("jobs", 0, -1) == [b"b", b"c"]
     button(pane, "Save").click()
     expect(button(pane, "Discard")).to_have_count(0)
-    stored.lpush("jobs", "new")
     button(pane, "Remove 1").click()
+    stored.lpush("jobs", "new")
     confirm(data_page, "Remove")
     expect(data_page.get_by_role("alert")).to_contain_text("Not removed")
     assert stored.lrange("jobs", 0, -1) == [b"new", b"B", b"c"]

@@ -11,7 +11,18 @@ from tests.harness.http_server import HttpServer
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 from tests.http.dashboard import many_keys
-from tests.http.dashboard.browser import HTML, dashboard, figure, log_in, open_page, region, run
+from tests.http.dashboard.browser import (
+    HTML,
+    box,
+    button,
+    dashboard,
+    figure,
+    log_in,
+    open_key,
+    open_page,
+    region,
+    run,
+)
 from tests.http.dashboard.tour import PASSWORD, add_sample_data
 from tests.http.nginx import Nginx
 from tests.node.stats.test_cache_advice import read_until_advised
@@ -86,6 +97,14 @@ def test_a_user_has_only_their_own_permissions_until_they_are_deleted(browser, p
         log_in(page, PASSWORD)
         page.get_by_role("button", name="Log out").click()
         expect(page).to_have_title("Log in · respkv")
+
+
+def test_an_unsaved_edit_is_still_shown_when_the_session_ends(page):
+    box(open_key(page, "motd"), "Value").fill("not saved")
+    page.context.clear_cookies()
+    button(page, "Save").click()
+    expect(page.get_by_text("Your session has ended")).to_be_visible()
+    expect(box(page, "Value")).to_have_value("not saved")
 
 
 def test_keys_are_grouped_filtered_edited_and_deleted_after_a_warning(page, client):
