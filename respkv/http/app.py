@@ -22,8 +22,8 @@ from respkv.http.backend.topology import Topology
 from respkv.http.backend.upstash_scripts import UpstashScripts
 from respkv.http.backend.users import Users
 from respkv.http.credentials import Credentials
+from respkv.http.middleware.fast_paths import CommandFastPath, KvFastPath
 from respkv.http.middleware.idempotency import Idempotency, with_header
-from respkv.http.middleware.kv_fast_path import KvFastPath
 from respkv.http.middleware.late_writes import LateWrites
 from respkv.http.middleware.limits import Limits
 from respkv.http.middleware.security import AccessGuard
@@ -54,10 +54,10 @@ from respkv.http.routes.common import require_admin, require_info
 
 
 class _Application(FastAPI):
-    """Puts our middleware before that of FastAPI, which `/kv/KEY` then never reaches."""
+    """Puts our middleware before that of FastAPI, which the routes to data then never reach."""
 
     def guard(self, protected: bool) -> None:
-        inner = KvFastPath(HeadAndPreconditions(super().__call__))
+        inner = KvFastPath(HeadAndPreconditions(CommandFastPath(super().__call__)))
         guarded = AccessGuard(PrefixedLocation(Idempotency(inner)), protected)
         self._outermost: ASGIApp = Shutdown(Limits(LateWrites(guarded)))
 

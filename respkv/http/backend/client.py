@@ -60,7 +60,10 @@ _EMPTY_SCRIPTS: Final = {
     for suffix in (b"", b"_RO")
 }
 
-_Gets = list[tuple[Argv, asyncio.Future[Any]]]
+_BATCHED: Final = (b"SET", b"DEL")  # besides scripts, the writes of `store`
+
+_Place = tuple[int, int, bool]  # a database, a partition, and whether the commands write
+_Calls = list[tuple[Argv, asyncio.Future[Any]]]
 
 
 class Nodes:
@@ -81,7 +84,8 @@ class Nodes:
         self.permitted: dict[str, bool] = {}  # the nodes' last verdict, by command name
         self.scripts_denied_until: dict[int, float] = {}  # by database; see `store._write`
         self.tickets: Tickets | None = None
-        self._gets: dict[tuple[int, int], _Gets] = {}  # not sent yet, by database and partition
+        self._unsent: dict[_Place, _Calls] = {}
+        self._shares_writes = False
         self._senders: set[asyncio.Task[None]] = set()
         self._is_linearizable = False  # otherwise reads follow the node's `replica-reads`
 
@@ -95,6 +99,15 @@ class Nodes:
         """Return this client for another database. A missing one fails its commands with a 400."""
         nodes = copy.copy(self)
         nodes.db = db
+        return nodes
+
+    def batching(self) -> "Nodes":
+        """Return a client for one request, whose concurrent writes to single keys share round trips.
+
+        Requests share no writes, because each has its own `Caller`.
+        """
+        nodes = copy.copy(self)
+        nodes._unsent, nodes._shares_writes = {}, True
         return nodes
 
     def with_tickets(self, tickets: Tickets) -> "Nodes":
@@ -114,35 +127,42 @@ class Nodes:
                 is unknown (504).
             ResponseError: the node replied with an error.
         """
-        return checked((await self._send([_words(argv)], is_own_script=is_own_script))[0])
+        words = _words(argv)
+        if self._shares_writes and (is_own_script or words[0] in _BATCHED):
+            return await self._call_shared(words, words[3] if is_own_script else words[1], True)
+        return checked((await self._send([words], is_own_script=is_own_script))[0])
 
     async def get(self, key: bytes) -> Any:
         """Like `call` for GET. The plain reads of one turn and partition share a round trip."""
+        return await self._call_shared([b"GET", key], key, False)
+
+    async def _call_shared(self, argv: Argv, key: bytes, is_write: bool) -> Any:
+        """Run a plain command or an own script together with the others of this turn."""
         topology = self.topology
         if topology.partitions and self.tickets is None and not self._is_linearizable:
             loop = asyncio.get_running_loop()
             partition = topology.partition_of(slot_of(key)) if topology.is_cluster else 0
-            place = self.db, partition
-            if place not in self._gets:
-                self._gets[place] = []
-                sender = loop.create_task(self._send_gets(place))
+            place = self.db, partition, is_write
+            if place not in self._unsent:
+                self._unsent[place] = []
+                sender = loop.create_task(self._send_shared(place))
                 self._senders.add(sender)
                 sender.add_done_callback(self._senders.discard)
             arrival = loop.create_future()
-            self._gets[place].append(([b"GET", key], arrival))
+            self._unsent[place].append((argv, arrival))
             reply = await arrival
             # `_deliver` retries only the refusals at the end of a pipeline.
-            if not (isinstance(reply, ResponseError) and may_resend(reply, False)):
+            if not (isinstance(reply, ResponseError) and may_resend(reply, is_write)):
                 return checked(reply)
-        return await self.call("GET", key)
+        return checked((await self._send([argv], is_own_script=True))[0])
 
-    async def _send_gets(self, place: tuple[int, int]) -> None:
-        gets = self._gets.pop(place)  # a later request may have to see a later write
+    async def _send_shared(self, place: _Place) -> None:
+        calls = self._unsent.pop(place)  # a later request may have to see a later write
         try:
-            replies = await self._send([argv for argv, _ in gets])
+            replies = await self._send([argv for argv, _ in calls], is_own_script=True)
         except Exception as error:
-            replies = [error] * len(gets)
-        for (_, arrival), reply in zip(gets, replies, strict=True):
+            replies = [error] * len(calls)
+        for (_, arrival), reply in zip(calls, replies, strict=True):
             if not arrival.cancelled():
                 arrival.set_result(reply)
 

@@ -11,6 +11,9 @@ from respkv.http.problems import Problem
 HEADER_BYTES_MAX: Final = 64 << 10  # with the request line; also applies to trailers
 HEADER_SECONDS: Final = 20.0
 CLOSED: Final = "respkv.closed"  # in a scope: a future that is done once the client has closed
+_COMMAND_PATHS: Final = (
+    "/command", "/upstash", "/upstash/", "/upstash/pipeline", "/upstash/multi-exec"
+)  # fmt: skip
 
 
 class _JoinedWrites:
@@ -69,7 +72,9 @@ class BoundedProtocol(HttpToolsProtocol):
         self._stop_timer()
         cast(dict[str, Any], self.scope)[CLOSED] = self._closed
         super().on_headers_complete()
-        if self.scope["method"] == "GET" and self.scope["path"].startswith("/kv/"):
+        path = self.scope["path"]
+        is_joined = path.startswith("/kv") or path in _COMMAND_PATHS  # none of them streams
+        if is_joined and self.scope["method"] != "HEAD" and not self.expect_100_continue:
             self.cycle.transport = cast(asyncio.Transport, _JoinedWrites(self.transport))
 
     def on_body(self, body: bytes) -> None:

@@ -235,7 +235,7 @@ async def run_batch(request: Request) -> Response:
     """
     options_of(request, "db")
     operations = await offload(operations_of_body, await json_body(request))
-    nodes = database_of(request)
+    nodes = database_of(request).batching()
     in_doubt: set[bytes] = set()  # keys with a write whose outcome is unknown
 
     async def result_of(operation: Operation) -> bytes:

@@ -64,6 +64,7 @@ class UpstashRoute(PlainRoute):
 
 router = APIRouter(prefix="/upstash", route_class=UpstashRoute, tags=["upstash"])
 
+COMMAND_IN_PATH: Final = "/{command:rest}"
 _ERRORS: Final[dict[int | str, dict[str, Any]]] = {
     status: {
         "description": description,
@@ -180,7 +181,7 @@ async def run_path(request: Request) -> Any:
 
 for method in ("GET", "POST", "PUT"):
     router.add_api_route(
-        "/{command:rest}",
+        COMMAND_IN_PATH,
         run_path,
         methods=[method],
         summary="Run a command given in the path",

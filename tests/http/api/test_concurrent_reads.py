@@ -1,4 +1,4 @@
-"""GETs that share a round trip to the node still get their own replies and permissions."""
+"""Requests that share a round trip to the node still get their own replies and permissions."""
 
 import asyncio
 
@@ -47,3 +47,27 @@ def test_concurrent_reads_share_one_connection_for_each_user(server, node):
         asyncio.run(run())
     finally:
         node.call("ACL", "DELUSER", "only-a")
+
+
+def test_the_writes_of_a_batch_share_a_connection_and_keep_their_own_results(server, node):
+    node.call("ACL", "SETUSER", "batcher", "on", ">secret", "~batch:*", "+@all")
+    operations, statuses = [], []
+    for number in range(40):
+        key = f"batch:{number}"
+        operations += [{"put": key, "value": 1}, {"create": key, "value": 2}, {"delete": key}]
+        operations += [{"put": f"other:{number}", "value": 1}, {"delete": key}]
+        statuses += [201, 409, 204, 403, 404]
+
+    async def run():
+        app = create_app("127.0.0.1", server.port)
+        client = httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://localhost")
+        async with app.router.lifespan_context(app), client as http:
+            await http.get("/kv/batch:0", auth=("batcher", "secret"))
+            response = await http.post("/kv:batch", json=operations, auth=("batcher", "secret"))
+            assert [each["status"] for each in response.json()] == statuses
+            assert node.call("CLIENT", "LIST").count(b" user=batcher ") == 1
+
+    try:
+        asyncio.run(run())
+    finally:
+        node.call("ACL", "DELUSER", "batcher")
