@@ -80,7 +80,48 @@ local function form_of(name, given, form)
   return match(form, "^%Z*") -- a C string ends at the first NUL
 end
 
--- --- short formats of integers ------------------------------------------------------------------------
+-- --- single numbers -----------------------------------------------------------------------------------
+
+local function packed_number(code, size, number)
+  if code == "f" then
+    return binary.float(number)
+  elseif code == "d" then
+    return binary.double(number)
+  end
+  if guard.is_before_upgrade then
+    number = number > -2 ^ 64 and number < 2 ^ 64 and number or 2 ^ 63
+  elseif not (number >= -2 ^ 63 and number < 2 ^ 64) then -- as C converts them on x86-64
+    number = number > 0 and 0 or 2 ^ 63
+  end
+  number = number < 0 and -floor(-number) or floor(number)
+  if size <= 8 then
+    return binary.integer(number, size)
+  end
+  return rep("\0", size - 8) .. binary.integer(number, 8)
+end
+
+-- Redis reads the last 8 bytes of a longer integer, and shifts its mask of sign bits modulo 64. If any
+-- bit of that mask is set, it sets them all.
+local function wide_signed(piece)
+  local size = #piece % 8
+  local top, rest = byte(piece, -size), sub(piece, #piece - size + 2)
+  local is_negative = top >= 128 or find(sub(piece, -8, -size - 1), "%Z")
+  return binary.to_integer(char(is_negative and top % 128 + 128 or top) .. rest, true)
+end
+
+local function value_of(code, piece, is_little)
+  piece = is_little and reverse(piece) or piece
+  if code == "f" then
+    return binary.to_float(piece)
+  elseif code == "d" then
+    return binary.to_double(piece)
+  elseif code == "i" and #piece > 8 and #piece % 8 ~= 0 and not guard.is_before_upgrade then
+    return wide_signed(piece)
+  end
+  return binary.to_integer(#piece > 8 and sub(piece, -8) or piece, find(code, "%l") ~= nil)
+end
+
+-- --- short formats of numbers -------------------------------------------------------------------------
 
 -- These are parsed once. Any other format, and any unusual argument, takes the general path.
 
@@ -111,13 +152,13 @@ local READERS = {
 local function parse_layout(form)
   local layout = {bytes = 0}
   for code, size, is_little, alignment in items_of("pack", form) do
-    local read = find("bBhHiI", code, 1, true) and alignment == 1 and READERS[is_little and -size or size]
-    if not read then
+    if alignment > 1 or find("csx", code, 1, true) then
       return false
     end
+    local read = find("bBhHiI", code, 1, true) and READERS[is_little and -size or size]
     local modulus = 256 ^ size
     layout[#layout + 1] = {
-      read = read, size = size, is_little = is_little, modulus = modulus,
+      code = code, read = read, size = size, is_little = is_little, modulus = modulus,
       ending = find(code, "%l") and modulus / 2 or modulus, -- greater values are negative
     }
     layout.bytes = layout.bytes + size
@@ -142,12 +183,15 @@ local function layout_of(form)
   return ok and layout
 end
 
-local function pack_integers(layout, values)
+local function pack_numbers(layout, values)
   local packed = ""
   for position = 1, #layout do
     local item, value = layout[position], values[position + 1]
-    if type(value) ~= "number" or value % 1 ~= 0 or value > 2 ^ 53 or value < -2 ^ 53 then
+    if type(value) ~= "number" then
       return nil
+    elseif not item.read or value % 1 ~= 0 or value > 2 ^ 53 or value < -2 ^ 53 then
+      local piece = packed_number(item.code, item.size, value)
+      packed = packed .. (item.is_little and reverse(piece) or piece)
     elseif item.size == 1 then
       packed = packed .. char(value % 256)
     elseif item.size == 2 then
@@ -162,13 +206,19 @@ local function pack_integers(layout, values)
 end
 
 -- Returns the values from the item at `position` on, and the offset after them.
-local function unpack_integers(layout, position, data, at)
+local function unpack_numbers(layout, position, data, at)
   local item = layout[position]
   if not item then
     return at
   end
-  local value = item.read(data, at)
-  return value < item.ending and value or value - item.modulus, unpack_integers(layout, position + 1, data, at + item.size)
+  local value
+  if item.read then
+    value = item.read(data, at)
+    value = value < item.ending and value or value - item.modulus
+  else
+    value = value_of(item.code, sub(data, at, at + item.size - 1), item.is_little)
+  end
+  return value, unpack_numbers(layout, position + 1, data, at + item.size)
 end
 
 -- --- packing ------------------------------------------------------------------------------------------
@@ -187,27 +237,9 @@ local function packed_text(code, size, value, place)
   return size > 0 and sub(value, 1, size) or value
 end
 
-local function packed_number(code, size, number)
-  if code == "f" then
-    return binary.float(number)
-  elseif code == "d" then
-    return binary.double(number)
-  end
-  if guard.is_before_upgrade then
-    number = number > -2 ^ 64 and number < 2 ^ 64 and number or 2 ^ 63
-  elseif not (number >= -2 ^ 63 and number < 2 ^ 64) then -- as C converts them on x86-64
-    number = number > 0 and 0 or 2 ^ 63
-  end
-  number = number < 0 and -floor(-number) or floor(number)
-  if size <= 8 then
-    return binary.integer(number, size)
-  end
-  return rep("\0", size - 8) .. binary.integer(number, 8)
-end
-
 local function pack(...)
   local layout = layouts[...] or layout_of((...))
-  local packed = layout and pack_integers(layout, {...})
+  local packed = layout and pack_numbers(layout, {...})
   if packed then
     return packed
   end
@@ -240,33 +272,12 @@ end
 
 -- --- unpacking ----------------------------------------------------------------------------------------
 
--- Redis reads the last 8 bytes of a longer integer, and shifts its mask of sign bits modulo 64. If any
--- bit of that mask is set, it sets them all.
-local function wide_signed(piece)
-  local size = #piece % 8
-  local top, rest = byte(piece, -size), sub(piece, #piece - size + 2)
-  local is_negative = top >= 128 or find(sub(piece, -8, -size - 1), "%Z")
-  return binary.to_integer(char(is_negative and top % 128 + 128 or top) .. rest, true)
-end
-
-local function value_of(code, piece, is_little)
-  piece = is_little and reverse(piece) or piece
-  if code == "f" then
-    return binary.to_float(piece)
-  elseif code == "d" then
-    return binary.to_double(piece)
-  elseif code == "i" and #piece > 8 and #piece % 8 ~= 0 and not guard.is_before_upgrade then
-    return wide_signed(piece)
-  end
-  return binary.to_integer(#piece > 8 and sub(piece, -8) or piece, find(code, "%l") ~= nil)
-end
-
 local function read(...)
   local form, data, start = ...
   local layout, first = layouts[form] or layout_of(form), start == nil and 1 or start
   if layout and type(data) == "string" and type(first) == "number"
     and first >= 1 and first % 1 == 0 and first + layout.bytes - 1 <= #data then
-    return unpack_integers(layout, 1, data, first)
+    return unpack_numbers(layout, 1, data, first)
   end
   local given = select("#", ...)
   form = form_of("unpack", given, form)
