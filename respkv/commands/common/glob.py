@@ -35,6 +35,35 @@ def matcher(pattern: bytes) -> Matcher:
     return _cached(pattern)
 
 
+def selected(pattern: bytes, matches: Matcher | None, names: list[bytes]) -> list[bytes]:
+    """Return the names that pass `matches`, which may be narrower than the pattern; None: all."""
+    return names if matches is None else list(filter(matches, _candidates(pattern, names)))
+
+
+def _candidates(pattern: bytes, names: list[bytes]) -> list[bytes]:
+    """Drop the names that lack a literal part of the pattern, far faster than a `matcher` would."""
+    if len(pattern) > CACHED_BYTES_MAX:
+        return names
+    prefix, inner = _literals(pattern)
+    if prefix:
+        names = [name for name in names if name.startswith(prefix)]
+    return [name for name in names if name.find(inner) >= 0] if inner else names
+
+
+@lru_cache(maxsize=1_024)
+def _literals(pattern: bytes) -> tuple[bytes, bytes]:
+    """Return the literal bytes with which a pattern begins, and its longest later run of them."""
+    runs = [bytearray()]
+    for piece in _pieces(pattern):
+        for item in piece:
+            if isinstance(item, int):
+                runs[-1].append(item)
+            else:
+                runs.append(bytearray())
+        runs.append(bytearray())
+    return bytes(runs[0]), bytes(max(runs[1:], key=len))
+
+
 def check_length(pattern: bytes) -> None:
     """Raise a CommandError if the pattern is longer than 64 KiB."""
     if len(pattern) > PATTERN_BYTES_MAX:

@@ -8,7 +8,7 @@ from typing import Any, Final
 from zlib import crc32
 
 from respkv.commands.arguments import int64_or_none, parse_int64
-from respkv.commands.common.glob import matcher
+from respkv.commands.common.glob import matcher, selected
 from respkv.commands.common.semantics import answers_as_redis_7, semantics_in_use
 from respkv.commands.long_reads import Read, by_position, reply_of
 from respkv.commands.sizes.rules import COUNTED, LOWER_COUNT, MEASURED, Keys, SizeRule
@@ -107,6 +107,10 @@ class ScanOptions:
                 raise BadSyntax
             position += 2
 
+    def select(self, names: list[bytes]) -> list[bytes]:
+        """Return the names that pass `matches`."""
+        return selected(self._pattern, self.matches, names)
+
     def only_slot(self) -> int | None:
         """Return the slot of all keys that match, if the pattern begins with a fixed hash tag."""
         return tagged_slot(self._pattern)
@@ -181,7 +185,7 @@ class ScanOptions:
         """Return the reply for one page, filtered by MATCH. A compact encoding is a single page."""
         if self.matches is None:
             return [b"%d" % cursor, visited]
-        return _stepped_if_long(_matching(cursor, visited, self.matches), visited)
+        return _stepped_if_long(_matching(cursor, visited, self), visited)
 
     def page_reply_with_values(
         self, cursor: int, visited: list[bytes], values: list[Any], render: Callable[[Any], bytes]
@@ -189,7 +193,7 @@ class ScanOptions:
         """Return the reply for one page of members with their values, filtered by MATCH."""
         if self.omits_values:
             return self.page_reply(cursor, visited)
-        steps = _with_values(cursor, visited, values, self.matches, render)
+        steps = _with_values(cursor, visited, values, self, render)
         return _stepped_if_long(steps, visited, values)
 
 
@@ -208,12 +212,10 @@ def _stepped_if_long(steps: Steps[Reply], *visited: list[Any]) -> Reply:
     return SteppedReply(steps, [*visited]) if len(visited[0]) >= LONG_ITEMS else finish(steps)
 
 
-def _matching(
-    cursor: int, members: list[bytes], matches: Callable[[bytes], object]
-) -> Steps[Reply]:
+def _matching(cursor: int, members: list[bytes], options: ScanOptions) -> Steps[Reply]:
     found: list[bytes] = []
     for start in range(0, len(members), STEP_MEMBERS):
-        found += [member for member in members[start : start + STEP_MEMBERS] if matches(member)]
+        found += options.select(members[start : start + STEP_MEMBERS])
         yield 0
     return [b"%d" % cursor, found]
 
@@ -222,14 +224,15 @@ def _with_values(
     cursor: int,
     members: list[bytes],
     values: list[Any],
-    matches: Callable[[bytes], object] | None,
+    options: ScanOptions,
     render: Callable[[Any], bytes],
 ) -> Steps[Reply]:
     found: list[bytes] = []
     for start in range(0, len(members), STEP_MEMBERS):
         end = start + STEP_MEMBERS
+        kept = None if options.matches is None else set(options.select(members[start:end]))
         for member, value in zip(members[start:end], values[start:end], strict=True):
-            if matches is None or matches(member):
+            if kept is None or member in kept:
                 found += (member, render(value))
         yield 0
     return [b"%d" % cursor, found]

@@ -1,10 +1,11 @@
 """Glob patterns that are quadratic for a naive matcher run in linear time, or are refused."""
 
 import time
+from random import Random
 
 import pytest
 
-from respkv.commands.common.glob import REPEATED_ITEMS_MAX, matcher
+from respkv.commands.common.glob import REPEATED_ITEMS_MAX, matcher, selected
 from respkv.errors import CommandError
 
 LONG = 8_000
@@ -54,3 +55,12 @@ def test_segments_between_stars_do_not_overlap(length: int) -> None:
     assert matches(a + b"x" + b + b"y" + b + a)
     assert not matches(a + b + a)
     assert not matches(a + b + b)
+
+
+def test_selecting_many_names_agrees_with_matching_each() -> None:
+    rng = Random(1)
+    names = [bytes(rng.choices(b"ab*\\", k=rng.randrange(5))) for _ in range(100)]
+    for _ in range(300):
+        pattern = bytes(rng.choices(b"aabb**?[]^\\", k=rng.randrange(7)))
+        matches = matcher(pattern)
+        assert selected(pattern, matches, names) == list(filter(matches, names)), pattern
