@@ -29,11 +29,17 @@ def is_loopback_client(host: str) -> bool:
 def keep_alive(transport: Any, idle_seconds: int) -> None:
     """Enable TCP keepalive after `idle_seconds` without traffic; 0 leaves it off."""
     connected = transport.get_extra_info("socket")
-    if connected is not None and idle_seconds:
-        connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    if connected is None or not idle_seconds:
+        return
+    # uvloop's own `setsockopt` would make a slower wrapper for each option.
+    plain = socket.SocketType(connected.family, socket.SOCK_STREAM, 0, connected.fileno())
+    try:
+        plain.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         idle = min(idle_seconds, KEEPALIVE_SECONDS_MAX)
         if hasattr(socket, "TCP_KEEPIDLE"):  # not on macOS, where the system default applies
-            connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, idle)
+            plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, idle)
+    finally:
+        plain.detach()
 
 
 def _host_and_port(address: Any) -> tuple[str, int]:
