@@ -29,6 +29,7 @@ from bench.applications.recording.recorder import PROGRAMS, recording_of
 from bench.applications.retries import retries
 from bench.applications.scenarios import APPLICATIONS, WORKLOAD_NAMES
 from bench.cliffs.cost_table import cost_table
+from bench.cliffs.frequent import FOLLOWER, frequent
 from bench.cliffs.scenario import cliffs
 from bench.cluster import cluster
 from bench.cpu.scenarios import CONTROL, script_cpu, unit_cpu
@@ -80,6 +81,7 @@ SCENARIOS = {
     "http": request_rate,
     "http-large": large_values,
     "cliffs": lambda bench: cliffs(bench) + cost_table(bench),
+    "frequent": lambda bench: frequent(bench) + frequent(bench, place=FOLLOWER),
     "many-keys": many_keys,
     "backlog": backlog,
     "zadd": zadd,

@@ -13,6 +13,7 @@ from bench.applications.scenarios import (
     Mode,
     applications,
 )
+from bench.cliffs import frequent
 from bench.cliffs.cost_table import TOTALS, cost_table, row_name
 from bench.cliffs.families import FAMILIES, Family
 from bench.cliffs.scenario import CASES, case_name, cliffs
@@ -60,6 +61,11 @@ def _commands(bench: Bench, repeated: Collection[str]) -> list[Figure]:
     return cliffs(bench, cases)
 
 
+def _frequent(place: str, bench: Bench, repeated: Collection[str]) -> list[Figure]:
+    rows = [row for row in frequent.ROWS if not repeated or row.name(place) in repeated]
+    return frequent.frequent(bench, rows, place)
+
+
 def _overload(row: str, mode: str, size: str, bench: Bench, _: Collection[str]) -> list[Figure]:
     return overload(
         replace(bench, rows=[row], modes=[mode], sizes=[size], seconds=OVERLOAD_SECONDS)
@@ -85,6 +91,8 @@ def _whole(
 
 GROUPS = [
     Group("cost-table/commands", _commands),
+    Group("cost-table/frequent/standalone", partial(_frequent, frequent.STANDALONE)),
+    Group("cost-table/frequent/follower", partial(_frequent, frequent.FOLLOWER)),
     *[
         Group(f"cost-table/{family.name}/{size}", partial(_family, family, size))
         for family in FAMILIES

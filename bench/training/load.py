@@ -47,7 +47,11 @@ _READS = ("GET @", "MGET @ @n @m", "HGETALL @j", "TTL @e", "LRANGE @l 0 9", "ZRA
 _SHORT = (
     *("WATCH a", "UNWATCH", "RENAME l m", "RENAME m l", "LPOS l 5", "LPUSH l a", "BRPOP l 1"),
     *("XADD x %-1 f v", "XCLAIM x g c 0 %-1 FORCE", "XACK x g %-1", "XTRIM x MINID %"),
-    "SINTERCARD 2 s t LIMIT 1",
+    *("SINTERCARD 2 s t LIMIT 1", "SCAN 0 MATCH s*", "BITCOUNT b", "BF.MADD bloom % a%"),
+)
+_HANDSHAKE = (
+    *("HELLO 3 AUTH app secret", "AUTH app secret", "CLIENT SETINFO LIB-NAME training"),
+    *("SELECT 0", "INFO", "CLIENT LIST", "GET session"),
 )
 # The groups that `bench.cliffs` has no cases for.
 _OTHER_GROUPS = (
@@ -128,6 +132,15 @@ def run_short_commands(client: Client, repeats: int) -> None:
     send(client, ["XGROUP CREATE x g 0 MKSTREAM"])
     for number in range(repeats):
         _exchange([(client, [line.replace("%", str(number)).encode().split() for line in _SHORT])])
+
+
+def run_new_connections(connect: Connect, repeats: int) -> None:
+    """Connect, send what libraries send first, and close."""
+    with connect() as client:
+        send(client, ["ACL SETUSER app on >secret +@all ~*", "SETEX session 900 1"])
+    for _ in range(repeats):
+        with connect() as client:
+            send(client, _HANDSHAKE)
 
 
 def run_medium_collections(client: Client) -> None:

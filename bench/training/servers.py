@@ -35,6 +35,7 @@ def train(repeats: int) -> None:
             _connect(server.port) as client,
         ):
             load.run_short_commands(client, repeats=2_000)  # enough to be listed as hot
+            load.run_new_connections(partial(_connect, server.port), repeats=200)
             load.run_every_command(client, size=10, repeats=10 * repeats)
             load.run_every_command(client, size=600, repeats=1)  # too large for packed forms
             load.send(client, ["CONFIG SET cache-memory 1mb"])
