@@ -8,7 +8,7 @@ long segment anywhere, but a short one only where its reason says so.
 from collections.abc import Iterator
 from typing import Final
 
-from respkv.commands.common.blocking import may_wait
+from respkv.commands.common.blocking import is_blocking
 from respkv.commands.generic.sort_store import is_logged
 from respkv.commands.routing import slot_of_command
 from respkv.commands.table import (
@@ -210,7 +210,7 @@ def _until_division(command: Command, argvs: list[Argv]) -> int:
         return 1
     if command.flags & BLOCKING and command.accepts(len(argvs[0])):
         for position, argv in enumerate(argvs):
-            if may_wait(command, argv):
+            if is_blocking(command, argv):
                 return position + 1
     return 0
 

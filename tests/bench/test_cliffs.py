@@ -11,6 +11,7 @@ from bench.cliffs.case import expand
 from bench.cliffs.commands import COMMANDS
 from bench.cliffs.cost_table import cost_table
 from bench.cliffs.families import FAMILIES
+from bench.cliffs.frequent import PLACES, ROWS, frequent
 from bench.cliffs.scenario import CASES, cliffs
 from bench.harness.bench import Bench
 from bench.harness.processes import Build
@@ -59,6 +60,19 @@ def test_every_row_of_the_cost_table_runs_without_an_error_reply(
     ]
     names = {figure.name for figure in cost_table(bench, small)}
     assert names >= {f"{each.name}: {row}, n = 1,000" for each in small for row in each.rows()}
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("place", PLACES)
+def test_every_frequent_operation_runs_without_an_error_reply(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, place: str
+) -> None:
+    monkeypatch.setattr("bench.cliffs.frequent.CLIENTS", 3)
+    monkeypatch.setattr("bench.cliffs.frequent.PIPELINE_CALLS_MAX", 2)
+    build = Build(PURE, str(Path(sys.executable).with_name("respkv")), False)
+    bench = Bench([build], None, tmp_path, 1, 0, 0, random.Random(1), print)
+    figures = frequent(bench, place=place)
+    assert [len(figure.rounds[PURE]) for figure in figures] == [1] * len(ROWS)
 
 
 @pytest.mark.reference

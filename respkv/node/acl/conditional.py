@@ -10,7 +10,7 @@ from functools import partial
 from typing import Final
 
 from respkv.clock import Clock
-from respkv.commands.common.blocking import may_wait
+from respkv.commands.common.blocking import is_blocking
 from respkv.commands.table import (
     BLOCKING,
     CONNECTION,
@@ -101,7 +101,7 @@ def may_outlast_pause(client: Session, command: Command, argvs: list[Argv]) -> b
     """Return whether a run may stay in flight for longer than an ACL change waits for it."""
     if command.flags & CONNECTION:  # each WATCH of a pipeline delays the rest by a round trip
         return command.name == b"WATCH" and not client.is_answered
-    return command.flags & BLOCKING != 0 and any(may_wait(command, argv) for argv in argvs)
+    return command.flags & BLOCKING != 0 and any(is_blocking(command, argv) for argv in argvs)
 
 
 def _has_data_commands_only(client: Session) -> bool:

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from respkv.commands.arguments import INT32_MAX, INT32_MIN, parse_int64
-from respkv.commands.common.blocking import may_wait
+from respkv.commands.common.blocking import is_blocking
 from respkv.commands.common.released import RELEASED_NAMES
 from respkv.commands.generic.sort_store import is_logged
 from respkv.commands.routing import slot_of_command
@@ -56,6 +56,10 @@ def find(argv: Argv) -> Command:
     if not command.accepts(len(argv)) or command.needs_upgrade(len(argv), DEFAULT_SEMANTICS):
         raise CommandError(b"ERR Wrong number of args calling Redis command from script")
     return command
+
+
+def _blocks_or_writes(command: Command, argv: Argv) -> bool:
+    return command.flags & WRITE != 0 or is_blocking(command, argv)
 
 
 def has_block_option(_: Command, argv: Argv) -> bool:
@@ -110,7 +114,7 @@ class Caller:
             raise CommandError(NOT_ALLOWED)
         if command.name in _OF_ONE_NODE and not self._read_only:
             raise CommandError(NOT_ALLOWED)
-        waits = may_wait if keyspace.context.semantics < 3 else has_block_option
+        waits = _blocks_or_writes if keyspace.context.semantics < 3 else has_block_option
         if flags & BLOCKING and waits(command, argv):
             text = b"ERR %b command is not allowed with BLOCK option from scripts" % argv[0]
             raise CommandError(text)

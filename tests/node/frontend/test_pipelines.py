@@ -36,6 +36,7 @@ SHAPES: list[list[Command]] = [
     [GET, "MULTI", "SET {t}a 1", "SET {t}b 1", "PUBLISH news x", "EXEC", GET, INCR],
     [GET, "RESPKV.ONCE me 1 SET {t}a 1", GET, "RESPKV.ONCE you 1 STRLEN {t}a", INCR],
     [GET, "CLIENT LIST", GET],
+    [INCR, "XREADGROUP GROUP g c STREAMS {t}s >", "XREAD STREAMS {t}s 0", INCR],
     [GET, "MULTI", "SELECT 0", "SET {t}a 1", "EXEC", INCR],
     [INCR, ["SCRIPT", "LOAD", "return 1"], "SCRIPT EXISTS 0", "CLIENT KILL ID 999999", GET, INCR],
     [*[GET, "STRLEN {t}n"] * 15, GET, INCR],
