@@ -29,7 +29,7 @@ from bench.applications.recording.recorder import PROGRAMS, recording_of
 from bench.applications.retries import retries
 from bench.applications.scenarios import APPLICATIONS, WORKLOAD_NAMES
 from bench.cliffs.cost_table import cost_table
-from bench.cliffs.frequent import FOLLOWER, frequent
+from bench.cliffs.frequent import FOLLOWER, SEARCH_ROWS, frequent
 from bench.cliffs.scenario import cliffs
 from bench.cluster import cluster
 from bench.cpu.scenarios import CONTROL, script_cpu, unit_cpu
@@ -82,6 +82,9 @@ SCENARIOS = {
     "http-large": large_values,
     "cliffs": lambda bench: cliffs(bench) + cost_table(bench),
     "frequent": lambda bench: frequent(bench) + frequent(bench, place=FOLLOWER),
+    "search-costs": lambda bench: (
+        frequent(bench, SEARCH_ROWS) + frequent(bench, SEARCH_ROWS, FOLLOWER)
+    ),
     "many-keys": many_keys,
     "backlog": backlog,
     "zadd": zadd,

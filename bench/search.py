@@ -144,6 +144,8 @@ def _measure_vectors(server: Server, client: Client, rng: Random, count: int) ->
         env={**os.environ, "OPENBLAS_NUM_THREADS": "1"},
     )
     results["CPU of KNN 10", "ms"] = cost * 1e3
+    pauses = [_longest_pause(server, partial(client.call, *query()))[0] for _ in range(BURSTS)]
+    results["longest pause during a KNN, median", "ms"] = median(pauses) * 1e3
     results["KNN against a bare numpy product", "×"] = cost / float(bare)
     return results
 

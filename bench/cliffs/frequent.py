@@ -16,11 +16,12 @@ from pathlib import Path
 from hiredis import ReplyError
 
 from bench.cliffs.scenario import POLICY, no_checkpoints
+from bench.cliffs.searches import SEARCHES
 from bench.harness.bench import Bench
 from bench.harness.processes import Build, MeasuredProcess, running
 from bench.harness.three_nodes import ReplicatedNodes, running_nodes
 from bench.report import Figure
-from tests.harness.client import Client
+from tests.harness.client import Client, Command
 
 STANDALONE, FOLLOWER = PLACES = "standalone", "at a follower"
 CLIENTS = 1_000
@@ -36,7 +37,7 @@ class Row:
     """Commands, separated by `;`. In them, `{i}` is the number of the call."""
 
     line: str
-    setup: Sequence[str] = ()
+    setup: Sequence[Command] = ()
     bystander: str = ""  # what each of `CLIENTS` other clients has sent; `{i}` is its number
     connects: bool = False  # each call has its own connection, and awaits each reply
     title: str = ""
@@ -74,6 +75,9 @@ ROWS = [
     Row("JSON.GET d $.items[?(@.id==7)]", _DOCUMENT, title="a JSON filter over 1,000 items"),
     Row("SCAN 0 MATCH user:7* COUNT 100", _KEYS),
 ]  # fmt: skip
+SEARCH_ROWS = [
+    Row(line, setup, title=title) for setup, lines in SEARCHES for title, line in lines.items()
+]
 
 
 class UnknownCommand(Exception):
@@ -107,8 +111,9 @@ class _Target:
     port: int
     processes: Sequence[MeasuredProcess]
     client: Client
+    setup: Sequence[Command] = ()  # of the last row; the next one may share its data
 
-    def run(self, commands: Sequence[str]) -> None:
+    def run(self, commands: Sequence[Command]) -> None:
         for reply in self.client.pipeline(*commands):
             _check(reply)
 
@@ -160,7 +165,9 @@ def _measure(row: Row, targets: list[_Target]) -> dict[_Target, float]:
         samples: dict[_Target, list[float]] = {}
         for target in targets:
             try:
-                target.run(["FLUSHALL SYNC", *row.setup])
+                if not row.setup or row.setup is not target.setup:
+                    target.run(["FLUSHALL SYNC", *row.setup])
+                    target.setup = row.setup
             except UnknownCommand:
                 continue
             for number in range(CLIENTS if row.bystander else 0):

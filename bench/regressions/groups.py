@@ -61,8 +61,10 @@ def _commands(bench: Bench, repeated: Collection[str]) -> list[Figure]:
     return cliffs(bench, cases)
 
 
-def _frequent(place: str, bench: Bench, repeated: Collection[str]) -> list[Figure]:
-    rows = [row for row in frequent.ROWS if not repeated or row.name(place) in repeated]
+def _frequent(
+    rows: list[frequent.Row], place: str, bench: Bench, repeated: Collection[str]
+) -> list[Figure]:
+    rows = [row for row in rows if not repeated or row.name(place) in repeated]
     return frequent.frequent(bench, rows, place)
 
 
@@ -91,8 +93,11 @@ def _whole(
 
 GROUPS = [
     Group("cost-table/commands", _commands),
-    Group("cost-table/frequent/standalone", partial(_frequent, frequent.STANDALONE)),
-    Group("cost-table/frequent/follower", partial(_frequent, frequent.FOLLOWER)),
+    *[
+        Group(f"cost-table/{subject}/{name}", partial(_frequent, rows, place))
+        for subject, rows in (("frequent", frequent.ROWS), ("search", frequent.SEARCH_ROWS))
+        for name, place in (("standalone", frequent.STANDALONE), ("follower", frequent.FOLLOWER))
+    ],
     *[
         Group(f"cost-table/{family.name}/{size}", partial(_family, family, size))
         for family in FAMILIES

@@ -10,6 +10,7 @@ from bench.applications.workloads import WORKLOADS, Unit, Workload
 from bench.cliffs.case import expand
 from bench.cliffs.commands import COMMANDS, fixture_commands, fixtures_of
 from bench.cliffs.libraries import LIBRARIES
+from bench.cliffs.searches import SMALL_SEARCHES
 from tests.harness.client import NOT_RUN, Client
 
 Connect = Callable[[], Client]
@@ -141,6 +142,17 @@ def run_new_connections(connect: Connect, repeats: int) -> None:
     for _ in range(repeats):
         with connect() as client:
             send(client, _HANDSHAKE)
+
+
+def run_searches(client: Client, repeats: int) -> None:
+    """Repeat the searches of small indexes."""
+    for setup, lines in SMALL_SEARCHES:
+        send(client, ["FLUSHALL"])
+        _exchange([(client, setup)])
+        for line in lines.values():
+            for number in range(repeats):
+                calls = line.replace("{i}", str(number)).split("; ")
+                _exchange([(client, [call.encode().split() for call in calls])])
 
 
 def run_medium_collections(client: Client) -> None:

@@ -8,6 +8,7 @@ import socket
 import ssl
 import tempfile
 from functools import partial
+from importlib.util import find_spec
 from pathlib import Path
 
 import respkv
@@ -38,6 +39,8 @@ def train(repeats: int) -> None:
             load.run_new_connections(partial(_connect, server.port), repeats=200)
             load.run_every_command(client, size=10, repeats=10 * repeats)
             load.run_every_command(client, size=600, repeats=1)  # too large for packed forms
+            if find_spec("numpy"):  # the extra `search`, which an isolated build lacks
+                load.run_searches(client, repeats=700)
             load.send(client, ["CONFIG SET cache-memory 1mb"])
             load.run_beyond_cache(client, keys=2_000 * repeats)
             load.run_medium_collections(client)

@@ -132,4 +132,4 @@ def size_of(source: Source) -> int:
     """Return about the size of a document in a reply."""
     if isinstance(source, bytes):
         return len(source)
-    return sum(map(len, source.values()), 200 * len(source))  # a field costs as much to send
+    return sum([200 + len(value) for value in source.values()])  # a field costs as much to send

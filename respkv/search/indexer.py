@@ -4,10 +4,10 @@ import logging
 import math
 import sys
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from respkv.errors import CommandError, LogTimeBehind
 from respkv.keyspace.key_walk import KeyWalk
@@ -48,6 +48,7 @@ INCOMPLETE: Final = (
     b"or drop the index and create it again"
 )
 
+Step = Any  # compiled code would turn a `Prefetch` into a plain int
 NewIndex = Callable[[bytes, Schema], "Index"]
 FreeSome = Callable[[], bool]
 
@@ -63,9 +64,9 @@ class Walk:
         self.total = keyspace.databases[0].size()
         self.visited = 0
         self._walk = KeyWalk(keyspace, 0)
-        self._steps: Steps[list[bytes]] | None = None
+        self._steps: Iterator[Step] | None = None
 
-    def advance(self, indexes: "list[LocalIndex]") -> int:
+    def advance(self, indexes: "list[LocalIndex]") -> Step:
         """Take a step, which may be a `Prefetch`, and give the indexes their keys."""
         try:
             self._steps = self._steps or self._walk.step()
@@ -466,7 +467,7 @@ class Indexer:
 
     # --- doing it ----------------------------------------------------------------------------
 
-    def advance(self) -> int | None:
+    def advance(self) -> Step | None:
         """Take a step for the next index or walk in turn. It may be a `Prefetch`; None: all done."""
         busy = [local for local in self._all() if local.has_work()]
         waiting: list[Walk | LocalIndex] = [*self.walks(), *busy]
@@ -479,7 +480,7 @@ class Indexer:
         chosen.advance()
         return 0
 
-    def _walk_on(self, walk: Walk) -> int:
+    def _walk_on(self, walk: Walk) -> Step:
         return walk.advance([local for local in self.by_name.values() if local.walk is walk])
 
     def make_current(self, local: LocalIndex) -> bool:

@@ -11,7 +11,7 @@ from bench.cliffs.case import expand
 from bench.cliffs.commands import COMMANDS
 from bench.cliffs.cost_table import cost_table
 from bench.cliffs.families import FAMILIES
-from bench.cliffs.frequent import PLACES, ROWS, frequent
+from bench.cliffs.frequent import PLACES, ROWS, SEARCH_ROWS, frequent
 from bench.cliffs.scenario import CASES, cliffs
 from bench.harness.bench import Bench
 from bench.harness.processes import Build
@@ -71,8 +71,9 @@ def test_every_frequent_operation_runs_without_an_error_reply(
     monkeypatch.setattr("bench.cliffs.frequent.PIPELINE_CALLS_MAX", 2)
     build = Build(PURE, str(Path(sys.executable).with_name("respkv")), False)
     bench = Bench([build], None, tmp_path, 1, 0, 0, random.Random(1), print)
-    figures = frequent(bench, place=place)
-    assert [len(figure.rounds[PURE]) for figure in figures] == [1] * len(ROWS)
+    rows = [*ROWS, *[row for row in SEARCH_ROWS if len(row.setup) < 5]]  # the small indexes
+    figures = frequent(bench, rows, place)
+    assert [len(figure.rounds[PURE]) for figure in figures] == [1] * len(rows)
 
 
 @pytest.mark.reference

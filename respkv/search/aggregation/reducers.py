@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from sortedcontainers import SortedList
 
-from respkv.search.aggregation.rows import Held, Row
+from respkv.search.aggregation.rows import Held
 from respkv.search.aggregation.values import Value, as_number, size_of_value, sort_key
 from respkv.search.arguments import (
     Arguments,
@@ -19,16 +19,19 @@ from respkv.search.arguments import (
 )
 
 SAMPLE_MAX: Final = 1_000
+# A result may be a `Stored` number, which compiled code would copy if its type were `float`.
+_as_number: Final[Callable[[Value], Value]] = as_number
 
 
 class Reducer:
     """The state for one group. This class is COUNT."""
 
-    def __init__(self, field: bytes, held: Held) -> None:
-        self._field, self._held = field, held
+    def __init__(self, held: Held) -> None:
+        self._held = held
         self._count = 0
 
-    def add(self, row: Row) -> None:
+    def add(self, value: Value, by: Value) -> None:
+        """Add a row, by its values of the fields that `parse_reducer` has returned."""
         self._count += 1
 
     def result(self) -> Value:
@@ -38,17 +41,22 @@ class Reducer:
 class _Statistic(Reducer):
     """Values that are not numbers do not count. The variance is by Welford's method."""
 
-    def __init__(self, name: str, field: bytes, held: Held) -> None:
-        super().__init__(field, held)
+    def __init__(self, name: str, held: Held) -> None:
+        super().__init__(held)
         self._name = name
         self._sum = self._mean = self._squares = 0.0
-        self._low, self._high = math.inf, -math.inf
+        self._low: Value = math.inf
+        self._high: Value = -math.inf
 
-    def add(self, row: Row) -> None:
-        if (number := as_number(row.get(self._field))) is not None:
+    def add(self, value: Value, by: Value) -> None:
+        if (found := _as_number(value)) is not None:
+            number: float = found
             self._count += 1
             self._sum += number
-            self._low, self._high = min(self._low, number), max(self._high, number)
+            if found < self._low:
+                self._low = found
+            if found > self._high:
+                self._high = found
             distance = number - self._mean
             self._mean += distance / self._count
             self._squares += distance * (number - self._mean)
@@ -56,19 +64,21 @@ class _Statistic(Reducer):
     def result(self) -> Value:
         if self._name == "STDDEV":
             return math.sqrt(abs(self._squares) / max(self._count - 1, 1))
-        mean = self._sum / self._count if self._count else math.nan
-        return {"SUM": self._sum, "AVG": mean, "MIN": self._low, "MAX": self._high}[self._name]
+        if self._name == "AVG":
+            return self._sum / self._count if self._count else math.nan
+        if self._name == "SUM":
+            return self._sum
+        return self._low if self._name == "MIN" else self._high
 
 
 class _Distinct(Reducer):
-    def __init__(self, finish: Callable[[Any], Value], field: bytes, held: Held) -> None:
-        super().__init__(field, held)
+    def __init__(self, finish: Callable[[Any], Value], held: Held) -> None:
+        super().__init__(held)
         self._finish = finish
         self._values: dict[Value, None] = {}
 
-    def add(self, row: Row) -> None:
-        value = row.get(self._field)
-        for each in value if isinstance(value, tuple) else (value,):
+    def add(self, value: Value, by: Value) -> None:
+        for each in value if isinstance(value, tuple) else [value]:
             if each is not None and each not in self._values:
                 self._held.add(size_of_value(each))
                 self._values[each] = None
@@ -78,13 +88,13 @@ class _Distinct(Reducer):
 
 
 class _Quantile(Reducer):
-    def __init__(self, share: float, field: bytes, held: Held) -> None:
-        super().__init__(field, held)
+    def __init__(self, share: float, held: Held) -> None:
+        super().__init__(held)
         self._share = share
         self._numbers = SortedList()  # sorting them at the end would be one long step
 
-    def add(self, row: Row) -> None:
-        number = as_number(row.get(self._field))
+    def add(self, value: Value, by: Value) -> None:
+        number = _as_number(value)
         if number is not None and not math.isnan(number):
             self._held.add(size_of_value(number))
             self._numbers.add(number)
@@ -97,13 +107,13 @@ class _Quantile(Reducer):
 class _Sample(Reducer):
     """Takes evenly spaced values, so that every node gives the same reply."""
 
-    def __init__(self, size: int, field: bytes, held: Held) -> None:
-        super().__init__(field, held)
+    def __init__(self, size: int, held: Held) -> None:
+        super().__init__(held)
         self._size = size
         self._values: list[Value] = []
 
-    def add(self, row: Row) -> None:
-        if (value := row.get(self._field)) is not None:
+    def add(self, value: Value, by: Value) -> None:
+        if value is not None:
             self._held.add(size_of_value(value))
             self._values.append(value)
 
@@ -113,21 +123,20 @@ class _Sample(Reducer):
 
 
 class _First(Reducer):
-    def __init__(self, by: bytes | None, is_descending: bool, field: bytes, held: Held) -> None:
-        super().__init__(field, held)
-        self._by, self._is_descending = by, is_descending
+    def __init__(self, is_descending: bool, held: Held) -> None:
+        super().__init__(held)
+        self._is_descending = is_descending
         self._value: Value = None
         self._rank: Any = None
         self._size = 2 * size_of_value(None)  # which the group has counted
 
-    def add(self, row: Row) -> None:
-        by = None if self._by is None else row.get(self._by)
+    def add(self, value: Value, by: Value) -> None:
         rank = None if by is None else sort_key(by)
         is_better = rank is not None and (
             self._rank is None or (rank > self._rank if self._is_descending else rank < self._rank)
         )
         if is_better or not self._count:
-            self._value, self._rank = row.get(self._field), rank
+            self._value, self._rank = value, rank
             size = size_of_value(self._value) + size_of_value(by)
             self._held.add(size - self._size)
             self._size = size
@@ -145,10 +154,10 @@ def parse_reducer(name: str, items: list[bytes]) -> tuple[NewReducer, list[bytes
     if name == "COUNT":
         if items:
             raise invalid("REDUCE COUNT takes no arguments")
-        return partial(Reducer, b""), []
+        return Reducer, []
     arguments = Arguments(items)
     fields = [arguments.take(name).removeprefix(b"@")]
-    new: Callable[[bytes, Held], Reducer]
+    new: NewReducer
     if name in ("SUM", "AVG", "MIN", "MAX", "STDDEV"):
         new = partial(_Statistic, name)
     elif name in ("COUNT_DISTINCT", "COUNT_DISTINCTISH"):
@@ -160,11 +169,11 @@ def parse_reducer(name: str, items: list[bytes]) -> tuple[NewReducer, list[bytes
     elif name == "RANDOM_SAMPLE":
         new = partial(_Sample, parse_count(arguments.take(name), name, 0, SAMPLE_MAX))
     elif name == "FIRST_VALUE":
-        by = arguments.take("BY").removeprefix(b"@") if arguments.accept(b"BY") else None
-        fields += [] if by is None else [by]
-        new = partial(_First, by, not arguments.accept(b"ASC") and arguments.accept(b"DESC"))
+        if arguments.accept(b"BY"):
+            fields.append(arguments.take("BY").removeprefix(b"@"))
+        new = partial(_First, not arguments.accept(b"ASC") and arguments.accept(b"DESC"))
     else:
         raise unsupported(f"the reducer {quoted(name)}")
     if arguments.remaining:
         raise invalid(f"Unknown argument {quoted(arguments.take(name))} of REDUCE {name}")
-    return partial(new, fields[0]), fields
+    return new, fields

@@ -82,7 +82,10 @@ def _run(
 def _pipeline(request: Aggregation, rows: Rows, output: Output) -> Steps[None]:
     chunks = rows.chunks
     for stage in request.stages:
-        chunks = stage.run(chunks)
+        if chunks is rows.chunks and isinstance(stage, Group) and rows.columns is not None:
+            chunks = stage.run_on_columns(rows.columns)
+        else:
+            chunks = stage.run(chunks)
     # As in Redis, a field that a document lacks is left out, but a group may be that of null.
     kept = {name for each in request.stages if isinstance(each, Group) for name in each.fields}
     for chunk in chunks:

@@ -193,8 +193,8 @@ class Aggregation(Query):
         assert isinstance(group, Group)
         if alias in self._made:
             raise invalid(f"Property {quoted(alias)} specified more than once; rename it with AS")
-        group.reducers[alias], fields = parse_reducer(name.upper().decode(errors="replace"), items)
-        self._read(fields, self._before_group)
+        group.reducers[alias] = parse_reducer(name.upper().decode(errors="replace"), items)
+        self._read(group.reducers[alias][1], self._before_group)
         self._made.add(alias)
         self._computed.add(alias)
 

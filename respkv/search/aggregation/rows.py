@@ -13,6 +13,7 @@ HELD_BYTES_MAX: Final = 512 << 20
 
 Row = dict[bytes, Value]  # without the fields that its document lacks; None is null
 Chunks = Iterator[list[Row]]  # a chunk may be empty; a stage yields at least one for each it gets
+Columns = tuple[int, dict[bytes, list[Value]]]  # the number of rows in a chunk, and their fields
 
 
 @dataclass
@@ -20,6 +21,7 @@ class Rows:
     """The input of a pipeline. `is_long`: other clients must be served while it runs."""
 
     chunks: Chunks
+    columns: Iterator[Columns] | None  # a cheaper form of the same, if no document is loaded
     count: int
     size: int  # of what was copied from the index, in bytes
     is_long: bool

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from respkv.search.aggregation.expressions import Expression
 from respkv.search.aggregation.reducers import NewReducer, Reducer
-from respkv.search.aggregation.rows import CHUNK_ROWS, Chunks, Held, Row
+from respkv.search.aggregation.rows import CHUNK_ROWS, Chunks, Columns, Held, Row
 from respkv.search.aggregation.values import Value, size_of_value, sort_key
 from respkv.search.query.words import lowercase
 
@@ -81,32 +81,70 @@ class Group(Stage):
     """Groups come in the order of their first rows. A list puts its row into several groups."""
 
     fields: list[bytes]
-    reducers: dict[bytes, NewReducer] = field(default_factory=dict)
+    # By name; with the fields that each reads.
+    reducers: dict[bytes, tuple[NewReducer, list[bytes]]] = field(default_factory=dict)
 
     def run(self, chunks: Chunks) -> Chunks:
-        groups: dict[tuple[Value, ...], list[Reducer]] = {}
-        held, work = Held(), 0
-        for rows in chunks:
-            for row in rows:
-                choices = [_choices(row.get(name)) for name in self.fields]
-                for key in product(*choices):
+        return self.run_on_columns(map(self._columns_of, chunks))
+
+    def _columns_of(self, rows: list[Row]) -> Columns:
+        names = {*self.fields, *[name for _, read in self.reducers.values() for name in read]}
+        return len(rows), {name: [row.get(name) for row in rows] for name in names}
+
+    def run_on_columns(self, chunks: Iterator[Columns]) -> Chunks:
+        """Like `run`, for rows in their other form."""
+        groups: dict[Value, list[Reducer]] = {}
+        held, step = Held(), max(_STEP_PARTS // (1 + len(self.reducers)), 1)
+        for count, columns in chunks:
+            grouped = [columns[name] for name in self.fields]
+            has_lists = any([tuple in map(type, column) for column in grouped])
+            keys: list[Value] = list(zip(*grouped, strict=True)) if grouped else [()] * count
+            places: list[int] = []
+            members: list[list[Reducer]] = []  # the group of each of `places`
+            for at in range(count):
+                group = None if has_lists else groups.get(keys[at])
+                if group is not None and len(places) < step:
+                    places.append(at)
+                    members.append(group)
+                    continue
+                for key in product(*[_choices(value) for value in keys[at]]):
+                    if len(places) >= step:
+                        self._reduce(columns, places, members, held)
+                        places, members = [], []
+                        yield []
                     if key not in groups:
                         held.add(size_of_value(key) + _REDUCER_BYTES * len(self.reducers))
-                        groups[key] = [new(held) for new in self.reducers.values()]
-                    for reducer in groups[key]:
-                        reducer.add(row)
-                    if (work := work + 1 + len(self.reducers)) > _STEP_PARTS:
-                        work, self.held_bytes = 0, held.size
-                        yield []
-            self.held_bytes = held.size
+                        groups[key] = [new(held) for new, _ in self.reducers.values()]
+                    places.append(at)
+                    members.append(groups[key])
+            self._reduce(columns, places, members, held)
             yield []
         keys = list(groups)
         for start in range(0, len(keys), CHUNK_ROWS // 8):
             yield [self._row(key, groups.pop(key)) for key in keys[start : start + CHUNK_ROWS // 8]]
 
+    def _reduce(
+        self,
+        chunk: dict[bytes, list[Value]],
+        places: list[int],
+        members: list[list[Reducer]],
+        held: Held,
+    ) -> None:
+        """Add some rows of a chunk to their groups."""
+        for number, (_, read) in enumerate(self.reducers.values()):
+            values = chunk[read[0]] if read else []
+            others = chunk[read[1]] if len(read) > 1 else []
+            for at, group in zip(places, members):  # noqa: B905 - compiled, `strict` is slow
+                group[number].add(values[at] if values else None, others[at] if others else None)
+        self.held_bytes = held.size
+
     def _row(self, key: tuple[Value, ...], reducers: list[Reducer]) -> Row:
-        values = [*key, *[reducer.result() for reducer in reducers]]
-        return dict(zip([*self.fields, *self.reducers], values, strict=True))
+        row: Row = {}
+        for at, name in enumerate(self.fields):
+            row[name] = key[at]
+        for at, name in enumerate(self.reducers):
+            row[name] = reducers[at].result()
+        return row
 
 
 def _choices(value: Value) -> tuple[Value, ...]:
@@ -137,7 +175,8 @@ class Sort(Stage):
                 runs.append([])
             yield []
             if wanted is not None and count > 2 * wanted:
-                merged, runs, held, count = self._merged(runs, wanted), [[], []], Held(), wanted
+                merged, held, count = self._merged(runs, wanted), Held(), wanted
+                runs = [[]] if wanted * len(self.order) < _RUN_ROWS else [[], []]
                 for best in merged:
                     held.add_rows(best)
                     runs[0] += best
@@ -149,7 +188,8 @@ class Sort(Stage):
     def _merged(self, runs: list[list[Row]], count: int) -> Chunks:
         """Yield the first rows of the runs, of which only the last is not sorted yet."""
         runs[-1].sort(key=self._key)
-        merged = islice(merge(*map(_consumed, runs), key=self._key), count)
+        ordered = iter(runs[0]) if len(runs) == 1 else merge(*map(_consumed, runs), key=self._key)
+        merged = islice(ordered, count)
         while rows := list(islice(merged, CHUNK_ROWS // 2)):
             yield rows
 
@@ -157,13 +197,13 @@ class Sort(Stage):
         key: list[Any] = []
         for name, is_descending in self.order:
             if (value := row.get(name)) is None:
-                key += 9, 0
+                key += [9, 0]
                 continue
             is_caseless = name in self.caseless and type(value) is bytes
             kind, rank = sort_key(lowercase(value) if is_caseless else value)
             if is_descending:
                 kind, rank = -kind, -rank if kind < 2 else _Reversed(rank)
-            key += kind, rank
+            key += [kind, rank]
         return key
 
 
@@ -174,9 +214,12 @@ def _consumed(rows: list[Row]) -> Iterator[Row]:
         yield rows.pop()
 
 
-@dataclass(slots=True)
 class _Reversed:
-    rank: Any
+    def __init__(self, rank: Any) -> None:
+        self.rank = rank
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, _Reversed) and bool(other.rank == self.rank)
 
     def __lt__(self, other: "_Reversed") -> bool:
         return bool(other.rank < self.rank)

@@ -2,15 +2,16 @@
 
 from collections.abc import Iterator
 from math import log, log2
-from typing import Final
+from typing import Any, Final
 
 import numpy as np
 
 from respkv.search.index.fields.terms import HasTerm
 from respkv.search.index.fields.text import TextIndex
 from respkv.search.index.matching import Condition, Context, Intersection, Union
-from respkv.search.index.structures.columns import NO_IDS, Array
+from respkv.search.index.structures.columns import NO_IDS, Array, ascending
 from respkv.search.index.structures.dictionary import distinct
+from respkv.search.index.structures.postings import Postings
 
 _K1: Final = 1.2
 _B: Final = 0.75
@@ -27,42 +28,57 @@ class HasWord(Union):
         super().__init__(context, [HasTerm(context, each.postings, terms[each]) for each in terms])
         self.terms, self._weight, self._all_fields = terms, weight, all_fields
         self.is_scored = bool(terms)
+        self._is_one_term = sum([len(each) for each in terms.values()]) == 1
+        self._count = self.size if self._is_one_term else -1  # of its matches, once that is known
+
+    def matches(self) -> Array:
+        ids = super().matches()
+        self._count = len(ids)
+        return ids
 
     def scores(self, ids: Array) -> Array:
         self.context.charge(20_000 + 25 * len(ids))
-        frequencies, lengths = np.zeros(len(ids)), np.zeros(len(ids))
+        frequencies: Any = 0.0  # an array, unless all documents have the same
         for index, terms in self.terms.items():
             frequencies += index.field.weight * self._frequencies(index, terms, ids)
         if self.context.scorer == "DISMAX":
-            return self._weight * frequencies
-        for index in self._all_fields:
-            self.context.charge(4 * len(ids))
+            return np.full(len(ids), self._weight * frequencies)
+        self.context.charge(4 * len(ids) * len(self._all_fields))
+        lengths: Array = self._all_fields[0].lengths.values.take(ids).astype(np.float64)
+        for index in self._all_fields[1:]:
             lengths += index.lengths.values.take(ids)
         total = len(self.context.documents)
-        mean_length = sum(index.total_length for index in self._all_fields) / total
-        is_one_term = sum(map(len, self.terms.values())) == 1
-        matching = self.size if is_one_term else len(self.matches())
+        mean_length = sum([index.total_length for index in self._all_fields]) / total
+        matching = len(self.matches()) if self._count < 0 else self._count
         if self.context.scorer.startswith("TFIDF"):
             if self.context.scorer == "TFIDF":
                 lengths = np.max(
                     [at.top_frequencies.values.take(ids) for at in self._all_fields], 0
                 )
-            return self._weight * log2(1 + total / max(matching, 1)) * (frequencies / lengths)
-        rarity = log(1 + (total - matching + 0.5) / (matching + 0.5))
-        saturation = frequencies + _K1 * (1 - _B + _B / mean_length * lengths)
-        return self._weight * rarity * (_K1 + 1) * (frequencies / saturation)
+            factor = self._weight * log2(1 + total / max(matching, 1))
+        else:
+            rarity = log(1 + (total - matching + 0.5) / (matching + 0.5))
+            factor = self._weight * rarity * (_K1 + 1)
+            lengths = frequencies + _K1 * (1 - _B + _B / mean_length * lengths)
+        scores: Array = factor * (frequencies / lengths)
+        return scores
 
-    def _frequencies(self, index: TextIndex, terms: list[int], ids: Array) -> Array:
-        context, counts = self.context, np.zeros(len(ids), np.int32)
-        repeats = [(1 << bit, postings) for bit, postings in enumerate(index.repeats)]
-        for occurrences, postings in [(1, index.postings), *repeats]:
-            found = context.read(postings, terms, ids)
-            if len(found) and len(terms) == 1:
-                counts += np.int32(occurrences) * context.contains(found, ids)
-            elif len(found):
-                positions = context.positions(ids, np.sort(found[context.contains(ids, found)]))
-                counts += occurrences * np.bincount(positions, minlength=len(ids))
+    def _frequencies(self, index: TextIndex, terms: list[int], ids: Array) -> Any:
+        counts: Any = 1.0 if self._is_one_term else self._members(index.postings, terms, ids)
+        for bit, postings in enumerate(index.repeats):
+            self.context.charge(100 * len(terms))
+            if postings.count(terms):
+                counts = counts + self._members(postings, terms, ids) * float(1 << bit)
         return counts
+
+    def _members(self, postings: Postings, terms: list[int], ids: Array) -> Any:
+        """Return for each document in how many of the terms' lists it is."""
+        context = self.context
+        found = context.read(postings, terms, ids)
+        if len(terms) == 1:
+            return context.contains(found, ids)
+        positions = context.positions(ids, ascending(found[context.contains(ids, found)]))
+        return np.bincount(positions, minlength=len(ids))
 
 
 class Proximity(Intersection):
@@ -101,8 +117,8 @@ class Proximity(Intersection):
         for each in places[1:] if self._in_order else places:
             self.context.charge(10_000 + 60 * len(first))
             following = each.searchsorted(last + 1 if self._in_order else first)
-            last = np.maximum(last, np.append(each, len(text))[following])
-        value_ends = np.flatnonzero(text == 0)
+            last = np.maximum(last, np.concatenate((each, [len(text)]))[following])
+        value_ends = (text == 0).nonzero()[0]
         fits = last < value_ends[value_ends.searchsorted(first)]
         if self._slop >= 0:
             fits &= last - first < len(places) + self._slop
@@ -113,7 +129,7 @@ class Proximity(Intersection):
         for word in self._words:
             terms = word[index]
             self.context.charge(30_000 + 100 * len(terms) + min(2 * len(terms), 30) * len(text))
-            yield np.flatnonzero(text == terms[0] if len(terms) == 1 else np.isin(text, terms))
+            yield (text == terms[0] if len(terms) == 1 else np.isin(text, terms)).nonzero()[0]
 
 
 def _terms_of(word: Condition) -> Terms:

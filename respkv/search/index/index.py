@@ -3,6 +3,7 @@
 import sys
 from typing import Final
 
+from mypy_extensions import mypyc_attr
 from pyroaring import BitMap
 
 from respkv.errors import CommandError
@@ -27,6 +28,7 @@ _EMPTY_FIELD_BYTES: Final = 12_000
 _PARSERS: Final = {b"FT.SEARCH": Request, b"FT.AGGREGATE": Aggregation, b"FT.HYBRID": Hybrid}
 
 
+@mypyc_attr(serializable=True)
 class Index:
     def __init__(self, name: bytes, schema: Schema) -> None:
         self.name = name
@@ -129,8 +131,8 @@ class Index:
 
     def free_some(self) -> bool:
         """Free part of an index that is no longer used; return whether more is left."""
-        if hasattr(self, "_documents"):
+        if self._documents.fields:
             for index in self._texts():
                 index.end_batches(keeps=False)  # a batch refers to its field
-            del self._documents
+            self._documents = Documents(Schema(), Memory())
         return self._memory.free_some()

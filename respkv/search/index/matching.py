@@ -12,7 +12,7 @@ import numpy as np
 from pyroaring import BitMap
 
 from respkv.search.arguments import invalid
-from respkv.search.index.structures.columns import NO_IDS, Array
+from respkv.search.index.structures.columns import NO_IDS, Array, ascending
 from respkv.search.index.structures.dictionary import distinct
 from respkv.search.index.structures.postings import Postings, to_array, to_bitmap
 
@@ -35,8 +35,8 @@ class Context:
         self.documents = documents
         self._marks = marks
         self.pause = pause  # lets other clients run, but leaves the index as it is
-        self.work_left: float = WORK_MAX
-        self._slice_end: float = max(WORK_MAX - FIRST_SLICE_WORK, 0)
+        self.work_left = float(WORK_MAX)
+        self._slice_end = max(self.work_left - FIRST_SLICE_WORK, 0.0)
 
     def charge(
         self, work: float, advice: str = "use fewer or more selective conditions, or a lower LIMIT"
@@ -105,7 +105,7 @@ class Condition:
     def add_scores(self, ids: Array, totals: Array) -> None:
         """Like `scores`, for documents that need not match; adds to their `totals`."""
         if 8 * self.size < len(ids):
-            own = np.sort(self.matches())
+            own = ascending(self.matches())
             places = self.context.positions(ids, own)
             places = places[ids.take(places, mode="clip") == own]
         else:
@@ -156,18 +156,23 @@ class Intersection(Condition):
 
     def scores(self, ids: Array) -> Array:
         self.context.charge(3 * len(self._scored) * len(ids))
-        return sum((child.scores(ids) for child in self._scored), np.zeros(len(ids)))
+        totals = np.zeros(len(ids))
+        for child in self._scored:
+            totals += child.scores(ids)
+        return totals
 
 
 class Union(Condition):
     def __init__(self, context: Context, children: list[Condition]) -> None:
         self.context, self.children = context, children
-        self.size = sum(map(_size, children))
+        self.size = sum([child.size for child in children])
         self.is_scored = any(child.is_scored for child in children)
 
     def matches(self) -> Array:
         if len(self.children) == 1:
             return self.children[0].matches()
+        if not self.children:
+            return NO_IDS
         parts, count = [NO_IDS], 0
         for child in self.children:
             parts.append(child.matches())
@@ -179,6 +184,8 @@ class Union(Condition):
     def test(self, ids: Array) -> Array:
         if self.size < len(ids):
             return super().test(ids)
+        if len(self.children) == 1:
+            return self.children[0].test(ids)
         self.context.charge(len(self.children) * len(ids) / 4)
         matching = np.zeros(len(ids), bool)
         for child in self.children:

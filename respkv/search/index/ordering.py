@@ -1,7 +1,7 @@
 """Selects one page of the matches without sorting them all. Ties are broken by key."""
 
 from collections.abc import Callable
-from typing import Final
+from typing import Any, Final
 
 import numpy as np
 
@@ -54,16 +54,18 @@ def select_page(
     return page
 
 
-def nth_smallest(values: Array, position: int) -> Array:
+def nth_smallest(values: Array, position: int) -> Any:
     values = values.copy()
     values.partition(position)
-    return values[position, ...]
+    return values.item(position)
 
 
 def _sort(context: Context, keys: Dictionary, ids: Array, criteria: list[Criterion]) -> list[int]:
     context.charge(len(ids) * (1200 + 600 * len(criteria)))
-    ordered = keys.sort(ids)
-    if criteria and len(ordered) > 1:
-        ids = np.array(ordered, np.uint32)
-        ordered = ids[np.lexsort([criterion(ids) for criterion in reversed(criteria)])].tolist()
-    return ordered
+    listed: list[int] = ids.tolist()
+    if len(listed) < 2:
+        return listed
+    order = keys.order_of(listed)
+    for criterion in criteria[::-1]:
+        order.sort(key=criterion(ids).tolist().__getitem__)
+    return [listed[at] for at in order]

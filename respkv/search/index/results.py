@@ -34,7 +34,7 @@ REPLY_BYTES_MAX: Final = 512 << 20
 
 def is_long(results: int, sources: list[Source | Callable[[], Source]]) -> bool:
     """Return whether a reply must be computed in steps."""
-    if results > _STEPPED_RESULTS or any(map(callable, sources)):
+    if results > _STEPPED_RESULTS or any(callable(each) for each in sources):
         return True
     return sum([size_of(loaded(each)) for each in sources]) > _STEPPED_BYTES
 
@@ -163,7 +163,7 @@ def format_value(value: Any) -> bytes:
     if isinstance(value, str):
         return value.encode()
     if isinstance(value, bool):
-        return b"%d" % value
+        return b"1" if value else b"0"
     return format_number(value) if isinstance(value, float) else print_json(value)
 
 

@@ -1,7 +1,7 @@
 """Runs one FT.SEARCH: finds the matches, orders them, and loads one page."""
 
 from collections.abc import Callable
-from functools import cached_property, partial
+from functools import partial
 from typing import Any, Final
 
 import numpy as np
@@ -14,7 +14,7 @@ from respkv.search.index.matching import Among, Context
 from respkv.search.index.ordering import Criterion, by_values, descending, select_page
 from respkv.search.index.planner import Plan
 from respkv.search.index.results import Results
-from respkv.search.index.structures.columns import Array
+from respkv.search.index.structures.columns import Array, ascending
 from respkv.search.query.request import Query, Request
 from respkv.wire.reply import Reply
 
@@ -37,26 +37,30 @@ class Matches:
         self._plan = Plan(self._context, documents, query)
         self._matches = self._plan.root.matches()
         self._by_distance: Criterion | None = None
+        self._nearest: list[int] = []  # the matches of KNN, in order
+        self._scores: Criterion | None = None
         if self._plan.nearest and query.nearest:
             ids, distances = self._plan.nearest.nearest(self._matches, query.nearest.count)
             self._by_distance = by_values(self._context, ids, distances)
-            nearest = self._select(ids, [self._by_distance], 0, query.nearest.count)
-            self._matches = np.array(nearest, np.uint32)
+            self._nearest = self._select(ids, [self._by_distance], 0, query.nearest.count)
+            self._matches = np.array(self._nearest, np.uint32)
         if self._plan.root.is_scored:
-            self._matches = np.sort(self._matches)
+            self._matches = ascending(self._matches)
 
     def best(self, count: int) -> dict[int, float]:
         """Return the first matches in order, each with its KNN distance or else its score."""
-        if self._by_distance:
-            criteria, values_of = [self._by_distance], self._by_distance
-        else:
-            is_ranked = self._is_ranked() and len(self._matches)
-            criteria, values_of = (
-                [descending(self._by_score)] if is_ranked else [],
-                self._final_scores,
-            )
-        ids = self._select(self._matches, criteria, 0, count)
+        ids, values_of = self._ranked(0, count), self._by_distance or self._final_scores
         return dict(zip(ids, values_of(np.array(ids, np.uint32)).tolist(), strict=True))
+
+    def _ranked(self, start: int, stop: int) -> list[int]:
+        """Return a page in the default order: by the KNN distance, or else by score."""
+        if self._by_distance:
+            return self._nearest[start:stop]
+        ids = self._matches
+        needs_scores = self._is_ranked() and len(ids) > 1 and start < min(stop, len(ids))
+        return self._select(
+            ids, [descending(self._by_score())] if needs_scores else [], start, stop
+        )
 
     def _select(self, ids: Array, criteria: list[Criterion], start: int, stop: int) -> list[int]:
         return select_page(self._context, self._documents.keys, ids, criteria, start, stop)
@@ -67,11 +71,13 @@ class Matches:
             return self._by_distance
         return distances.of
 
-    @cached_property
     def _by_score(self) -> Criterion:
-        factor = 1 if self._query.scorer == "DISMAX" else self._documents.schema.score
-        scores = self._plan.root.scores(self._matches) * factor
-        return by_values(self._context, self._matches, scores)
+        if self._scores is None:
+            scores = self._plan.root.scores(self._matches)
+            if self._query.scorer != "DISMAX" and self._documents.schema.score != 1:
+                scores = scores * self._documents.schema.score
+            self._scores = by_values(self._context, self._matches, scores)
+        return self._scores
 
     def _is_ranked(self) -> bool:
         return self._plan.root.is_scored and self._query.scorer != "DOCSCORE"
@@ -81,9 +87,9 @@ class Matches:
             return np.full(
                 len(ids), self._documents.schema.score * (self._query.scorer == "DOCSCORE")
             )
-        scores = self._by_score(ids)
+        scores = self._by_score()(ids)
         if self._query.scorer == "BM25STD.NORM":
-            scores = scores / (self._by_score(self._matches).max() or 1)
+            scores = scores / (self._by_score()(self._matches).max() or 1)
         elif self._query.scorer == "BM25STD.TANH":
             scores = np.tanh(scores / 4)
         return scores
@@ -92,8 +98,10 @@ class Matches:
         """Take the documents as they are now. Only those that must be copied cost by their size."""
         self._context.pause = None
         self._context.charge(_LOAD_WORK * len(keys), advice)
-        sources, size = [], 0
-        for source in map(self._load, keys):
+        sources: list[Source | Callable[[], Source]] = []
+        size = 0
+        for key in keys:
+            source = self._load(key)
             sources.append(source)
             if (
                 isinstance(source, dict)
@@ -130,15 +138,12 @@ class Search(Matches):
         return results.reply(self._load)
 
     def _page(self, start: int, stop: int) -> list[int]:
-        ids, name = self._matches, self._request.sort_by
+        name = self._request.sort_by
+        if name is None:
+            return self._ranked(start, stop)
         if name in self._plan.distances:
             return self._page_by_distance(name, start, stop)
-        if name is not None:
-            return self._page_by_field(name, start, stop)
-        if self._by_distance:
-            return self._select(ids, [self._by_distance], start, stop)
-        is_ranked = self._is_ranked() and start < min(stop, len(ids))
-        return self._select(ids, [descending(self._by_score)] if is_ranked else [], start, stop)
+        return self._page_by_field(name, start, stop)
 
     def _page_by_field(self, name: bytes, start: int, stop: int) -> list[int]:
         index = self._documents.fields.get(name)
@@ -152,9 +157,10 @@ class Search(Matches):
 
     def _page_by_distance(self, name: bytes, start: int, stop: int) -> list[int]:
         distances = self._plan.distances[name]
+        if distances is self._plan.nearest and not self._request.is_descending:
+            return self._ranked(start, stop)
         ids, missing = self._split(distances.index.missing)
-        needs_all = self._request.is_descending or distances is self._plan.nearest
-        few = ids if needs_all else distances.nearest(ids, stop)[0]
+        few = ids if self._request.is_descending else distances.nearest(ids, stop)[0]
         page = self._select(few, self._directed([self._distance(name)]), start, stop)
         return page + self._select(missing, [], max(start - len(ids), 0), stop - len(ids))
 

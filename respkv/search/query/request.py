@@ -2,6 +2,8 @@
 
 from typing import Final
 
+from mypy_extensions import mypyc_attr
+
 from respkv.search.arguments import Arguments, invalid, parse_count, quoted, unsupported
 from respkv.search.query import tree
 from respkv.search.query.needed_fields import fields_of
@@ -27,6 +29,7 @@ _UNSUPPORTED: Final = frozenset(
 )
 
 
+@mypyc_attr(serializable=True)
 class Query:
     """What FT.SEARCH and FT.AGGREGATE have in common. The class attributes are the defaults."""
 

@@ -9,7 +9,7 @@ from respkv.search.schema import Schema
 WORD: Final = rb"(?>(?:[\w\x80-\xff]++|\\[\s\S])+)"
 _WORD: Final = re.compile(WORD)
 _ESCAPE: Final = re.compile(rb"\\([\s\S])")
-_SPACES: Final = bytes(code if _WORD.match(bytes([code])) else 32 for code in range(256))
+_SPACES: Final = bytes([code if _WORD.match(bytes([code])) else 32 for code in range(256)])
 _STOPWORDS: Final = frozenset(
     b"a an and are as at be but by for if in into is it no not of on or such that the their then "
     b"there these they this to was will with".split()

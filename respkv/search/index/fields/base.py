@@ -1,11 +1,11 @@
 """What the indexes of all field types have in common."""
 
-from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Iterator
 from itertools import chain, islice
 from typing import Any, Final, Generic, TypeVar
 
 import numpy as np
+from mypy_extensions import mypyc_attr
 from pyroaring import BitMap
 
 from respkv.modules.json.budget import Budget
@@ -29,8 +29,12 @@ class NotIndexable(Exception):
     """A value does not suit its field; the argument says why."""
 
 
-class FieldIndex(ABC, Generic[Parsed]):
-    """Each document is added to every field, also to those for which it has no value."""
+@mypyc_attr(serializable=True)
+class FieldIndex(Generic[Parsed]):
+    """Each document is added to every field, also to those for which it has no value.
+
+    It is no ABC: with a metaclass, mypyc 2.5 skips the `__init__` of a serializable class.
+    """
 
     column_bytes = 8  # of each document; `add` counts the rest of its memory
 
@@ -63,15 +67,15 @@ class FieldIndex(ABC, Generic[Parsed]):
     def _is_several(self, found: Any) -> bool:
         return isinstance(found, list)
 
-    @abstractmethod
     def parse(self, values: list[Any]) -> Parsed:
         """Convert values for `add`, or raise NotIndexable. This changes nothing."""
+        raise NotImplementedError
 
-    @abstractmethod
-    def add(self, document: int, parsed: Parsed) -> None: ...
+    def add(self, document: int, parsed: Parsed) -> None:
+        raise NotImplementedError
 
-    @abstractmethod
-    def remove(self, document: int) -> None: ...
+    def remove(self, document: int) -> None:
+        raise NotImplementedError
 
     def forget(self, document: int) -> None:
         """Remove a document, also from `missing` and `absent`."""

@@ -1,6 +1,7 @@
 """NUMERIC fields."""
 
 from array import array
+from collections.abc import Callable
 from math import isnan, nan
 from typing import Any
 
@@ -32,7 +33,7 @@ class NumericIndex(FieldIndex[list[float]]):
         self.multi_valued = 0  # the number of such documents
 
     def parse(self, values: list[Any]) -> list[float]:
-        return list(dict.fromkeys(map(_number, paced(values))))
+        return list({_number(value): None for value in paced(values)})
 
     def add(self, document: int, parsed: list[float]) -> None:
         self.first.set(document, parsed[0] if parsed else nan)
@@ -54,11 +55,22 @@ class NumericIndex(FieldIndex[list[float]]):
             self._memory.used -= BYTES_OVERHEAD + 8 + len(others)
 
     def first_values(self, ids: Array) -> FirstValues:
-        numbers = self.first.values.take(ids)
-        return lambda places: [None if isnan(at) else Stored(at) for at in numbers[places].tolist()]
+        return stored_numbers(self.first.values.take(ids), np.isnan)
 
     def criteria(self, context: Context, load: Loader) -> list[Criterion]:
         return [self.first.values.take]
+
+
+def stored_numbers(numbers: Array, is_null: Callable[[Array], Array]) -> FirstValues:
+    """Return numbers as the values of rows."""
+    return lambda places: _stored(numbers[places], is_null)
+
+
+def _stored(numbers: Array, is_null: Callable[[Array], Array]) -> list[Any]:
+    values: list[Any] = list(map(Stored, numbers.tolist()))
+    for at in is_null(numbers).nonzero()[0].tolist():
+        values[at] = None
+    return values
 
 
 def _number(value: Any) -> float:

@@ -4,7 +4,7 @@ import numpy as np
 
 from respkv.search.index.fields.base import FieldIndex, paced
 from respkv.search.index.matching import Context
-from respkv.search.index.structures.columns import Array
+from respkv.search.index.structures.columns import Array, ascending
 from respkv.search.index.structures.matrix import Matrix
 
 
@@ -31,4 +31,4 @@ class RowIndex(FieldIndex[list[Array]]):
         if self.is_multi_valued(context):
             return np.flatnonzero(context.contains(ids, owners))
         rows = self.matrix.first_rows.values.take(ids)
-        return np.sort(rows[rows != 0])
+        return ascending(rows[rows != 0] if self.missing else rows)

@@ -1,6 +1,7 @@
 """TAG fields."""
 
 from array import array
+from functools import partial
 from typing import Any, Final
 
 from respkv.search.index.fields.base import FieldIndex, FirstValues, Loader, as_strings, paced
@@ -30,7 +31,7 @@ class TagIndex(FieldIndex[Parsed]):
         self.terms = Dictionary(memory)
         self.postings = Postings(memory)
         self.sort_values = SortValues(memory, self.terms)
-        self._lists = ObjectColumn[bytes | None](memory, None)
+        self._lists: ObjectColumn[bytes | None] = ObjectColumn(memory, None)
         self.list_count = 0
         self._originals = ObjectColumn(memory, b"")  # first values that differ from the sort value
         self._numbers: dict[bytes | None, Any] = {}
@@ -92,20 +93,27 @@ class TagIndex(FieldIndex[Parsed]):
 
     def first_values(self, ids: Array) -> FirstValues:
         entries = self.sort_values.by_document.values.take(ids)
-        strings, originals = self.terms.strings.copy(), self._originals.copy()
-        numbers = self._numbers
-
-        def values(places: Array) -> list[Any]:
-            pairs = zip(ids[places].tolist(), entries[places].tolist(), strict=True)
-            found = [
-                originals.get(at) or strings.get(entry) if entry else None for at, entry in pairs
-            ]
-            return list(map(numbers.get, found, found)) if numbers else found
-
-        return values
+        strings, originals = self.terms.strings.copy_of(entries), self._originals.copy_of(ids)
+        return partial(_first_values, entries, strings, originals, self._numbers)
 
     def criteria(self, context: Context, load: Loader) -> list[Criterion]:
         return self.sort_values.criteria()
+
+
+def _first_values(
+    entries: Array,
+    strings: FirstValues,
+    originals: FirstValues,
+    numbers: dict[bytes | None, Any],
+    places: Array,
+) -> list[Any]:
+    found = strings(places)
+    for at, original in enumerate(originals(places)):
+        if original:
+            found[at] = numbers.get(original, original)
+    for at in (entries[places] == 0).nonzero()[0].tolist():
+        found[at] = None
+    return found
 
 
 class HasTag(HasTerm):

@@ -1,6 +1,7 @@
 """What TAG and TEXT fields share: terms with posting lists, and strings to sort by."""
 
 import numpy as np
+from mypy_extensions import mypyc_attr
 
 from respkv.search.index.matching import Condition, Context
 from respkv.search.index.ordering import Criterion
@@ -9,6 +10,7 @@ from respkv.search.index.structures.dictionary import Dictionary
 from respkv.search.index.structures.postings import Postings
 
 
+@mypyc_attr(serializable=True)
 class SortValues:
     """One string for each document, stored once in a dictionary that may also hold terms."""
 

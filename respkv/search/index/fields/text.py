@@ -4,7 +4,7 @@ import re
 from array import array
 from collections import Counter, defaultdict
 from collections.abc import Callable
-from functools import cache
+from functools import cache, partial
 from typing import Any, Final
 
 import numpy as np
@@ -110,7 +110,7 @@ class TextIndex(FieldIndex[Parsed]):
         super().__init__(field, schema, memory)
         self._language = schema.language
         self._stopwords = stopwords_of(schema)
-        self.by_stopword = defaultdict[bytes, BitMap](BitMap)
+        self.by_stopword: defaultdict[bytes, BitMap] = defaultdict(BitMap)
         self.terms = Dictionary(memory)
         self.postings = Postings(memory)
         # `repeats[bit]` has the documents in which that bit of (frequency - 1) is set.
@@ -255,24 +255,25 @@ class TextIndex(FieldIndex[Parsed]):
         terms = {self.terms.find(word)}
         if "NOSTEM" not in self.field.flags:
             stem = stem_of(word, language)
-            terms.update(self._inflections.members([self._stems.find(stem)]).tolist())
-            if self._stem(stem) == stem:
+            if entry := self._stems.find(stem):
+                terms.update(self._inflections.members([entry]).tolist())
+            if stem != word and self._stem(stem) == stem:
                 terms.add(self.terms.find(stem))
-        return list(terms - {0})
+        return [term for term in terms if term]
 
     def criteria(self, context: Context, load: Loader) -> list[Criterion]:
         if "SORTABLE" in self.field.flags:
             return self._sort_values.criteria()
-        budget = Budget()
+        return [self._sort_prefixes.values.take, partial(self._text_ranks, context, load, Budget())]
 
-        def by_whole_text(ids: Array) -> Array:
-            context.charge(12_000 * len(ids), "define the field of SORTBY as SORTABLE")
-            found = (self.flattened(self.selected(load(at), budget)) for at in ids.tolist())
-            texts = [self._sort_value(as_strings(values)) for values in found]
-            ranks = {text: rank for rank, text in enumerate(sorted(texts))}
-            return np.array([ranks[text] for text in texts])
-
-        return [self._sort_prefixes.values.take, by_whole_text]
+    def _text_ranks(self, context: Context, load: Loader, budget: Budget, ids: Array) -> Array:
+        context.charge(12_000 * len(ids), "define the field of SORTBY as SORTABLE")
+        texts = [
+            self._sort_value(as_strings(self.flattened(self.selected(load(at), budget))))
+            for at in ids.tolist()
+        ]
+        ranks = {text: rank for rank, text in enumerate(sorted(texts))}
+        return np.array([ranks[text] for text in texts])
 
 
 def _sequence_bytes(length: int) -> int:

@@ -2,18 +2,22 @@
 
 import mmap
 from array import array
-from typing import Any, Final, Generic, TypeVar
+from collections.abc import Callable
+from typing import Any, Final, Generic, TypeAlias, TypeVar
 
 import numpy as np
+from mypy_extensions import mypyc_attr
 from numpy.typing import DTypeLike, NDArray
 
-Array = NDArray[Any]
+Array: TypeAlias = NDArray[Any]
 Item = TypeVar("Item")
 
 BYTES_OVERHEAD: Final = 41  # of a bytes object, with the allocator's mean padding
-NO_IDS: Final = np.zeros(0, np.uint32)
+ID: Final = np.dtype(np.uint32)
+NO_IDS: Final = np.zeros(0, ID)
 _COPIED_ITEMS_MAX: Final = 1 << 15
 _RESERVED_ITEMS: Final = 1 << 24
+_TAKEN_PER_CHUNK: Final = 16  # taking this many items lasts as long as copying a chunk
 
 
 def reserve(count: int, dtype: DTypeLike) -> Array:
@@ -27,6 +31,15 @@ def joined(parts: list[Array]) -> Array:
     return parts[0] if len(parts) == 1 else np.concatenate(parts)
 
 
+def ascending(values: Array) -> Array:
+    """Like `np.sort`, which takes twice as long for a few values."""
+    if len(values) > 1:
+        values = values.copy()
+        values.sort()
+    return values
+
+
+@mypyc_attr(serializable=True)
 class Memory:
     """The estimated bytes of an index's live entries, and the lists that hold its data."""
 
@@ -48,6 +61,7 @@ class Memory:
         return bool(self._lists)
 
 
+@mypyc_attr(serializable=True)
 class Column:
     """A growing numpy array. Once it is large it reserves address space, to avoid long copies."""
 
@@ -56,7 +70,7 @@ class Column:
         self._reserved = self.values  # `values` is its beginning
         memory.register([self], 1)
 
-    def set(self, position: int, value: float) -> None:
+    def set(self, position: int, value: object) -> None:
         try:
             self.values[position] = value
         except IndexError:
@@ -79,35 +93,39 @@ class Column:
             self._reserved[: len(old)] = old
         self.values = self._reserved[:size]
 
-    def __getstate__(self) -> dict[str, Array]:
-        return {"values": self.values, "_reserved": self.values}
+    def __getstate__(self) -> tuple[Array]:
+        return (self.values,)
+
+    def __setstate__(self, state: tuple[Array]) -> None:
+        self.values = self._reserved = state[0]
 
 
+@mypyc_attr(serializable=True)
 class ObjectColumn(Generic[Item]):
-    """A growing list in chunks of 256. Chunks that were never written share one list."""
+    """A growing list in chunks of 256. Chunks that were never written share one list.
 
-    __slots__ = ("_blank", "_chunks")  # `Generic` would add its type, which cannot be loaded
+    Call it without a type argument, which it would keep, and which cannot be loaded from a file.
+    """
 
     def __init__(self, memory: Memory, default: Item, chunks_freed_per_step: int = 8) -> None:
         self._blank = [default] * 256
         self._chunks: list[list[Item]] = memory.register([], chunks_freed_per_step)
 
     def get(self, position: int) -> Item:
-        try:
-            return self._chunks[position >> 8][position & 255]
-        except IndexError:
-            return self._blank[0]
+        number = position >> 8
+        return (self._chunks[number] if number < len(self._chunks) else self._blank)[position & 255]
 
     def take(self, positions: list[int]) -> list[Item]:
-        """Return the items at positions that have been set."""
-        chunks = self._chunks
-        return [chunks[position >> 8][position & 255] for position in positions]
+        return [self.get(position) for position in positions]
 
-    def copy(self) -> "ObjectColumn[Item]":
-        """Return a copy that no index owns."""
+    def copy_of(self, positions: Array) -> Callable[[Array], list[Item]]:
+        """Return a function that gives the present items at some places of `positions`."""
+        if len(positions) <= _TAKEN_PER_CHUNK * (8 + len(self._chunks)):
+            items = self.take(positions.tolist())
+            return lambda places: [items[at] for at in places.tolist()]
         other = ObjectColumn(Memory(), self._blank[0])
         other._chunks = [each if each is self._blank else each.copy() for each in self._chunks]
-        return other
+        return lambda places: other.take(positions[places].tolist())
 
     def set(self, position: int, item: Item) -> None:
         chunks, number = self._chunks, position >> 8
@@ -118,6 +136,7 @@ class ObjectColumn(Generic[Item]):
         chunks[number][position & 255] = item
 
 
+@mypyc_attr(serializable=True)
 class IdPool:
     """Allocates integers below `end`, and reuses released ones. 0 stands for none."""
 

@@ -6,20 +6,25 @@ from collections.abc import Iterator
 from typing import Final
 
 import numpy as np
+from mypy_extensions import mypyc_attr
 
 from respkv.search.index.structures.columns import (
     BYTES_OVERHEAD,
+    ID,
     Array,
     Column,
     IdPool,
     Memory,
     ObjectColumn,
+    ascending,
 )
 
 LEAF_MAX: Final = 128
+_LISTED_PER_SORTED: Final = 32  # listing this many IDs takes as long as sorting one string
 _ENTRY_BYTES: Final = BYTES_OVERHEAD + 30
 
 
+@mypyc_attr(serializable=True)
 class Dictionary:
     """A B-tree of two levels, which also knows the leaf of each ID and the order of its leaves.
 
@@ -114,21 +119,32 @@ class Dictionary:
             self._leaf_ranks[self._leaf_order] = np.arange(len(self._leaf_order))
         return self._leaf_ranks.take(self._leaf_of.values.take(entries))
 
+    def has_cheap_order(self, entries: Array) -> bool:
+        """Return whether these are so many that `exact_ranks` compares no strings."""
+        return _LISTED_PER_SORTED * len(entries) >= len(self.ids)
+
     def exact_ranks(self, entries: Array) -> Array:
-        """Return numbers that order the IDs' strings. Each distinct string is compared."""
+        """Return numbers that order the IDs' strings."""
+        if self.has_cheap_order(entries):
+            ordered = np.frombuffer(b"".join(self._leaf_entries), ID)
+        else:
+            ordered = distinct(entries)
+            ordered = ordered[self.order_of(ordered.tolist())]
         ranks = np.zeros(self.ids.end, np.int32)
-        ordered = self.sort(distinct(entries))
         ranks[ordered] = np.arange(len(ordered))
         return ranks.take(entries)
 
-    def sort(self, entries: Array) -> list[int]:
-        """Return distinct IDs in the order of their strings."""
-        listed = entries.tolist()
-        by_string = dict(zip(self.strings.take(listed), listed, strict=True))
-        return [by_string[string] for string in sorted(by_string)]
+    def order_of(self, entries: list[int]) -> list[int]:
+        """Return the positions in a list of IDs, in the order of their strings."""
+        return sorted(range(len(entries)), key=self.strings.take(entries).__getitem__)
 
 
 def distinct(ids: Array) -> Array:
     """Return the distinct IDs, sorted. `np.unique` hashes, which takes many times as long."""
-    ids = np.sort(ids)
-    return np.concatenate([ids[:1], ids[1:][ids[1:] != ids[:-1]]])
+    if len(ids) < 2:
+        return ids
+    ids, is_first = ascending(ids), np.empty(len(ids), bool)
+    is_first[0] = True
+    np.not_equal(ids[1:], ids[:-1], is_first[1:])
+    firsts: Array = ids[is_first]
+    return firsts

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
 import numpy as np
+from mypy_extensions import mypyc_attr
 from numpy.typing import DTypeLike
 
 from respkv.search.index.structures.columns import Array, Column, IdPool, Memory, joined, reserve
@@ -13,6 +14,7 @@ BATCH_BYTES: Final = 1 << 18  # a copy of this size stays in the processor's cac
 _COPY_FACTOR: Final = 3  # copying a row before it is read takes this many times as long
 
 
+@mypyc_attr(serializable=True)
 class Blocks:
     """Rows by their number. Wherever `rows` is an argument, its numbers ascend."""
 

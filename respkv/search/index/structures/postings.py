@@ -5,9 +5,17 @@ from struct import Struct
 from typing import Final
 
 import numpy as np
+from mypy_extensions import mypyc_attr
 from pyroaring import BitMap
 
-from respkv.search.index.structures.columns import BYTES_OVERHEAD, Array, Memory, ObjectColumn
+from respkv.search.index.structures.columns import (
+    BYTES_OVERHEAD,
+    ID,
+    Array,
+    Memory,
+    ObjectColumn,
+    ascending,
+)
 
 # Most terms are rare, and a sparse bitmap takes up to 80 bytes a member. So a short list is packed.
 _PACKED_BYTES_MAX: Final = 476
@@ -16,17 +24,18 @@ _pack: Final = Struct("I").pack
 
 
 def to_array(members: BitMap) -> Array:
-    return np.frombuffer(members.to_array(), np.uint32)
+    return np.frombuffer(members.to_array(), ID)
 
 
 def to_bitmap(ids: Array) -> BitMap:
-    return BitMap(array("I", np.sort(ids).astype(np.uint32).tobytes()), optimize=False)
+    return BitMap(array("I", ascending(ids).astype(np.uint32).tobytes()), optimize=False)
 
 
+@mypyc_attr(serializable=True)
 class Postings:
     def __init__(self, memory: Memory) -> None:
         self._memory = memory
-        self._lists = ObjectColumn[bytes | BitMap](memory, b"", chunks_freed_per_step=1)
+        self._lists: ObjectColumn[bytes | BitMap] = ObjectColumn(memory, b"", 1)
 
     def add(self, term: int, member: int) -> None:
         members = self._lists.get(term)
@@ -70,16 +79,16 @@ class Postings:
     def count(self, terms: list[int]) -> int:
         """Return the total length of the terms' lists."""
         total = 0
-        for members in map(self._lists.get, terms):
+        for members in self._lists.take(terms):
             total += len(members) >> 2 if isinstance(members, bytes) else len(members)
         return total
 
     def members(self, terms: list[int], wanted: BitMap | None = None) -> Array:
         """Concatenate the terms' lists. Members that are not `wanted` may be omitted."""
         parts: list[bytes | array[int]] = []
-        for members in map(self._lists.get, terms):
+        for members in self._lists.take(terms):
             if isinstance(members, bytes):
                 parts.append(members)
             else:
                 parts.append((members if wanted is None else members & wanted).to_array())
-        return np.frombuffer(b"".join(parts), np.uint32)
+        return np.frombuffer(b"".join(parts), ID)

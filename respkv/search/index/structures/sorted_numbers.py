@@ -9,6 +9,7 @@ from math import inf
 from typing import Final
 
 import numpy as np
+from mypy_extensions import mypyc_attr
 
 from respkv.search.index.structures.columns import Array, Memory
 
@@ -17,6 +18,7 @@ _PAIR_BYTES: Final = 15
 Span = tuple[int, int, int, int]  # the first leaf and an offset in it, then the same for the end
 
 
+@mypyc_attr(serializable=True)
 class SortedNumbers:
     def __init__(self, memory: Memory) -> None:
         self._memory = memory
