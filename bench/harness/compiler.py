@@ -13,5 +13,7 @@ def compiled_program(source: Path, scratch: Path, *flags: str) -> str:
     compiler = shutil.which("cc")
     if compiler is None:
         raise SystemExit(f"no C compiler (cc) found; install one to build {source.name}")
-    subprocess.run([compiler, "-O2", "-o", str(program), str(source), "-lm", *flags], check=True)
+    subprocess.run(
+        [compiler, "-std=gnu23", "-O2", "-o", str(program), str(source), "-lm", *flags], check=True
+    )
     return str(program)

@@ -267,7 +267,7 @@ class ReplicatedNodes(RespkvNodes):
                         return None
                     is_leader = client.info("role") == "master"
                     ports.add(node.port if is_leader else int(client.info("master_port")))
-            except (OSError, RuntimeError):
+            except OSError, RuntimeError:
                 return None
         found = [node for node in self.nodes if ports == {node.port}]
         return found[0] if found else None

@@ -57,7 +57,7 @@ USE_PROFILE = (
 ACCELERATOR = setuptools.Extension(
     "respkv.scripts._accelerator",
     sources=["respkv/scripts/_accelerator.c"],
-    extra_compile_args=["-O2", "-g0", "-fno-plt"],
+    extra_compile_args=["-std=gnu23", "-O2", "-g0", "-fno-plt"],
     libraries=["dl"] if sys.platform == "linux" else [],  # glibc has needed that before 2.34
 )
 HAS_ACCELERATOR = os.name == "posix" and "t" not in sys.abiflags  # it needs dlsym, and the GIL

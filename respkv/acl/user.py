@@ -159,7 +159,7 @@ def user_of(rules: bytes) -> User:
     """
     try:
         return User(rules)
-    except (BadRule, Unmatched):
+    except BadRule, Unmatched:
         return User()
 
 
@@ -168,7 +168,7 @@ def literal_rules(stored: bytes) -> bytes:
     """Return stored rules in a form that grants the same through ACL SETUSER or an ACL file."""
     try:
         return User(stored).describe()
-    except (BadRule, Unmatched):  # a later release has stored them
+    except BadRule, Unmatched:  # a later release has stored them
         return decode_hotkeys(stored)
 
 

@@ -69,7 +69,7 @@ def read_state(directory: str) -> dict[str, Any] | None:
         raise DevError(f"{directory}: {error.strerror}; choose another --dir") from None
     except UnicodeDecodeError:
         raise DevError(f"{path}: invalid UTF-8; save the file as UTF-8") from None
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         raise DevError(f"{path} is malformed; remove it, or choose another --dir") from None
     return state
 

@@ -47,7 +47,7 @@ def confirmed_owner(target: Target, key: str) -> dict[str, Any]:
             return report
         try:
             confirmed = _owner_after_read(target.peer(owner["host"], owner["port"]), key)
-        except (Refused, Unreachable):
+        except Refused, Unreachable:
             return _owner_after_read(target, key)  # it may have noticed a failure meanwhile
         if confirmed["owner"] is None:  # deposed, and cut off from its successor
             report = _owner_after_read(target, key)

@@ -318,7 +318,7 @@ def _contents(store: Store, number: int) -> list[str]:
     """Return the objects to delete: the log from its end, so that the head leads to any rest."""
     try:
         head = read_head(store, number)
-    except (Damaged, NewerFormat):
+    except Damaged, NewerFormat:
         found, needed = set(stored_objects(store, number)), []
     else:
         inventory = Inventory(store, head)

@@ -116,7 +116,7 @@ def _read_marker(router: Router) -> tuple[str, int] | None:
     try:
         fields = json.loads(router.call(b"GET", MARKER, key=MARKER))
         return fields["request"], int(fields["time_ms"])
-    except (ValueError, TypeError, KeyError):  # absent, or not written by a restore
+    except ValueError, TypeError, KeyError:  # absent, or not written by a restore
         return None
     except Refused as refusal:
         if code_of(refusal) not in ("WRONGTYPE", "NOPERM"):

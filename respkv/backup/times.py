@@ -70,7 +70,7 @@ def parse_time(text: str) -> tuple[int, str]:
                 how = f"in this machine's time zone, UTC{moment.isoformat()[-6:]}"
             time_ms = (moment - _EPOCH) // _MILLISECOND
         return time_ms, f"{text} is {format_time(time_ms)} ({how})"
-    except (ValueError, OverflowError, OSError):
+    except ValueError, OverflowError, OSError:
         raise ValueError(
             f"'{text}' is not a time; use ISO 8601, as in 2026-03-01T14:30:00Z, a Unix time, now, or "
             "a relative time, as in -15m. A time zone must be UTC or an offset, as in +01:00"

@@ -52,7 +52,7 @@ class DevCertificates:
             for name in ("ca.crt", "node.crt"):
                 with open(self._path(name), encoding="ascii") as file:
                     expiry_times += parse_expiries(file.read())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return False
         return len(expiry_times) == 2 and min(expiry_times) > time.time() + MIN_REMAINING_SECONDS
 

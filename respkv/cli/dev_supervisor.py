@@ -106,7 +106,7 @@ class DevNode:
         try:
             with connect(self.describe()) as client:
                 return nodes_up_if_ready(client) == nodes > 0
-        except (Refused, Unreachable):
+        except Refused, Unreachable:
             return False
 
     def describe(self) -> dict[str, Any]:
@@ -353,7 +353,7 @@ class Supervisor:
             except (DevError, OSError) as error:
                 response = {"error": str(error)}
             connection.sendall(json.dumps(response).encode() + b"\n")
-        except (OSError, ValueError, KeyError, TypeError):
+        except OSError, ValueError, KeyError, TypeError:
             pass  # the client disconnected, or sent a malformed request
 
     def _handle_request(self, action: str, name: str) -> dict[str, Any]:

@@ -28,7 +28,7 @@ class BlockingCall:
             self._timeout_at = block_option_at(self._args) + 1
         try:
             self._seconds = float(self._args[self._timeout_at]) / self._units_per_second
-        except (IndexError, TypeError, ValueError):
+        except IndexError, TypeError, ValueError:
             self._seconds = -1.0  # the server will reject it
         self._dollars: dict[int, Any] = {} if self._takes else _dollar_ids(self._args)
         self._began = 0.0  # when it first awaited its reply

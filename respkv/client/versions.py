@@ -61,7 +61,7 @@ def _missing(path: str, names: str, code_of: Callable[[str], CodeType | None]) -
     missing = set(names.split())
     try:
         classes = resolve_name(f"redis.{path}").__mro__
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         return missing
     for kind in classes:
         if not missing or not kind.__module__.startswith("redis."):
@@ -79,7 +79,7 @@ def _code_of(module: str) -> CodeType | None:
     """Return a module's code as its file has it; None if its loader cannot provide that."""
     try:
         code: CodeType | None = vars(sys.modules[module])["__spec__"].loader.get_code(module)
-    except (KeyError, AttributeError, ImportError, OSError):
+    except KeyError, AttributeError, ImportError, OSError:
         return None
     return code
 

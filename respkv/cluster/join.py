@@ -52,7 +52,7 @@ class JoiningNodes:
         try:
             member = Member(**json.loads(data))
             semantics = int(supported)
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             raise CommandError(b"ERR invalid node description") from None
         if semantics < LIVE_SEMANTICS_MIN:
             raise CommandError(b"ERR the joining node " + TOO_OLD.encode())

@@ -53,6 +53,6 @@ def _push_back(keyspace: Keyspace, delivery: Delivery) -> bool:
     keyspace.select(delivery.db)
     try:
         push_to(keyspace, delivery.key, delivery.elements[::-1], delivery.is_left)
-    except (WrongType, RecordLost):
+    except WrongType, RecordLost:
         return False
     return True

@@ -46,7 +46,7 @@ def idle_poll(keyspace: Keyspace, argv: Argv) -> IdlePoll | None:
                 if keyspace.database.contains(key):
                     return None
         return poll
-    except (CommandError, LogTimeBehind, RecordDamaged, RecordLost):
+    except CommandError, LogTimeBehind, RecordDamaged, RecordLost:
         return None
     finally:
         stats.hits = hits  # a logged call counts none either

@@ -21,6 +21,6 @@ def install_command(extra: str) -> str:
     command = f"{python} -m pip install {packages}"
     try:
         lacks_pip = find_spec("pip") is None
-    except (ImportError, OSError):  # perhaps the fault that has made the extra's import fail
+    except ImportError, OSError:  # perhaps the fault that has made the extra's import fail
         lacks_pip = False
     return f"{python} -m ensurepip && {command}" if lacks_pip else command

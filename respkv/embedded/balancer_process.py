@@ -45,7 +45,7 @@ class Balancer:
             try:
                 client, _ = self._listener.accept()
                 threading.Thread(target=self._serve, args=(client,)).start()
-            except (OSError, RuntimeError):  # the latter: no more threads
+            except OSError, RuntimeError:  # the latter: no more threads
                 time.sleep(RETRY_SECONDS)
 
     def _serve(self, client: socket.socket) -> None:

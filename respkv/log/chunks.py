@@ -25,7 +25,7 @@ def frame_chunks(offset: int, chunks: Iterable[bytes], salt: int = 0) -> bytes:
 
 def read_chunks(
     read_at: Callable[[int, int], bytes], path: str, offset: int, salt: int = 0
-) -> Generator[bytes, None, None]:
+) -> Generator[bytes]:
     """Yield the chunks from `offset` on. `read_at` takes offset and size; offsets ascend.
 
     Raises:

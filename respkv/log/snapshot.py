@@ -103,7 +103,7 @@ class _ReadAhead:
         return self._window[start : start + size]
 
 
-def read_snapshot(fs: FileSystem, directory: str, name: str) -> Generator[bytes, None, None]:
+def read_snapshot(fs: FileSystem, directory: str, name: str) -> Generator[bytes]:
     """Yield a snapshot's chunks, verifying each checksum.
 
     Raises:
@@ -134,9 +134,7 @@ def read_snapshot_head(read_at: Callable[[int, int], bytes], path: str) -> str:
     return snapshot_name(partition, index, term)
 
 
-def read_snapshot_chunks(
-    read_at: Callable[[int, int], bytes], path: str
-) -> Generator[bytes, None, None]:
+def read_snapshot_chunks(read_at: Callable[[int, int], bytes], path: str) -> Generator[bytes]:
     """Yield the chunks after a snapshot's header, reading at ascending offsets.
 
     Raises:

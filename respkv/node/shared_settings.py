@@ -77,7 +77,7 @@ class SharedSettings:
                 self.state = _state_of(stored["shared"])
                 changed = [name for name in SHARED if name.encode() in self.state.changed_at]
                 self.apply([name for name in changed if name not in self.edits])
-            except (ValueError, LookupError, TypeError, AttributeError):
+            except ValueError, LookupError, TypeError, AttributeError:
                 raise ConfigError(
                     f"{self._config['dir']}/{FILE} is damaged: delete it, and start this node "
                     "while the others run. It then gets the shared options from them"
@@ -263,7 +263,7 @@ def has_stored_password(directory: str) -> bool:
     try:
         stored = json.loads(Path(directory, FILE).read_bytes())
         return bool(_state_of(stored["shared"]).values.get(PASSWORD.encode()))
-    except (OSError, ValueError, LookupError, TypeError, AttributeError):
+    except OSError, ValueError, LookupError, TypeError, AttributeError:
         return False
 
 

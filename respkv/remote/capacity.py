@@ -64,7 +64,7 @@ def node_infos(router: Router) -> dict[Address, dict[str, str]]:
     for address in router.nodes:
         try:
             infos[address] = parse_info(router.call_once(address, b"INFO").decode(errors="replace"))
-        except (Refused, Unreachable):
+        except Refused, Unreachable:
             router.close()  # a late reply would be taken for that of the next request
     return infos
 

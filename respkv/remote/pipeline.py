@@ -75,7 +75,7 @@ class Pipeline:
         self._in_flight, self._batch, self._batch_bytes = self._batch, [], 0
         try:
             self._awaited = self._send()
-        except (Refused, Unreachable):  # `_complete` tries again, and reports what persists
+        except Refused, Unreachable:  # `_complete` tries again, and reports what persists
             self._router.close()
 
     def _send(self) -> dict[Address, int]:

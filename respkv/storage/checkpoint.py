@@ -147,7 +147,7 @@ class Checkpoint:
             yield sync_directory
             for copy in reversed(copies_of(name)):
                 volume.fs.rename(volume.path(copy + ".new"), volume.path(copy))
-        except (OSError, GeneratorExit):
+        except OSError, GeneratorExit:
             with suppress(OSError):
                 volume.remove(name + ".new")
             raise

@@ -42,7 +42,7 @@ def writing_file(
     return writer.size
 
 
-def read_file(volume: Volume, name: str) -> Generator[bytes, None, None]:
+def read_file(volume: Volume, name: str) -> Generator[bytes]:
     """Yield the chunks of a file. From a damaged chunk on, they come from its mirror.
 
     Raises:
@@ -87,7 +87,7 @@ def verifying(volume: Volume, name: str) -> Steps[bool]:
     return len(firsts) == 1
 
 
-def _read_copy(volume: Volume, name: str, copy: str) -> Generator[bytes, None, None]:
+def _read_copy(volume: Volume, name: str, copy: str) -> Generator[bytes]:
     path = volume.path(copy)
     try:
         with closing(volume.fs.open(path)) as file:

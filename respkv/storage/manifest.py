@@ -63,7 +63,7 @@ def parse_manifest(volume: Volume, name: str, first: bytes) -> Manifest:
     return Manifest(**fields)
 
 
-def owner_chunks(volume: Volume, name: str) -> Generator[bytes, None, None]:
+def owner_chunks(volume: Volume, name: str) -> Generator[bytes]:
     """Yield the chunks that the owner has saved with a checkpoint; raises like `read_file`."""
     with closing(read_file(volume, name)) as chunks:
         next(chunks, None)

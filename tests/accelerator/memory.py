@@ -73,7 +73,7 @@ def fail_each_allocation(library: Path) -> Counter[str]:
         try:
             Engine(accelerator).prepare()
             break
-        except (MemoryError, LuaError):
+        except MemoryError, LuaError:
             outcomes["no state"] += 1
     countdown.value = -1
     with using(Engine(accelerator)):

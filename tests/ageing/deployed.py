@@ -105,7 +105,7 @@ def _run_round(deployment: Deployment, node: Node) -> str:
         writes(site, node)
         pools(site, node, size=10)
         scrape(deployment.own)
-    except (AssertionError, OSError, httpx.TransportError):
+    except AssertionError, OSError, httpx.TransportError:
         print(traceback.format_exc())
         return "failed" if _term(deployment) == term else "interrupted"
     return "passed"

@@ -80,5 +80,5 @@ def consume(port: int, name: str, seen: set[str], stopped: threading.Event) -> N
                 for id_, fields in entries:
                     seen.add(fields["n"])
                     client.xack(STREAM, GROUP, id_)
-            except (redis.RedisError, OSError):
+            except redis.RedisError, OSError:
                 continue

@@ -71,7 +71,7 @@ class MembershipHistories(Histories):
             ):
                 try:
                     raft.propose_configuration(configuration)
-                except (NotReady, NotLeader, InvariantViolation):
+                except NotReady, NotLeader, InvariantViolation:
                     # The leader is deposed, its last step is uncommitted, or its voters differ.
                     break
                 self.run_without_faults(3)

@@ -39,7 +39,7 @@ def is_alive(pid: int) -> bool:
     """Return whether a process exists and is not a zombie."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return False
 
 
@@ -92,7 +92,7 @@ class DevCluster(Process):
                 with dev_state.connect(node) as client:
                     client.call("PING")  # refused while it loads
                     led = {each["id"]: each["ranges"] for each in fetch_nodes(client) if each["up"]}
-            except (Refused, Unreachable):
+            except Refused, Unreachable:
                 return False
             return all(
                 any(first <= slot <= last for first, last in led.get(leader, []))

@@ -60,7 +60,7 @@ def run_cases(build: Build, cases: list[Case], expected: dict[str, Expected]) ->
         try:
             for name, passed in runs:
                 results[suite, place, name] = passed
-        except (AssertionError, OSError, RuntimeError):
+        except AssertionError, OSError, RuntimeError:
             traceback.print_exc()
             results[suite, place, "the servers"] = False
     return results

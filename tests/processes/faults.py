@@ -254,7 +254,7 @@ async def _fill_log(context: FaultContext, node: LocalNode, writes: int) -> None
             replies = await connection.call(*[[b"SET", key, BULK]] * BULK_PIPELINE)
             if any(isinstance(reply, hiredis.ReplyError) for reply in replies):
                 key = await asyncio.to_thread(context.local_cluster.key_led_now, node, "bulk")
-    except (LookupError, ConnectionError):
+    except LookupError, ConnectionError:
         pass  # the node leads nothing, or lost leadership with writes in flight
     finally:
         connection.close()

@@ -85,7 +85,7 @@ class DataWorkload:
         """Return whether the command has keys, and all of them are in this slot."""
         try:
             keys = keys_of(resolve(argv), argv)
-        except (CommandError, IndexError):
+        except CommandError, IndexError:
             return False
         return bool(keys) and all(key.startswith(b"{d%d}" % slot) for key in keys)
 

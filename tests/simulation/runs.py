@@ -143,9 +143,7 @@ def seeds_of(arguments: argparse.Namespace) -> list[int]:
     return list(range(int(first), int(last or first) + 1))
 
 
-def _results(
-    run: Callable[[int], Result], seeds: list[int], jobs: int
-) -> Generator[Result, None, None]:
+def _results(run: Callable[[int], Result], seeds: list[int], jobs: int) -> Generator[Result]:
     """Yield results in seed order."""
     workers = max(1, min(jobs, len(seeds)))
     pool = ProcessPoolExecutor(workers, None, signal.signal, IGNORE_INTERRUPT)

@@ -201,7 +201,7 @@ class Nodes:
             for future in done:
                 try:
                     status = future.result()
-                except (Refused, Unreachable):
+                except Refused, Unreachable:
                     continue
                 if self.ids and not set(self.ids) & set(status.fields["ids"]):
                     foreign.append(status.link.address)

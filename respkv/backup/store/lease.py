@@ -145,5 +145,5 @@ def conditions_never_hold(url: str) -> BackupError:
 def _holder(lease: Stored) -> str:
     try:
         return str(json.loads(lease.data)["writer"])
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return _UNKNOWN_HOLDER

@@ -123,7 +123,7 @@ class Bucket:
             written = self._request(
                 "write", name, lambda: self._upload(name, data, mode), guard, is_cleanup
             )
-        except (Conflict, Missing):
+        except Conflict, Missing:
             return None
         if not written:
             raise BackupError(f"the store of {self.url} sends no ETags: {NO_CONDITIONAL_WRITES}")

@@ -259,7 +259,7 @@ class Supervisor:
     def _was_removed(self, child: _Child) -> bool:
         try:
             return child.number in NodeDirectories(self._directory).removed
-        except (LogDamaged, OSError):
+        except LogDamaged, OSError:
             return False  # the node that owns the file reports this when it starts
 
     def _log_removal(self, number: int) -> None:

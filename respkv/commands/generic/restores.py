@@ -262,7 +262,7 @@ def _run(keyspace: Keyspace, argv: Argv) -> int:
         if keyspace.has_feed and key == keyspace.feed.name:
             raise ReservedForFeed
         found.handler(keyspace, argv)
-    except (BusyKey, NoSuchKey):  # the key is kept, or the temporary key has expired
+    except BusyKey, NoSuchKey:  # the key is kept, or the temporary key has expired
         pass
     except CommandError as error:
         raise CommandError(

@@ -91,7 +91,7 @@ class SharedFiles:
         try:
             with open(system.open(str(self.path / name), os.O_RDONLY), "rb") as file:
                 return json.load(file)
-        except (FileNotFoundError, ValueError):
+        except FileNotFoundError, ValueError:
             return None
 
     def write(self, name: str, value: object) -> None:

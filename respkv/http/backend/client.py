@@ -370,7 +370,7 @@ class Nodes:
             return True
         try:
             (reply,) = await self.pool.exchange(address, [[argv[0], empty, *argv[2:]]], db=self.db)
-        except (OSError, Problem):
+        except OSError, Problem:
             return False
         return isinstance(reply, ResponseError) and str(reply) == str(error)
 

@@ -118,7 +118,7 @@ async def _count(nodes: Nodes, name: bytes, keys: list[bytes]) -> int:
     for key in keys:
         try:
             done += await nodes.call(name, key)
-        except (Problem, ResponseError):
+        except Problem, ResponseError:
             if done and name in (b"DEL", b"UNLINK"):
                 raise Problem(
                     504, f"{name.decode()} failed after deleting {done} of the keys. Send it again"

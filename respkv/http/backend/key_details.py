@@ -1,9 +1,8 @@
 """Reads the type, TTL and size of many keys, without reading their values."""
 
-from typing import Any, Final, TypeAlias
+from typing import Any, Final, TypeAlias, TypedDict
 
 from redis.exceptions import ResponseError
-from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
 
 from respkv.http.backend.client import Nodes
 from respkv.http.codec.values import text_or_base64

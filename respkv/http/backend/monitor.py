@@ -99,7 +99,7 @@ class Monitor:
         try:
             async with asyncio.timeout(seconds):
                 return await self.ask((host, port), *argv)
-        except (OSError, ResponseError):
+        except OSError, ResponseError:
             return None
 
     async def probe(self) -> dict[str, str]:

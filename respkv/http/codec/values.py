@@ -70,7 +70,7 @@ def is_json(text: str) -> bool:
     """Return whether a string is valid JSON."""
     try:
         parse(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     return True
 
@@ -91,7 +91,7 @@ def patch_target(stored: bytes) -> Any:
     text = stored.decode(errors="replace")
     try:
         return parse(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return text
 
 
@@ -141,7 +141,7 @@ def from_base64(text: Any) -> bytes:
     try:
         if isinstance(text, str):
             return base64.b64decode(text, validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         pass
     raise ValueError("base64: invalid encoding (expected A-Z a-z 0-9 + / with = as padding)")
 
@@ -173,7 +173,7 @@ def reply(result: Any, decode: Callable[[bytes], Any] = text_or_base64) -> bytes
     """
     try:
         return b'{"result":%b}' % dumps(reply_as_json(result, decode))
-    except (RecursionError, ValueError):
+    except RecursionError, ValueError:
         raise ValueError("The command has run, but its reply is nested too deeply") from None
 
 

@@ -54,7 +54,7 @@ class BoundedProtocol(HttpToolsProtocol):
         self._stop_timer()
         super().connection_lost(exc)
 
-    def data_received(self, data: bytes) -> None:
+    def data_received(self, data: bytes | memoryview) -> None:
         """Feed the parser in pieces, so that it never holds much more than the limit."""
         while data and not self._is_refused and not self.transport.is_closing():
             room = HEADER_BYTES_MAX - self._header_bytes

@@ -1,8 +1,6 @@
 """The data model of the cluster overview and of its history."""
 
-from typing import Final
-
-from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
+from typing import Final, TypedDict
 
 HISTORY_SECONDS: Final = 3600
 

@@ -2,10 +2,9 @@
 
 import re
 import time
-from typing import Annotated, Final
+from typing import Annotated, Final, TypedDict
 
 from fastapi import APIRouter, Body, Query, Request
-from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
 
 from respkv.commands.common.scan_cursor import cursor_after, decode_cursor
 from respkv.http.backend.client import Nodes
@@ -124,6 +123,6 @@ async def details(
         names = [
             key.encode() if isinstance(key, str) else from_base64(key["base64"]) for key in keys
         ]
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         raise Problem(400, 'Each key must be a Unicode string or {"base64": "..."}') from None
     return await key_details(_observer_of(request), names)

@@ -3,10 +3,9 @@
 import asyncio
 import time
 from collections import Counter, defaultdict
-from typing import Any, Final
+from typing import Any, Final, TypedDict
 
 from fastapi import APIRouter, Request
-from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
 
 from respkv.cluster.client_ids import OWN_CLIENT_NAMES, may_have_issued
 from respkv.cluster.info_parser import parse_info

@@ -9,12 +9,11 @@ import json
 import os
 import time
 from collections.abc import Callable
-from typing import Annotated, Any, Final, Literal, NotRequired, TypeVar, cast
+from typing import Annotated, Any, Final, Literal, NotRequired, TypedDict, TypeVar, cast
 
 from fastapi import APIRouter, Body, Request, Response
 from pydantic import BaseModel, Field
 from starlette.concurrency import run_in_threadpool
-from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
 
 from respkv.admin.goals import Goal
 from respkv.admin.health import member_condition

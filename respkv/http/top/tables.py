@@ -1,8 +1,6 @@
 """The form of the report. It describes its own tables, so the terminal and the page agree."""
 
-from typing import Any, Final
-
-from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
+from typing import Any, Final, TypedDict
 
 from respkv.http.overview.model import Finding
 

@@ -43,7 +43,7 @@ def transcode(base: int, packed: bytes, stream: Stream) -> tuple[int, bool]:
     transcoder = _Transcoder(packed, stream, base >> 64, base & SEQUENCE_MASK)
     try:
         is_done = transcoder.run()
-    except (IndexError, ValueError):
+    except IndexError, ValueError:
         is_done = False
     transcoder.flush()
     return stream.length - length, is_done

@@ -55,7 +55,7 @@ class PeerCaller:
                     return _parse_reply(await read_reply(reader, ReplyReader(REPLY_BYTES_MAX)))
             finally:
                 writer.close()
-        except (OSError, UnicodeError, TimeoutError, EOFError):
+        except OSError, UnicodeError, TimeoutError, EOFError:
             return None  # the peer is not up yet
         except ValueError:
             return b""  # the peer is not a respkv node

@@ -161,7 +161,7 @@ class RollbackGuard:
             starts, run_id = int(peer_info["starts"]), str(peer_info["run_id"])
             incarnations = decode_positions(peer_info.pop("runs"))
             other = json.loads(connected)["run_id"] if connected else run_id
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             raise Malformed("the peer's introduction is malformed") from None
         if other != run_id:
             raise CopiedNode(f"another process with node id {node_id} is connected")

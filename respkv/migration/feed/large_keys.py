@@ -42,7 +42,7 @@ class LargeKeys:
         self._waiting: dict[Place, None] = {}
         self._paused_until: dict[Place, float] = {}
         self._active: Place | None = None
-        self._steps: Generator[bool, None, None] | None = None
+        self._steps: Generator[bool] | None = None
         self._failures = 0
 
     def __len__(self) -> int:
@@ -94,7 +94,7 @@ class LargeKeys:
         self._active = self._steps = None
         return True
 
-    def _copying(self, db: int, key: bytes) -> Generator[bool, None, None]:
+    def _copying(self, db: int, key: bytes) -> Generator[bool]:
         began = time.monotonic()
         if (opened := self._open(db, key)) is None:
             self._copy_whole(db, [key])

@@ -92,7 +92,7 @@ def _import(config: Config, source: Source, unfinished: str, progress: LoadingPr
             )
         sync_files(config["dir"], before)
         write_record(unfinished, before)
-    except (MigrationError, OSError):
+    except MigrationError, OSError:
         _discard(unfinished)
         raise
 

@@ -152,5 +152,5 @@ def _is_ready(target: Target) -> bool:
     try:
         with target.with_timeout(2).connect() as client:
             return client.call("PING") == "PONG"
-    except (Refused, Unreachable):
+    except Refused, Unreachable:
         return False

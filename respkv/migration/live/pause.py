@@ -79,6 +79,6 @@ def is_paused(server: Server, shard: Shard) -> bool:
     try:
         with server.connect(shard.address, PROBE_SECONDS) as client, suppress(Refused):
             client.call("PFCOUNT", key)
-    except (Unreachable, ServerUnavailable):
+    except Unreachable, ServerUnavailable:
         return True
     return False

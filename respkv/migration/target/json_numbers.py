@@ -33,7 +33,7 @@ def differ_by_rounding(one: bytes, other: bytes) -> bool:
     """Return whether two documents are equal but for the last bits of their floats."""
     try:
         return _are_close(json.loads(one), json.loads(other), is_element=False)
-    except (ValueError, OverflowError, RecursionError):
+    except ValueError, OverflowError, RecursionError:
         return False
 
 

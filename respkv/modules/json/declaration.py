@@ -61,7 +61,7 @@ class DocumentType(ModuleType):
         """Servers differ in how they print numbers and escapes, and in the order of members."""
         try:
             return json.dumps(json.loads(content, parse_float=_number), sort_keys=True)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return content
 
     def as_json(self, items: list[Any], text: Text) -> Any:

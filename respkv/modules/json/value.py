@@ -121,7 +121,7 @@ def _least_bytes(text: bytes) -> int:
 
     try:
         size = len(reformat(text, indent=-1))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return 0
     if b"\\" in text:
         size -= 5 * text.count(b"\\u") + text.count(b"\\/")

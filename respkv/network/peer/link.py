@@ -335,7 +335,7 @@ class PeerLink:
             try:
                 async with asyncio.timeout(LOOKUP_SECONDS):
                     addresses = await self._names.addresses(host, port)
-            except (OSError, UnicodeError):  # TimeoutError is an OSError
+            except OSError, UnicodeError:  # TimeoutError is an OSError
                 continue
             for address in addresses:
                 if self._target != target:

@@ -20,7 +20,7 @@ def peer_names(transport: Any, field: str) -> list[bytes]:
     connection = None if field == "off" else transport.get_extra_info("ssl_object")
     try:
         certificate = (connection and connection.getpeercert()) or {}
-    except (ValueError, OSError):  # a name that cannot be decoded is no user's
+    except ValueError, OSError:  # a name that cannot be decoded is no user's
         return []
     if field == "URI":
         names = [value for kind, value in certificate.get("subjectAltName", ()) if kind == "URI"]

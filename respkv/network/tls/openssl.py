@@ -47,7 +47,7 @@ def _call(name: str, context: ssl.SSLContext, *arguments: object) -> int:
         raise NotImplementedError
     try:
         function = getattr(_openssl(), name)
-    except (OSError, AttributeError, TypeError):
+    except OSError, AttributeError, TypeError:
         raise NotImplementedError from None
     held = ctypes.c_void_p.from_address(id(context) + object.__basicsize__)
     return int(function(held, *arguments))

@@ -77,6 +77,6 @@ def read_state(fs: FileSystem, directory: str) -> BackupState:
         }
         times = [fields[name] for name in ("stored_ms", "followed_ms", "gap_ms")]
         return BackupState(fields["server_id"], holds, *times)
-    except (ValueError, KeyError, TypeError, AttributeError):
+    except ValueError, KeyError, TypeError, AttributeError:
         logger.warning("%s is damaged: until a backup tool connects, no log is kept for it", path)
         return BackupState()

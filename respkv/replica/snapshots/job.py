@@ -51,7 +51,7 @@ class Job:
         while is_wanted():
             try:
                 step = next(work) if failure is None else work.throw(failure)
-            except (StopIteration, RecordDamaged):  # the read has begun the recovery
+            except StopIteration, RecordDamaged:  # the read has begun the recovery
                 break
             failure = None
             if not isinstance(step, int):

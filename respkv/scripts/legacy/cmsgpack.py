@@ -108,7 +108,7 @@ class Unpacker:
         """
         try:
             return self._value(depth)
-        except (struct.error, IndexError):
+        except struct.error, IndexError:
             raise PackError(b"Missing bytes in input.") from None
 
     def _value(self, depth: int) -> Any:

@@ -161,7 +161,7 @@ def _bit(name: bytes, function: Callable[..., Any]) -> Callable[..., tuple[bool,
     def call(*values: Any) -> tuple[bool, Any]:
         try:
             return True, function(*values)
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             return False, b"bad argument #1 to '%b' (number expected)" % name
 
     return call

@@ -5,8 +5,7 @@ from typing import Final
 
 from respkv.search.schema import Schema
 
-# Possessive repeats of groups, such as (?:ab)++, match wrongly before Python 3.11.5.
-WORD: Final = rb"(?>(?:[\w\x80-\xff]++|\\[\s\S])+)"
+WORD: Final = rb"(?:[\w\x80-\xff]++|\\[\s\S])++"
 _WORD: Final = re.compile(WORD)
 _ESCAPE: Final = re.compile(rb"\\([\s\S])")
 _SPACES: Final = bytes([code if _WORD.match(bytes([code])) else 32 for code in range(256)])

@@ -223,7 +223,7 @@ class MigrationTask:
                 )
         except ConnectionRefusedError:  # Redis notices it at the first write
             raise CommandError(b"IOERR error or timeout writing to target instance") from None
-        except (OSError, ValueError, OverflowError):
+        except OSError, ValueError, OverflowError:
             raise CommandError(b"IOERR error or timeout connecting to the client") from None
         try:
             return await self._restore_on_target(reader, writer, dumped_keys, seconds)
@@ -273,7 +273,7 @@ class MigrationTask:
                 sent.append(dumped)
         except TargetRefused as error:
             refusal = refusal or error.message
-        except (OSError, EOFError, ValueError):
+        except OSError, EOFError, ValueError:
             return sent, CommandError(b"IOERR error or timeout %b target instance" % doing)
         if refusal is None:
             return sent, None

@@ -120,7 +120,7 @@ def read_record(directory: str) -> Fingerprints:
     try:
         items = json.loads(path.read_bytes()).items()
         return {name: [size, time, digest] for name, (size, time, digest) in items}
-    except (ValueError, TypeError, AttributeError):
+    except ValueError, TypeError, AttributeError:
         raise ValueError(f"{path} is damaged") from None
 
 

@@ -164,7 +164,7 @@ class Replacement:
                 return
         try:
             os.link(path, kept, follow_symlinks=False)  # so that the name is never missing
-        except (OSError, NotImplementedError):
+        except OSError, NotImplementedError:
             os.rename(path, kept)
         system.sync_directory(self._directory)
         logger.info("the %s that respkv did not write is kept as %s", self.name, kept)

@@ -199,7 +199,7 @@ def test_fuzzed_input_changes_nothing(proxied: ProxiedCluster) -> None:
                 connection.shutdown(socket.SHUT_WR)
                 while connection.recv(65536):
                     pass
-            except (ConnectionError, BrokenPipeError):
+            except ConnectionError, BrokenPipeError:
                 pass
     assert proxied.state() == before
     for node in proxied.local_cluster.nodes:

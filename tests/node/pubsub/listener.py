@@ -26,7 +26,7 @@ class Listener:
                     self.received.append(reply[-1])
         except ConnectionError:
             self.is_closed = True
-        except (TimeoutError, BlockingIOError):
+        except TimeoutError, BlockingIOError:
             pass
         return self.received
 

@@ -22,7 +22,7 @@ def _increment(client: Any, key: str) -> int:
     while True:
         try:
             return int(client.incr(key))
-        except (redis.BusyLoadingError, redis.exceptions.TryAgainError):  # left to the caller
+        except redis.BusyLoadingError, redis.exceptions.TryAgainError:  # left to the caller
             if key == ONCE:
                 raise
             time.sleep(0.1)

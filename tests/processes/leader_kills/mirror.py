@@ -86,7 +86,7 @@ class Mirrored:
         router = self._writer
         try:
             router.client(router.address_of(KEY)).pipeline(list(map(tuple, commands)))
-        except (Refused, Unreachable):
+        except Refused, Unreachable:
             router.call(b"EXISTS", KEY, key=KEY)
 
     def _read(self, cursor: Cursor) -> list[Event]:

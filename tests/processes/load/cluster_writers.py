@@ -123,7 +123,7 @@ class ClusterClient:
         if connection is None:
             try:
                 connection = await asyncio.wait_for(Connection.open(port), 1)
-            except (OSError, TimeoutError):
+            except OSError, TimeoutError:
                 self._leaders.pop(key, None)
                 await asyncio.sleep(0.02)
                 raise Refused("CLUSTERDOWN the node is unreachable") from None
@@ -314,6 +314,6 @@ async def _read_with_retries(
         invoked = time.monotonic_ns()
         try:
             return invoked, await client.call(key, *reads)
-        except (Refused, Unknown):
+        except Refused, Unknown:
             if time.monotonic() > until:
                 raise

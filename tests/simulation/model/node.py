@@ -233,7 +233,7 @@ class SimulatedNode(Machine):
     def _run_guarded(self, call: Callable[[], object]) -> None:
         try:
             self.process.run(call)
-        except (PoisonCrash, MemoryError, ImportError):
+        except PoisonCrash, MemoryError, ImportError:
             self.crash(power_loss=False)
         except Unreadable as error:
             if not self._has_had_read_errors:
