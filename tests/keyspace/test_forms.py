@@ -321,7 +321,7 @@ TYPES = {  # for each base: the class of the empty value, the forms, and the cal
 @given(seed=st.integers(0, 1 << 32), cache_bytes=st.sampled_from([0, 1 << 30]))
 def test_each_method_does_the_same_in_all_forms(base, scale, seed, cache_bytes) -> None:
     new, forms, calls = TYPES[base]
-    methods = {name for name, _ in getmembers(base, isfunction)} - {"__init__"}
+    methods = {name for name, _ in getmembers(base, isfunction)} - {"__init__", "__annotate_func__"}
     assert {name for name in methods if name[0] != "_" or name[-1] == "_"} <= calls.keys()
     stored = StoredKeyspace(seed, cache_bytes, (4, 400))
     registry, random, fill = stored.keyspace.database.registry, Random(seed), next(iter(calls))

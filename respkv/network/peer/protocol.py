@@ -7,6 +7,7 @@ slices, so a peer that floods this node cannot starve them.
 import asyncio
 import logging
 import socket
+import sys
 import time
 from typing import Any, Final
 
@@ -30,6 +31,7 @@ TLS_RECORD: Final = 0x16  # the first byte of a TLS handshake; no frame starts w
 WANTS_TLS: Final = "the peer requires TLS: give this node a certificate (tls-cert-file)"
 SLICE_BYTES: Final = 128 << 10  # loops read up to 256 KiB at a time
 UNSENT_BYTES_MAX: Final = 256 << 10  # kernel and transport buffers, before backpressure
+_TCP_NOTSENT_LOWAT: Final = 25  # a Python that was built for an old glibc lacks the name
 HANDSHAKE_BYTES_MAX: Final = 4096  # frame size limit until the other side is authenticated
 HANDSHAKE_SECONDS: Final = 2.0
 # Timeout for one frame. A corrupted length is detected only at the frame's end, which would take
@@ -108,10 +110,11 @@ class PeerProtocol:
             ("TCP_KEEPIDLE", KEEPALIVE_SECONDS),
             ("TCP_KEEPINTVL", KEEPALIVE_SECONDS),
             ("TCP_USER_TIMEOUT", UNACKNOWLEDGED_MS_MAX),
-            ("TCP_NOTSENT_LOWAT", UNSENT_BYTES_MAX),
         ):
             if hasattr(socket, name):  # Linux
                 connected.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+        if sys.platform == "linux":
+            connected.setsockopt(socket.IPPROTO_TCP, _TCP_NOTSENT_LOWAT, UNSENT_BYTES_MAX)
         transport.set_write_buffer_limits(high=UNSENT_BYTES_MAX)
         self._deadline = self._loop.call_later(HANDSHAKE_SECONDS, self.handshake_timed_out)
 

@@ -1,5 +1,6 @@
 """A structure with a long history is about as small as a new one with the same content."""
 
+import gc
 import tracemalloc
 from random import Random
 
@@ -52,6 +53,7 @@ def test_a_drained_collection_takes_about_its_estimate(kind):
         for number in range(3_000):
             if number % 60:
                 discard(value, number)
+        gc.collect()  # empties the interpreter's free lists
         assert tracemalloc.get_traced_memory()[0] < 2 * value.memory_bytes()
     finally:
         tracemalloc.stop()

@@ -1,6 +1,7 @@
 """Stored data stays readable, whatever the options of the next start are."""
 
 import contextlib
+import ctypes
 import json
 import os
 import select
@@ -79,17 +80,17 @@ def test_killed_server_restarts_although_its_children_were_frozen(tmp_path: Path
         wait_until(lambda: len(listing.read_text().split()) == 2)  # for fsync and the snapshot
         client.ping()  # the server has finished starting the process
         for child in listing.read_text().split():
-            handle = os.pidfd_open(int(child))
-            cleanup.callback(assert_exits, handle)
-            signal.pidfd_send_signal(handle, signal.SIGSTOP)
+            handle = ctypes.CDLL(None).pidfd_open(int(child), 0)  # `os` may lack it
+            cleanup.callback(assert_exits, int(child), handle)
+            os.kill(int(child), signal.SIGSTOP)
         server.kill()
         server.start()
         assert server.ask(b"EXISTS k") == b":1\r\n"
 
 
-def assert_exits(pidfd: int) -> None:
+def assert_exits(pid: int, pidfd: int) -> None:
     has_exited = select.select([pidfd], [], [], 10)[0]
     if not has_exited:
-        signal.pidfd_send_signal(pidfd, signal.SIGKILL)
+        os.kill(pid, signal.SIGKILL)
     os.close(pidfd)
     assert has_exited

@@ -7,6 +7,7 @@ the descriptor. Likewise, creations, renames and removals reach the directory on
 A child that exports a checkpoint uses the real directory, and so sees only what is durable.
 """
 
+import ctypes
 import errno
 import fcntl
 import os
@@ -87,7 +88,7 @@ class LossyFile:
 
     def __init__(self, disk_path: str) -> None:
         self.disk_path = disk_path
-        self.fd = os.memfd_create("journal")
+        self.fd = ctypes.CDLL(None).memfd_create(b"journal", 1)  # `os` may lack it; 1: CLOEXEC
         self.mutex = threading.RLock()
         weakref.finalize(self, _discard, self.fd, disk_path).atexit = False
         path = os.fsencode(disk_path)
