@@ -154,7 +154,7 @@ def test_each_runbook_restores_lost_data_and_keeps_live_data(
 
     production.execute_command("ACL SETUSER canary on >secret ~* +@all")
     with redis.Redis(port=first.port, username="canary", password="secret") as canary:
-        for key in ("user:1", "user:10", "user:11"):
+        for key in ["user:1", "user:10"] + ["user:11"] * 100:  # more than the log shows by default
             canary.set(key, "wrong")
     production.set("user:10", "changed since")
     wait_until_stored()

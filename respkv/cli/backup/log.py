@@ -101,7 +101,10 @@ def run(options: argparse.Namespace) -> int:
     result = {"matches": count, "writes": fields, "unjudged": search.unjudged, "problems": damage}
     common.show(options, result, lines if last else ["no write matches"])
     if count > len(last):
-        print(f"These are the last {len(last)} of {count:,} matches; see --limit.", file=sys.stderr)
+        print(
+            f"These are only the last {len(last):,} of {count:,} matches; --limit 0 shows all.",
+            file=sys.stderr,
+        )
     if search.unjudged:
         print(
             f"Could not judge {plural(search.unjudged, 'write')} from before respkv cluster "
