@@ -191,6 +191,26 @@ def test_a_flush_is_undone_key_by_key(source, bad, good, url):
     assert source.run("MGET a b") + source.run("GET c", db=2) == [[b"1", b"2"], b"1"]
 
 
+def test_an_undo_that_leaves_an_index_dropped_is_incomplete(source, bad, url):
+    source.run("FT.CREATE index PREFIX 1 doc: SCHEMA tag TAG", "HSET doc:1 tag a")
+    since = quiet_moment()
+    bad.call("FT.DROPINDEX", "index", "DD")
+    create(url, source)
+    result = undo(source, url, since)
+    assert (result["restored"], result["conflicts"], result["complete"]) == (1, [], False)
+    assert "search indexes" in result["warnings"][0]
+
+
+def test_a_misspelt_user_is_an_error_but_a_deleted_one_is_undone(source, bad, url):
+    since = quiet_moment()
+    bad.run("SET a 1")
+    source.call("ACL", "DELUSER", "bad")
+    create(url, source)
+    words = "restore", url, "--since", since, "--port", source.port
+    assert "there is no user 'bda'" in fail(*words, "--undo-user", "bda")
+    assert [undo(source, url, since)["deleted"] for _ in range(2)] == [1, 0]
+
+
 def test_a_repeat_keeps_later_writes_and_a_longer_period_goes_further_back(source, bad, good, url):
     source.run("MSET a 0 b 0 c 0")
     early = quiet_moment()

@@ -65,6 +65,7 @@ class Change:
 class Findings:
     """What the traces of one replay have seen beside the changes."""
 
+    has_user: bool = False  # the period has a write of the user, which may be undone already
     unjudged: int = 0  # writes in the period that may be the user's, but name none
     others: set[str] = field(default_factory=set)  # what the user has changed that is no key
 
@@ -127,6 +128,7 @@ class Trace(Observer):
         """Run a step, and then serve the blocked calls as another."""
         user, is_in_period = self.replay.user, self._selection.has_time(self._time_ms)
         self._begin_step(is_in_period and user == self._selection.user)
+        self._findings.has_user |= self._is_selected
         self._is_divisible = unwrapped(argv)[0].upper() in FLUSHES
         try:
             return handler(keyspace, argv)

@@ -54,11 +54,17 @@ def run(options: argparse.Namespace) -> int:
             undo.run(os.fsencode(options.prefix or ""))
         else:
             _run_fenced(undo, fence, options)
+        findings = undo.outcome.findings
+        may_have_written = findings.has_user or findings.unjudged or log.gaps
+        if not may_have_written and selection.user not in router.call(b"ACL", b"USERS"):
+            raise BackupError(
+                f"there is no user {options.undo_user!r}, and the log has no write of that name in "
+                "that time: respkv backup log shows who wrote when"
+            )
     outcome, end_ms = undo.outcome, min(log.gaps.values(), default=None)
     is_cut_short = end_ms is not None and (until_ms is None or until_ms > end_ms)
-    is_complete = not (outcome.conflicts or outcome.overtaken or outcome.findings.unjudged)
-    is_complete &= not is_cut_short
     warnings = _warnings(outcome, end_ms if is_cut_short else None)
+    is_complete = not (outcome.conflicts or warnings)
     result = {
         "restored": outcome.restored,
         "deleted": outcome.deleted,
@@ -144,6 +150,7 @@ def _summary(outcome: UndoOutcome, options: argparse.Namespace) -> list[str]:
 
 
 def _warnings(outcome: UndoOutcome, end_ms: int | None) -> list[str]:
+    """Return why the undo is incomplete, apart from its conflicts."""
     findings = outcome.findings
     warnings = [
         f"{shown(each.key)} was undone just after it was {each.reason}. That write had changed "
