@@ -93,6 +93,7 @@ def test_a_transfer_is_undone_whole_or_not_at_all(source, bad, good, url):
 
     good.run("SET old:b mine")
     repeated = undo(source, url, since, "--prefix", "old:")
+    assert undo(source, url, since, "--prefix", "old:", "--dry-run") == repeated | {"dry_run": True}
     copies = {each["key"]: each["copy"] for each in repeated["conflicts"]}
     assert copies == {"a": "written", "b": "taken", "c": "written", "[new]": "absent"}
     assert source.run("GET old:b") == [b"mine"]
@@ -101,6 +102,34 @@ def test_a_transfer_is_undone_whole_or_not_at_all(source, bad, good, url):
     history = run(*shlex.split(command)[1:]).out
     assert all(each in history for each in ("INCRBY a 100", "INCR [new]", "INCRBY c 1"))
     assert " d " not in history
+
+
+def test_the_printed_command_shows_the_history_of_only_that_key(source, bad, good, url):
+    keys = ["ключ".encode(), b"it's $HOME `id`", b"-a*[b]\\", b"binary\xff\0\n", b""]
+    since = quiet_moment()
+    for user in (bad, good):
+        user.run(*[("SET", key, "1") for key in keys])
+    good.run(("SET", "друг".encode(), "1"))
+    create(url, source)
+    conflicts = undo(source, url, since)["conflicts"]
+    assert len(conflicts) == len(keys)
+    for each in conflicts:
+        writes = json.loads(run(*shlex.split(each["history"])[1:], "--json").out)["writes"]
+        assert [write["keys"] for write in writes] == [[each["key"]]] * 2
+
+
+def test_a_conflict_names_its_causes_database_and_no_copy_that_has_expired(source, bad, good, url):
+    source.run("SET moved 1", "HSET hash a 1", "HPEXPIRE hash 700 FIELDS 1 a")
+    since = quiet_moment()
+    ((deadline_ms,),) = source.run("HPEXPIRETIME hash FIELDS 1 a")
+    bad.run("HSET hash a 2", "MOVE moved 1")
+    good.run("HSET hash b 1")
+    good.run("INCR moved", db=1)
+    create(url, source)
+    wait_past(deadline_ms)
+    expired, _, linked = undo(source, url, since, "--prefix", "old:")["conflicts"]
+    assert (expired["key"], expired["copy"]) == ("hash", "absent")
+    assert linked["reason"] == "linked to 'moved' in database 1 by this user's writes"
 
 
 @pytest.mark.parametrize(

@@ -105,12 +105,14 @@ class Undo:
             for change in self._left:
                 self._wanted.setdefault(change.step, []).append(change.key)
             self._replay("undoing")
-        causes = {id(each.group): each.key[1] for each in reversed(self._left) if each.conflict}
+        causes = {id(each.group): each.key for each in reversed(self._left) if each.conflict}
         self._left.sort(key=lambda change: (not change.conflict, change.key))
         for change in self._left:
             reason = change.conflict or _TOO_NEW
             if not change.conflict and id(change.group) in causes:
-                reason = f"linked to {shown(causes[id(change.group)])} by this user's writes"
+                db, key = causes[id(change.group)]
+                place = "" if db == change.key[0] else f" in database {db}"
+                reason = f"linked to {shown(key)}{place} by this user's writes"
             self.outcome.conflicts.append(Conflict(*change.key, reason))
         if prefix:
             self._copy(prefix)
@@ -249,19 +251,19 @@ class Undo:
         copied.sort(key=lambda pair: pair[0].key)
         writer = KeyWriter(self._router, Existing.KEEP, self._fence)
         for change, conflict in copied:
-            old = self._old_state(change).at(now_ms)
-            conflict.copy = "absent" if old == ABSENT else "written"
-            if self._fence is not None and old.payload:
+            old = self._old_state(change)
+            conflict.copy = "absent" if old.comparable(now_ms) is None else "written"
+            if self._fence is not None and conflict.copy == "written":
                 if conflict.db != self._fence.db:
                     writer.select(conflict.db)
                 writer.put(prefix + conflict.key, value_of(old.neutral()), old.deadline_ms, 0)
         writer.flush()
-        if self._fence is not None:
-            states = ((at.db, prefix + at.key, self._old_state(each)) for each, at in copied)
-            for (_, conflict), is_old in zip(
-                copied, are_current(self._router, states), strict=True
-            ):
-                conflict.copy = conflict.copy if is_old else "taken"
+        if self._fence is None:  # a dry run: the names that are free would be written
+            free = are_current(self._router, [(at.db, prefix + at.key, ABSENT) for _, at in copied])
+            copied = [pair for pair, is_free in zip(copied, free, strict=True) if not is_free]
+        states = ((at.db, prefix + at.key, self._old_state(each)) for each, at in copied)
+        for (_, conflict), is_old in zip(copied, are_current(self._router, states), strict=True):
+            conflict.copy = conflict.copy if is_old else "taken"
 
 
 @dataclass

@@ -104,9 +104,14 @@ def _history_command(conflicts: list[Conflict], options: argparse.Namespace) -> 
     words = ["respkv", "backup", "log", options.url, "--values", "--limit", "0"]
     words += ["--since", format_time(options.since[0])]
     for key in dict.fromkeys([each.key for each in conflicts]):
-        escaped = re.sub(rb"[][*?\\]|^-", rb"\\\g<0>", key)
-        words += ["--match", re.sub(rb"[^ -~]", b"?", escaped).decode()]
+        words += ["--match", _pattern_of(key)]
     return shlex.join(words)
+
+
+def _pattern_of(key: bytes) -> str:
+    """Return a pattern that matches a key. Each byte that cannot be printed becomes a wildcard."""
+    escaped = os.fsdecode(re.sub(rb"[][*?\\]|^-", rb"\\\g<0>", key))
+    return "".join([at if at.isprintable() else "?" * len(os.fsencode(at)) for at in escaped])
 
 
 def _fields(conflict: Conflict, options: argparse.Namespace) -> dict[str, Any]:
