@@ -131,6 +131,33 @@ def test_indenting_changes_only_whitespace(data_page, stored, between):
     assert stored.get("text").decode() == json.dumps(before, indent=2, ensure_ascii=False)
 
 
+def test_indenting_keeps_repeated_names_and_forgets_a_corrected_mistake(data_page, stored):
+    stored.set("text", '{"a":{ },"a":[\n],"b":"[ ] ",')
+    pane = open_key(data_page, "text")
+    area = box(pane, "Value")
+    button(pane, "Indent JSON").click()
+    expect(pane.get_by_role("alert")).to_have_text("This is not valid JSON.")
+    area.fill(area.input_value() + '"c":1.10}')
+    button(pane, "Indent JSON").click()
+    expect(area).to_have_value('{\n  "a": {},\n  "a": [],\n  "b": "[ ] ",\n  "c": 1.10\n}')
+    expect(pane.get_by_role("alert")).to_have_count(0)
+
+
+def test_a_queue_of_compressed_jobs_opens_and_an_edit_keeps_every_byte(data_page, stored):
+    rng = random.Random(1)
+    # The first and last sequence of each length, and those just beyond what UTF-8 allows.
+    edges = "c1bf c280 dfbf e09fbf e0a080 ed9fbf eda080 edb280 efbbbf efbfbf f08fbfbf f0908080"
+    edges += " f48fbfbf f4908080 f5808080 e282 f09f91"
+    jobs = [bytes.fromhex(edges) + rng.randbytes(30_000) for _ in range(100)]
+    stored.rpush("jobs", *jobs)
+    pane = open_key(data_page, "jobs")
+    pane.locator("summary").first.click()
+    box(pane, "Value of 0").press("Control+End")
+    box(pane, "Value of 0").press("!")
+    button(pane, "Save").click()
+    wait_until(lambda: stored.lindex("jobs", 0) == jobs[0] + b"!")
+
+
 def test_text_with_crlf_is_literal_and_a_malformed_escape_is_refused(data_page, stored):
     stored.mset({"crlf": "a\\b\r\nc", "bytes": b"\xff"})
     pane = open_key(data_page, "crlf")
@@ -212,6 +239,31 @@ def test_an_edit_of_a_list_item_never_hits_the_item_that_took_its_index(data_pag
     confirm(data_page, "Remove")
     expect(data_page.get_by_role("alert")).to_contain_text("Not removed")
     assert stored.lrange("jobs", 0, -1) == [b"new", b"B", b"c"]
+
+
+@pytest.mark.parametrize(
+    ("jobs", "index"), [("a b c", 0), ("a b", 1), ("a", 0)], ids=["next", "last", "only"]
+)
+@pytest.mark.parametrize("length", [1, 200])
+def test_the_edit_of_a_popped_job_is_appended_and_replaces_no_other(
+    data_page, stored, jobs, index, length
+):
+    stored.rpush("jobs", *(job * length for job in jobs.split()))
+    pane = open_key(data_page, "jobs")
+    if length > 1:
+        pane.locator("summary").nth(index).click()
+    box(pane, f"Value of {index}").fill("edited")
+    stored.execute_command("RPOP" if index else "LPOP", "jobs")
+    left = stored.lrange("jobs", 0, -1)
+    button(pane, "Save").click()
+    expect(pane.get_by_role("group", name="Stored now").get_by_role("button")).to_have_text(
+        ["Append as a new item"]
+    )
+    button(pane, "Append as a new item").dblclick()
+    expect(box(pane, f"Value of {len(left)}")).to_have_value("edited")
+    expect(button(pane, "Discard")).to_have_count(0)
+    expect(pane.locator("tbody tr")).to_have_count(len(left) + 1)
+    assert stored.lrange("jobs", 0, -1) == [*left, b"edited"]
 
 
 def test_unsaved_edits_survive_other_changes_and_leaving_asks_first(data_page, stored):

@@ -144,6 +144,20 @@ def test_the_filter_finds_keys_that_look_like_patterns(data_page, stored):
         expect(box(data_page, "Value")).to_have_value("1")
 
 
+def test_the_filter_finds_a_name_as_it_is_shown(data_page, stored):
+    stored.mset({b"id\xff\x00[1]": 1, "two\nlines": 1, "C:\\temp\\new": 1})
+    for shown in r"id\xff\x00[1]", r"two\nlines", r"C:\temp\new":
+        data_page.get_by_label("Filter keys").fill(shown)
+        expect(region(data_page, "Key list").get_by_role("link")).to_have_text([shown])
+
+
+def test_the_last_job_of_a_page_opens_in_view(data_page, stored):
+    stored.rpush("jobs", *(f'{{"id":{number},"text":"{"x" * 200}"}}' for number in range(50)))
+    pane = open_key(data_page, "jobs")
+    pane.locator("summary").last.click()
+    expect(pane.locator("pre.full")).to_be_in_viewport(ratio=0.9)
+
+
 def test_the_editor_follows_the_console_and_the_address_keeps_the_place(data_page, stored):
     page = data_page
     stored.mset({"user:1": "old", "user:2": 2})

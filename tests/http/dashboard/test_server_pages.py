@@ -99,6 +99,17 @@ def test_a_user_has_only_their_own_permissions_until_they_are_deleted(browser, p
         expect(page).to_have_title("Log in · respkv")
 
 
+def test_a_user_who_may_write_but_not_run_scripts_sees_what_editing_needs(browser, proxy, client):
+    client.execute_command("ACL", "SETUSER", "bob", "on", ">secret", "~*", "+@all", "-@scripting")
+    with dashboard(browser, proxy.bare_address) as page:
+        log_in(page, "secret", "bob")
+        open_page(page, "Data")
+        pane = open_key(page, "motd")
+        expect(pane).to_contain_text("Editing needs EVAL, which your user may not run")
+        expect(box(pane, "Value")).not_to_be_editable()
+    client.acl_deluser("bob")
+
+
 def test_an_unsaved_edit_is_still_shown_when_the_session_ends(page):
     box(open_key(page, "motd"), "Value").fill("not saved")
     page.context.clear_cookies()

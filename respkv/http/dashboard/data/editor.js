@@ -9,8 +9,11 @@ import { textBox } from "./box.js";
 /**
  * Return an editor of `value`. `store(old, typed)` resolves as `applyEdit` does, and `reload` should call
  * `update`. `present` gives the text for a stored value. The other options are those of `textBox`.
+ *
+ * An item of a list has `append(typed)`. What stands at its index after a change is mostly another job, so
+ * a refused edit may be appended, but never overwrites.
  */
-export function editor(label, value, { store, reload, present = (text) => text, ...options }) {
+export function editor(label, value, { store, append, reload, present = (text) => text, ...options }) {
   const box = textBox(label, { ...options, onInput: redraw, onEnter: () => isDirty() && save(stored) });
   const below = h("div", { class: "below" });
   let stored; // the value on which the edit is based
@@ -34,13 +37,13 @@ export function editor(label, value, { store, reload, present = (text) => text, 
     redraw();
   }
 
-  async function save(old) {
+  async function save(old, write = store) {
     if (isSaving) return;
     [isSaving, failure] = [true, ""];
     redraw();
     try {
       const typed = box.read();
-      const { outcome, now } = await store(old, typed);
+      const { outcome, now } = await write(old, typed);
       if (outcome !== "done") failure = "Not saved: this was changed concurrently. Your text is kept.";
       else if (box.holds(typed)) reset(now);
       else [stored, clean, other] = [now, present(now), undefined]; // the user has typed on
@@ -64,6 +67,7 @@ export function editor(label, value, { store, reload, present = (text) => text, 
       const pretty = indentedJson(box.read());
       if (pretty === null) throw new Error("This is not valid JSON.");
       box.show(pretty);
+      failure = "";
     } catch (error) {
       failure = error.message;
     }
@@ -72,8 +76,10 @@ export function editor(label, value, { store, reload, present = (text) => text, 
 
   function conflict() {
     const content = other === null ? h("p", { class: "hint" }, "It no longer exists.") : h("pre", { tabindex: "0" }, readable(present(other)));
-    const overwrite = button(other === null ? "Store it again" : "Overwrite", () => save(other), { class: "danger", disabled: isSaving });
-    return h("div", { class: "other", role: "group", "aria-label": "Stored now", "data-id": "other" }, h("h3", null, "Stored now"), content, overwrite);
+    const keep = append
+      ? button("Append as a new item", () => save(other ?? stored, async (now, typed) => ({ ...(await append(typed)), now })), { disabled: isSaving })
+      : button(other === null ? "Store it again" : "Overwrite", () => save(other), { class: "danger", disabled: isSaving });
+    return h("div", { class: "other", role: "group", "aria-label": "Stored now", "data-id": "other" }, h("h3", null, "Stored now", append && " at this index"), content, keep);
   }
 
   function redraw() {

@@ -37,7 +37,11 @@ function folded(text, neighbours, editing) {
     const pretty = indentedJson(text);
     content.replaceChildren(...(editing && (pretty ?? text) === text ? [] : [h("pre", { class: "full", tabindex: "0" }, readable(pretty ?? text))]), editing ?? "");
   };
-  return h("details", { ontoggle: () => content.hasChildNodes() || fill() }, h("summary", null, excerpt(text, neighbours)), content);
+  const ontoggle = ({ target }) => {
+    if (!content.hasChildNodes()) fill();
+    if (target.open && target.contains(document.activeElement)) target.scrollIntoView({ block: "nearest" });
+  };
+  return h("details", { ontoggle }, h("summary", null, excerpt(text, neighbours)), content);
 }
 
 /** Return a row. The `name` of a list's row changes if its item moves while it is being edited. */
@@ -74,7 +78,8 @@ function makeRow(key, kind, [name, value], neighbours) {
     if (kind === "stream") return value.map(([field, content], at) => h("div", { class: "field" }, h("pre", null, `${visible(field)}: `), folded(content, near(1).map((fields) => fields?.[at]?.[1]))));
     if (value.length <= TEXT_BYTES_MAX) {
       const store = (old, typed) => key.edit({ kind, action: "save", name: row.name, old, value: typed });
-      row.editor = editor("", value, { store, reload: key.reload, isNumber: hasScores, isLarge: value.length > SHORT, isReadOnly: !key.may(kind, "save") });
+      const append = kind === "list" && ((typed) => key.edit({ kind, action: "add", value: typed }));
+      row.editor = editor("", value, { store, append, reload: key.reload, isNumber: hasScores, isLarge: value.length > SHORT, isReadOnly: !key.may(kind, "save") });
     }
     return folded(value, near(1), row.editor?.element);
   }

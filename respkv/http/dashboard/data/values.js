@@ -182,12 +182,19 @@ export function openKey(db, name, { onChange, onGone }) {
     );
   }
 
+  /** Say why the editors are disabled. */
+  function lacking(kind) {
+    const missing = new Set(ACTIONS.flatMap((action) => commandsOf(kind, action)).filter((command) => denied.has(command)));
+    return missing.size > 0 && h("p", { class: "hint" }, `Editing needs ${[...missing].join(", ")}, which your user may not run on this key.`);
+  }
+
   function drawHead() {
     const buttons = [button("Reload", key.reload, { class: "quiet" }), facts && button("Delete", remove, { class: "danger", disabled: denied.has("DEL") })];
     draw(
       head,
       h("header", null, h("h2", { class: "mono", tabindex: "-1" }, visible(name)), h("div", { class: "row" }, buttons)),
       facts && h("div", { class: "meta" }, h("span", { class: "kind" }, facts.kind), h("span", null, facts.content), facts.memory !== null && h("span", null, bytes(facts.memory), " of memory"), facts.ttl !== null && expiry(facts)),
+      facts && lacking(facts.kind),
       failure && h("p", { class: "notice down", role: "alert" }, failure),
       facts === undefined && !failure && h("p", { class: "wait" }, "Loading …"),
       facts === null && h("p", { class: "hint" }, "This key does not exist."),

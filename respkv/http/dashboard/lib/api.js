@@ -40,55 +40,43 @@ export function post(path, body) {
 // Keys and values are JavaScript strings. A byte that is not UTF-8 becomes a lone surrogate, U+DC80 to
 // U+DCFF, as with Python's surrogateescape. The server encodes such values as {"base64": ...}.
 
-const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const encoder = new TextEncoder();
 
-function fromBytes(bytes) {
-  let text = "";
-  for (let at = 0; at < bytes.length; ) {
-    const lead = bytes[at];
-    const length = lead < 0x80 ? 1 : lead < 0xe0 ? 2 : lead < 0xf0 ? 3 : 4;
-    try {
-      text += decoder.decode(bytes.subarray(at, at + length));
-      at += length;
-    } catch {
-      text += String.fromCharCode(0xdc00 + lead);
-      at += 1;
-    }
-  }
-  return text;
-}
+// A well-formed sequence of several bytes (RFC 3629, section 4), or else one byte above ASCII. Letting a
+// TextDecoder throw for each bad byte would take over a second for 60 KB of compressed data.
+const NOT_ASCII = /(?:[\xc2-\xdf]|\xe0[\xa0-\xbf]|\xed[\x80-\x9f]|(?:[\xe1-\xec\xee\xef]|\xf0[\x90-\xbf]|[\xf1-\xf3][\x80-\xbf]|\xf4[\x80-\x8f])[\x80-\xbf])[\x80-\xbf]|[\x80-\xff]/g;
 
-function toBytes(text) {
-  const parts = Array.from(text, (character) => {
+// Both functions hold bytes as `atob` does: in a string, with one character for each.
+const fromBytes = (bytes) =>
+  bytes.replace(NOT_ASCII, (found) => (found.length === 1 ? String.fromCharCode(0xdc00 + found.charCodeAt(0)) : decodeURIComponent(percentEncoded(found))));
+
+const toBytes = (text) =>
+  text.replace(/[^\0-\x7f]/gu, (character) => {
     const code = character.codePointAt(0);
-    return code >= 0xdc80 && code <= 0xdcff ? [code - 0xdc00] : [...encoder.encode(character)];
+    return code >= 0xdc80 && code <= 0xdcff ? String.fromCharCode(code - 0xdc00) : String.fromCharCode(...encoder.encode(character));
   });
-  return parts.flat();
-}
+
+const percentEncoded = (bytes) => Array.from(bytes, (byte) => `%${byte.charCodeAt(0).toString(16).padStart(2, "0")}`).join("");
 
 /** Return a string as it would come back from the server: bytes that are valid UTF-8 become characters. */
-export const canonical = (text) => (text.isWellFormed() ? text : fromBytes(Uint8Array.from(toBytes(text))));
+export const canonical = (text) => (text.isWellFormed() ? text : fromBytes(toBytes(text)));
 
 /** Decode a reply recursively, converting {"base64": ...} and {"error": ...} to strings. */
 export function asText(value) {
   if (Array.isArray(value)) return value.map(asText);
   if (typeof value?.base64 !== "string") return value?.error ? `(error) ${value.error}` : value;
-  return fromBytes(Uint8Array.from(atob(value.base64), (character) => character.charCodeAt(0)));
+  return fromBytes(atob(value.base64));
 }
 
 /** Encode a string, which may contain arbitrary bytes, for a JSON body. */
 export function asArgument(value) {
   const text = String(value);
   if (text.isWellFormed()) return text;
-  return { base64: btoa(toBytes(text).map((byte) => String.fromCharCode(byte)).join("")) };
+  return { base64: btoa(toBytes(text)) };
 }
 
 /** Percent-encode a string, which may contain arbitrary bytes, for use in a URL. */
-export const inPath = (text) =>
-  text.isWellFormed()
-    ? encodeURIComponent(text)
-    : toBytes(text).map((byte) => `%${byte.toString(16).padStart(2, "0")}`).join("");
+export const inPath = (text) => (text.isWellFormed() ? encodeURIComponent(text) : percentEncoded(toBytes(text)));
 
 /** Convert a flat reply of names and values to [name, value] pairs. */
 export const pairs = (flat) => flat.flatMap((name, index) => (index % 2 ? [] : [[name, flat[index + 1]]]));

@@ -72,10 +72,13 @@ export const isText = (value) => !NOT_TEXT.test(value) && !(value.includes("\r")
 /** Return text as it is, and anything else escaped. */
 export const readable = (value) => (isText(value) ? value : escape(value));
 
-/** Return the glob patterns for a search: for the text itself, and with wildcards also as a pattern. */
+const SHOWN_ESCAPE = /\\(?:[nrt]|x[0-9a-f]{2}|u\{[0-9a-f]{1,5}\})/g; // as `visible` writes them
+
+/** Return the glob patterns for a search: the text itself, a name that is shown as this text, and with wildcards a pattern. */
 export function patternsOf(text) {
-  const literal = `*${text.replace(/[\\*?[\]]/g, "\\$&")}*`;
-  return /[*?]|\[.+\]/s.test(text) ? [literal, text.replaceAll("\\", "\\\\")] : [literal];
+  const names = new Set([text, text.replace(SHOWN_ESCAPE, unescape)]);
+  const literals = [...names].map((name) => `*${name.replace(/[\\*?[\]]/g, "\\$&")}*`);
+  return /[*?]|\[.+\]/s.test(text) ? [...literals, text.replaceAll("\\", "\\\\")] : literals;
 }
 
 /** Return the URL fragment of a place on the Data page. */
@@ -134,12 +137,13 @@ export const typeName = (type) => ({ "ReJSON-RL": "json", "MBbloom--": "bloom" }
 export function indentJson(text) {
   let depth = 0;
   const newLine = () => `\n${"  ".repeat(Math.min(depth, 32))}`;
-  return text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|\[\]|\{\}|[[\]{},:]|\s+/gs, (token) => {
+  return text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|\[\s*\]|\{\s*\}|[[\]{},:]|\s+/gs, (token) => {
     if (token === "[" || token === "{") depth++;
     if (token === "]" || token === "}") depth--;
     if (["[", "{", ","].includes(token)) return token + newLine();
     if (["]", "}"].includes(token)) return newLine() + token;
-    return token === ":" ? ": " : token.trim();
+    if (token.startsWith('"')) return token;
+    return token === ":" ? ": " : token.replace(/\s/g, "");
   });
 }
 
