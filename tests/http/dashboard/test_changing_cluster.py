@@ -9,6 +9,8 @@ import redis
 from playwright.sync_api import expect
 
 from respkv.admin.dev_state import control_path, send_request
+from respkv.http.backend.client import RETRY_SECONDS
+from respkv.http.backend.dev_writer import KEYS
 from tests.cluster.tls import TlsCluster
 from tests.harness.certificates import Authority
 from tests.harness.dev_cluster import DevCluster
@@ -170,7 +172,14 @@ def test_the_test_writer_loses_nothing_to_eviction_and_leaves_nothing_after_an_o
         for number in "2", "3":
             cluster.control("kill", number)
         open_page(page, "Data")
-        page.wait_for_timeout(22_000)  # the writer idles for 10 s, and then two attempts fail
+
+        def refusals():
+            return client.info("errorstats").get("errorstat_MASTERDOWN", {"count": 0})["count"]
+
+        wait_until(lambda: any(each["cmd"] == "del" for each in client.client_list()))
+        # The node refuses each key once a second, so this many outlast the first attempt.
+        enough = refusals() + KEYS * (RETRY_SECONDS + 3)
+        wait_until(lambda: refusals() > enough)
         cluster.control("start", "2")
 
         def is_empty():
