@@ -35,6 +35,7 @@ class Authority:
         self._key = directory / f"{name}.key"
         openssl(
             "req", "-x509", *EC, "-nodes", "-days", 3650, "-subj", f"/CN={name}",
+            "-addext", "keyUsage=critical,keyCertSign",  # Python's strict verification requires it
             "-keyout", self._key, "-out", self.cert,
         )  # fmt: skip
 
