@@ -37,6 +37,7 @@ def test_one_field_of_a_large_hash_is_returned_without_reading_the_others():
         client("FT.CREATE idx SCHEMA a TEXT")
         for line in ("FT.SEARCH idx * SORTBY a RETURN 1 8", "FT.AGGREGATE idx * LOAD 1 @8"):
             assert client.until_run(line)[-1] == [b"8", b"9"]
+            counted(partial(client, line))  # Python allocates when it first traces a function
             assert counted(partial(client, line))["bytes allocated"] < 200_000
 
 

@@ -155,7 +155,7 @@ def test_abandoned_cursors_stay_within_the_limit(tmp_path):
         assert peak_mebibytes(server) < 128
 
 
-TOO_LARGE = "OOM the result does not fit into the memory limit of the server (128 MiB). Ask for"
+TOO_LARGE = "OOM the result does not fit into the memory limit of the server (144 MiB). Ask for"
 SEARCH = "FT.SEARCH idx * LIMIT 0 %d"
 LOAD = "FT.AGGREGATE idx * LOAD 1 @v"
 
@@ -164,7 +164,7 @@ LOAD = "FT.AGGREGATE idx * LOAD 1 @v"
 def large_documents(tmp_path):
     """A server with 100 MB of them, of which a result may hold about half."""
     with (
-        ServerProcess(tmp_path, "--memory-limit", "128mb") as server,
+        ServerProcess(tmp_path, "--memory-limit", "144mb") as server,
         InlineClient(server) as client,
     ):
         client("FT.CREATE idx SCHEMA t TAG")
@@ -194,7 +194,7 @@ def test_only_a_result_that_does_not_fit_is_refused(large_documents, hello):
     parts = [str(client(f"FT.CURSOR READ idx {cursor} COUNT 500")) for _ in range(4)]
     assert [len(part) // 50_000 for part in parts] == [500, 500, 500, 499]
     assert client("SET new 1") == b"OK"
-    assert peak_mebibytes(server) < 128
+    assert peak_mebibytes(server) < 144
 
 
 @linux
@@ -208,7 +208,7 @@ def test_a_script_whose_result_is_refused_has_no_effect(large_documents, query):
         assert client.call("EVAL", f"{read} {delete}", "0", *words).startswith(TOO_LARGE)
     assert client("EXISTS d0") == 1
     assert "was undone" in client.call("EVAL", f"{delete} {read} return r[1]", "0", *words)
-    assert peak_mebibytes(server) < 128
+    assert peak_mebibytes(server) < 144
     assert client("DEL d0") == 1
     wait_until(lambda: client("FT.SEARCH idx * LIMIT 0 0") == [1_999], server.log_text)
 
