@@ -1,7 +1,8 @@
 # pgo builds the release's server, with a training run. 1 builds it in a third of the time, without.
 ARG RESPKV_COMPILE=pgo
 
-FROM python:3.13-slim AS source-1
+# The `search` extra has no wheels for Python 3.15. Debian 13's GCC compiles C23.
+FROM python:3.14-slim-trixie AS source-1
 RUN apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev
 WORKDIR /source
 # Only what the build reads, so that editing anything else rebuilds nothing.
@@ -17,7 +18,7 @@ ARG RESPKV_COMPILE
 RUN touch README.md && python -m venv /opt/respkv \
     && /opt/respkv/bin/pip install --no-cache-dir '.[http,s3,search]'
 
-FROM python:3.13-slim
+FROM python:3.14-slim-trixie
 # Any user may create files in /data, as in Redis' image. The server makes its files private.
 RUN apt-get update \
     && apt-get install -y --no-install-recommends tini valkey-tools \

@@ -19,7 +19,7 @@ jobs:
       # namespace or a mount are skipped, and a skip fails this job.
       options: --init --privileged
     steps:
-      - run: apt-get update && apt-get install -y bzip2 ca-certificates git python3
+      - run: apt-get update && apt-get install -y bzip2 ca-certificates curl git
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
@@ -28,6 +28,25 @@ jobs:
         with:
           fetch-depth: 0 # the released versions are taken from the history
           persist-credentials: false
+      - name: Install Python and GCC
+        run: |
+          micromamba create -qy -p /opt/tools -c conda-forge "python=$(cat .python-version)" gcc=16
+          echo /opt/tools/bin >> "$GITHUB_PATH"
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.27"
+          cache: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: "26"
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: "25"
+      - name: Install Maven
+        run: |
+          curl -fsSL https://archive.apache.org/dist/maven/maven-3/3.10.3/binaries/apache-maven-3.10.3-bin.tar.gz | tar -xz -C /opt
+          echo /opt/apache-maven-3.10.3/bin >> "$GITHUB_PATH"
       - run: chown -R root . # git refuses a clone that another user owns
       - run: .ci/full
 
@@ -39,7 +58,10 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - run: python3 -m venv .venv && .venv/bin/pip install -q -c .ci/constraints.txt -e .
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+      - run: python -m venv .venv && .venv/bin/pip install -q -c .ci/constraints.txt -e .
       - run: |
           first=$((100000 + GITHUB_RUN_NUMBER * 1000))
           .venv/bin/python -m tests.simulation --seeds "$first..$((first + 999))"
@@ -56,7 +78,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version-file: .python-version
       - run: python -m venv .venv && .venv/bin/pip install -q -c .ci/constraints.txt -e '.[test-default]'
       - run: .venv/bin/python -m pytest -q -n auto
 
@@ -73,7 +95,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.12"
+          python-version-file: .python-version
       - run: python -m venv .venv
       - run: .venv/Scripts/pip install -q -c .ci/constraints.txt -e . pytest pytest-asyncio pytest-timeout
       - run: .venv/Scripts/python -m pytest -q --noconftest -o markers=system tests/embedded/test_portable.py

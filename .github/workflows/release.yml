@@ -18,7 +18,7 @@ jobs:
   wheel:
     strategy:
       matrix:
-        python: ["3.11", "3.12", "3.13", "3.14"]
+        python: ["3.14", "3.15"]
         arch: [x86_64, aarch64]
     runs-on: ${{ matrix.arch == 'aarch64' && 'ubuntu-24.04-arm' || 'ubuntu-24.04' }}
     timeout-minutes: 30
@@ -42,12 +42,12 @@ jobs:
     needs: wheel
     strategy:
       matrix:
-        python: ["3.11", "3.12", "3.13", "3.14"]
+        python: ["3.14", "3.15"]
         arch: [x86_64, aarch64]
     runs-on: ${{ matrix.arch == 'aarch64' && 'ubuntu-24.04-arm' || 'ubuntu-24.04' }}
     timeout-minutes: 60
     container:
-      image: python:${{ matrix.python }}-bookworm
+      image: python:${{ matrix.python }}-trixie
       options: --init # reaps the orphans of killed servers
     steps:
       - uses: actions/checkout@v5
@@ -59,6 +59,7 @@ jobs:
           name: ${{ matrix.python }}-${{ matrix.arch }}
           path: dist
       - run: chown -R root . # git refuses a clone that another user owns
+      # On 3.15, this compiles numkong, which has no wheel for it.
       - run: python -m venv .venv && .venv/bin/pip install -q -c .ci/constraints.txt -e '.[test]'
       - run: |
           .venv/bin/python -m tests.tiers.compiled dist/*manylinux*.whl
