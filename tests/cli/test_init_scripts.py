@@ -3,6 +3,7 @@
 import re
 import socket
 import subprocess
+from pathlib import Path
 
 import pytest
 import yaml
@@ -26,13 +27,13 @@ class Host:
         for folder in ("etc/systemd/system", "etc/haproxy", "var/lib"):
             (root / folder).mkdir(parents=True)
 
-    def run(self, folder, *words):
+    def run(self, folder, *words, stubs=""):
         """Return the script's error; empty if it succeeds."""
         script = folder / "setup.sh"
         text = re.sub(
             r"(?<![\w/])/(etc|var|opt|usr/local)/", rf"{self.root}/\1/", script.read_text()
         )
-        command = ["sh", "-c", STUBS + text, script, *words]
+        command = ["sh", "-c", STUBS + stubs + text, script, *words]
         done = subprocess.run(command, capture_output=True, text=True)
         assert bool(done.returncode) == bool(done.stderr), done.stderr
         return done.stderr
@@ -77,6 +78,16 @@ def test_another_deployment_replaces_nothing(tmp_path, host, words, situation):
     before = host.files()
     assert "another deployment" in host.run(second / words[0], *words[1:])
     assert host.files() == before
+
+
+@pytest.mark.parametrize("name", ["respkv", "python"])
+def test_a_program_that_the_sandbox_hides_is_refused(tmp_path: Path, host: Host, name: str) -> None:
+    """uv and pyenv install Python into the home directory."""
+    hidden = f"/root/.local/bin/{name}"
+    link = f"readlink() {{ case $2 in *{name}) echo {hidden} ;; esac; }}\n"
+    folder = init(tmp_path / "deploy", *HOSTS) / HOSTS[0]
+    assert f"sandbox hides {hidden}" in host.run(folder, stubs=link)
+    assert host.files() == {}
 
 
 def test_all_secrets_can_be_rotated_at_once(tmp_path, host):

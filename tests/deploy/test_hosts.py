@@ -4,6 +4,7 @@ import re
 import shutil
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -40,6 +41,22 @@ def test_a_deployment_keeps_its_writes_through_every_step_of_the_manual() -> Non
 @pytest.mark.system
 def test_the_sandbox_of_the_units_allows_what_respkv_does() -> None:
     run_part("units")
+
+
+def test_an_upgrade_keeps_the_old_installation_for_the_way_back(tmp_path: Path) -> None:
+    move_aside, go_back = blocks("maintenance.md", "Upgrade")
+    program = tmp_path / "respkv/program"
+
+    def succeeds(script: str) -> bool:
+        return not subprocess.call(["sh", "-c", script.replace("/opt/", f"{tmp_path}/")])
+
+    assert succeeds("mkdir /opt/respkv; echo old > /opt/respkv/program")
+    assert succeeds(move_aside)
+    assert succeeds("mkdir /opt/respkv && echo new > /opt/respkv/program")
+    assert not succeeds(move_aside)  # a repeated step must not replace the old installation
+    for is_first in True, False:
+        assert succeeds(go_back) == is_first
+        assert program.read_text() == "old\n"
 
 
 def test_the_rebuild_has_at_most_10_command_lines() -> None:

@@ -9,9 +9,13 @@ backup_path=@BACKUP_PATH@
 [ "$(id -u)" = 0 ] || fail "run this script as root"
 program=/opt/respkv/bin/respkv
 [ -x "$program" ] || program=$(command -v respkv) || fail "install respkv into /opt/respkv first"
-case $(readlink -f "$program") in
-    /home/* | /root/* | /tmp/*) fail "the service's sandbox hides $program: install respkv into /opt/respkv" ;;
-esac
+real_program=$(readlink -f "$program")
+for file in "$real_program" "$(readlink -f "${real_program%/*}/python")"; do
+    case $file in /home/* | /root/* | /tmp/*)
+        fail "the service's sandbox hides $file: install Python under /opt, and with it respkv into a \
+new /opt/respkv" ;;
+    esac
+done
 if [ ! -e /etc/systemd/system/respkv.service ]; then # later, the node itself has the ports
     for port in $(ports settings.conf respkv.conf); do
         ! proxy_ports /etc/haproxy/haproxy.cfg | grep -qx "$port" ||
