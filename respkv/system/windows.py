@@ -8,7 +8,7 @@ import _winapi
 import ctypes
 import msvcrt
 import os
-from ctypes.wintypes import DWORD, HANDLE, LPCWSTR, LPVOID
+from ctypes.wintypes import DWORD, HANDLE
 from typing import Final
 
 from respkv.system.portable import System
@@ -18,10 +18,6 @@ _DISPOSITIONS: Final = {os.O_CREAT | os.O_TRUNC: 2, 0: 3, os.O_CREAT: 4}  # of C
 _LOCKED_BYTE: Final = 1 << 20  # past the content, as other processes cannot read a locked byte
 _LOCK_VIOLATION: Final = 33
 
-# `_winapi.CreateFile` accepts only ASCII names before Python 3.12.
-_create_file = ctypes.WinDLL("kernel32", use_last_error=True).CreateFileW
-_create_file.argtypes = LPCWSTR, DWORD, DWORD, LPVOID, DWORD, DWORD, HANDLE
-_create_file.restype = ctypes.c_ssize_t
 # Under Wine, `msvcrt.locking` does not say why it has failed.
 _lock_file = ctypes.WinDLL("kernel32", use_last_error=True).LockFile
 _lock_file.argtypes = HANDLE, DWORD, DWORD, DWORD, DWORD
@@ -34,10 +30,11 @@ class Windows(System):
         """Use CreateFileW: `os.open` would prevent renaming or removing the open file."""
         access = _winapi.GENERIC_READ | _winapi.GENERIC_WRITE
         disposition = _DISPOSITIONS[flags & (os.O_CREAT | os.O_TRUNC)]
-        handle = _create_file(path, access, _SHARE_ALL, None, disposition, 0, None)
-        if handle == -1:
-            number = ctypes.get_last_error()
-            raise OSError(None, ctypes.FormatError(number), path, number)
+        try:
+            handle = _winapi.CreateFile(path, access, _SHARE_ALL, 0, disposition, 0, 0)
+        except OSError as error:
+            error.filename = path
+            raise
         return msvcrt.open_osfhandle(handle, os.O_NOINHERIT)
 
     def try_lock(self, fd: int) -> bool:
