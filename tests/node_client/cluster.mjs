@@ -22,7 +22,9 @@ assert.deepEqual(
   await client.multi().set("{tag}a", "1").incr("{tag}a").get("{tag}a").exec(),
   ["OK", 2, "2"],
 );
-await assert.rejects(client.mGet(["a", "b"]), /CROSSSLOT/);
+assert.deepEqual(await client.mGet(["key:1", "key:2"]), ["1", "2"]); // the client splits it by slot
+const owner = await client.nodeClient(client.slots[15495].master); // the slot of "a"
+await assert.rejects(owner.mGet(["a", "b"]), /CROSSSLOT/);
 
 const found = [];
 for (const master of client.masters) {

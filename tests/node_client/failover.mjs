@@ -2,8 +2,8 @@
 //
 // The client follows redirects (leaders move after it has read the slot map) and continues after the
 // kill; no acknowledged write is lost. ioredis refreshes its slot map automatically. node-redis does
-// so only after a redirect, so the application lets it fail with the connection and then creates a
-// new client.
+// so only after a redirect or 5 s of reconnecting, so the application lets it fail with the connection
+// and then creates a new client.
 import assert from "node:assert/strict";
 import { Cluster } from "ioredis";
 import { createCluster } from "redis";

@@ -13,6 +13,7 @@ import os
 import sys
 from collections.abc import Callable
 from contextlib import ExitStack
+from queue import SimpleQueue
 from typing import Any
 
 from tests.retries.lossy_proxy import LossyProxy
@@ -64,24 +65,32 @@ def sentry() -> Observe:
     import sentry_sdk
     from sentry_sdk.integrations.redis import RedisIntegration
 
-    events = []
+    spans: SimpleQueue[dict[str, Any]] = SimpleQueue()  # a thread of the library may send them
 
     class InMemory(sentry_sdk.Transport):
         def capture_envelope(self, envelope: Any) -> None:
-            events.append(envelope.get_transaction_event())
+            for item in envelope.items:
+                if item.type == "span":
+                    for span in item.payload.json["items"]:
+                        spans.put(span)
 
     sentry_sdk.init(
         transport=InMemory(),
         traces_sample_rate=1.0,
         release="test",
+        data_collection={"database_query_data": False},  # by default, it reports all arguments
         integrations=[RedisIntegration()],
         auto_enabling_integrations=False,  # those would import every installed framework
     )
 
     def observe(run: Callable[[], None]) -> str:
-        with sentry_sdk.start_transaction(name="test"):
+        with sentry_sdk.start_span(name="test"):
             run()
-        return json.dumps(events.pop()["spans"])
+        sentry_sdk.flush()
+        children = []
+        while (span := spans.get(timeout=60))["name"] != "test":
+            children.append(span)
+        return json.dumps(children)
 
     return observe
 
@@ -141,6 +150,9 @@ def check(client: Any, wait: Callable[[Any], Any], proxy: LossyProxy, observe: O
     # ddtrace looks for a cluster pipeline's commands where redis-py had them before 6.1.
     sees_pipelines = not (is_cluster and "ddtrace" in sys.modules)
 
+    # Sentry reports a pipeline without its commands.
+    of_pipeline = "redis.pipeline.execute" if "sentry_sdk" in sys.modules else "HINCRBY"
+
     def command() -> None:
         assert wait(client.hincrby("h", "n")) == 1
 
@@ -156,7 +168,10 @@ def check(client: Any, wait: Callable[[Any], Any], proxy: LossyProxy, observe: O
         proxy.lose(b"EXEC" if call is calls[-1] else b"HINCRBY")
         report = observe(call)
         assert not proxy.marker
-        assert "HINCRBY" in report or not (sees_pipelines or call is command), report
+        if call is command:
+            assert "HINCRBY" in report, report
+        elif sees_pipelines:
+            assert of_pipeline in report, report
         assert "RESPKV." not in report, report
         assert PRIVATE not in report, report
 

@@ -1,9 +1,12 @@
 """Fetches the programs that a tier needs and the `test` extra does not install."""
 
 import os
+import re
 import shutil
 import subprocess
 from glob import glob
+
+from packaging.version import Version
 
 from tests.applications.clients.programs import build_drivers
 from tests.applications.search.packages import install_search_libraries, installed
@@ -23,10 +26,6 @@ DEBIAN_PACKAGES = {  # by tier: a program or a pattern of files, and the package
     },
     "ecosystem": {
         "openssl": "openssl",
-        "node": "nodejs",
-        "npm": "npm",
-        "javac": "default-jdk-headless",
-        "mvn": "maven",
         "chromium": "chromium",
         "nginx": "nginx",
         "haproxy": "haproxy",
@@ -36,6 +35,12 @@ DEBIAN_PACKAGES = {  # by tier: a program or a pattern of files, and the package
         "/usr/lib/php/*/redis.so": "php-redis",
         "/usr/share/php/Symfony/Component/Messenger/Bridge/Redis": "php-symfony-redis-messenger",
     },
+}
+TOOLCHAINS = {  # of the ecosystem tier, by their command for the version; Debian's are too old
+    "node --version": ("Node.js", "26"),
+    "javac -version": ("JDK", "25"),
+    "mvn --version": ("Maven", "3.10"),
+    "go version": ("Go", "1.27"),
 }
 
 
@@ -49,6 +54,8 @@ def fetch_for(tier: str) -> None:
     Raises:
         SystemExit: something cannot be installed; the text says what to do.
     """
+    if tier == "ecosystem":
+        _require_toolchains()
     needed = DEBIAN_PACKAGES.get(tier, {})
     missing = [package for name, package in needed.items() if not _is_installed(name)]
     if missing:
@@ -69,6 +76,14 @@ def fetch_for(tier: str) -> None:
         build_drivers()
         install_search_libraries()
         installed(ROOT / "tests/retries/requirements-monitoring.txt")
+
+
+def _require_toolchains() -> None:
+    for command, (name, oldest) in TOOLCHAINS.items():
+        status, output = subprocess.getstatusoutput(command)
+        found = re.search(r"\d+\.\d+", output)
+        if status or not found or Version(found[0]) < Version(oldest):
+            raise MissingProgram(f"this tier needs {name} {oldest} or later: put it on the PATH")
 
 
 def _is_installed(name: str) -> bool:

@@ -14,7 +14,6 @@ The reply to a failed call is "error" and its text.
 import fcntl
 import hashlib
 import os
-import re
 import shutil
 import subprocess
 from collections.abc import Callable
@@ -22,7 +21,6 @@ from pathlib import Path
 
 from tests.harness.ports import listening_port
 from tests.harness.process import Process
-from tests.harness.reference_programs import UNPACK
 from tests.tiers.conda_forge import cache_folder
 
 HERE = Path(__file__).parent
@@ -34,7 +32,6 @@ SOURCES = {
     "rueidis": HERE / "go/rueidis/main.go",
 }
 LEASE_SECONDS = 5  # as in Driver.java and driver.go
-GO_TOOLCHAIN = "go1.27.3"  # the libraries need a newer Go than Debian has
 JVM_OPTIONS = (
     "-XX:TieredStopAtLevel=1",  # this and the next save CPU in a short run
     "-XX:+UseSerialGC",
@@ -91,15 +88,5 @@ def _build_java(folder: Path) -> None:
 
 
 def _build_go(folder: Path) -> None:
-    variables = os.environ | {"GOTOOLCHAIN": GO_TOOLCHAIN, "CGO_ENABLED": "0"}
-    command = [_go_program(), "build", "-buildvcs=false", "-o", "bin/", "./..."]
-    subprocess.run(command, cwd=folder, env=variables, check=True)
-
-
-def _go_program() -> str:
-    """Return a Go that can fetch GO_TOOLCHAIN: 1.21 or later, which Debian 12 lacks."""
-    if shutil.which("go"):
-        version = re.search(r"go1\.(\d+)", subprocess.check_output(["go", "version"], text=True))
-        if version and int(version[1]) >= 21:
-            return "go"
-    return subprocess.check_output([UNPACK, "go"], text=True).strip() + "/go"
+    command = ["go", "build", "-buildvcs=false", "-o", "bin/", "./..."]
+    subprocess.run(command, cwd=folder, env=os.environ | {"CGO_ENABLED": "0"}, check=True)

@@ -39,6 +39,7 @@ def installed(requirements: Path) -> Path:
         if not (folder / ".complete").exists():
             shutil.rmtree(folder, ignore_errors=True)  # left by an interrupted installation
             pip = [sys.executable, "-m", "pip", "install", "-q", "--no-deps", "--no-compile"]
+            pip.append("--ignore-requires-python")  # langchain-redis declares Python below 3.14
             if subprocess.call([*pip, "--target", folder, "-r", requirements]):
                 raise SystemExit(f"pip could not install {requirements}; see its output above")
             (folder / ".complete").touch()
