@@ -102,7 +102,7 @@ class BuildWithProfile(BuildLibrary):
 
     def _build(self, target):
         if "clang" in self._compiler_version():
-            sys.exit("RESPKV_COMPILE=pgo needs gcc 10 or later: set CC=gcc, or RESPKV_COMPILE=1")
+            sys.exit("RESPKV_COMPILE=pgo needs gcc: set CC=gcc, or RESPKV_COMPILE=1")
         if not os.path.isdir("bench/training"):
             sys.exit("RESPKV_COMPILE=pgo needs the workloads in bench/: build from a clone")
         extension = _generate(with_profile=True)

@@ -6,11 +6,11 @@ from importlib.util import find_spec
 from typing import Final
 
 EXTRAS: Final = {  # as in pyproject.toml
-    "http": ["fastapi>=0.115", "fastapi-offline>=1.7", "httptools>=0.6.4", "uvicorn>=0.34"],
+    "http": ["fastapi>=0.115", "fastapi-offline>=1.7", "httptools>=0.7.1", "uvicorn>=0.34"],
     "s3": ["obstore>=0.12"],
     "search": [
-        *("numkong>=7.8,<8", "numpy>=2.1", "pyroaring>=1.0", "PyStemmer>=2.2.0.3"),
-        "rapidfuzz>=3.14",
+        *("numkong>=7.8,<8", "numpy>=2.3.2", "pyroaring>=1.0.4", "PyStemmer>=3.1"),
+        "rapidfuzz>=3.14.1",
     ],
 }
 
