@@ -157,7 +157,7 @@ def test_run_that_does_not_use_the_plugin_imports_almost_nothing(run):
             loaded = {name for name in sys.modules if name.startswith(("respkv", "redis", "asyncio"))}
             assert loaded == {"respkv", "respkv.compiled", "respkv.testing", "respkv.testing.plugin"}
     """
-    run(tests).assert_outcomes(passed=1)
+    run(tests, "-p", "no:debugging").assert_outcomes(passed=1)  # pdb imports asyncio
 
 
 def test_session_fixtures_keep_their_data_also_without_what_pytest_7_added(run, pytester):

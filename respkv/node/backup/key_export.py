@@ -2,7 +2,6 @@
 
 import heapq
 from collections.abc import Iterator
-from copy import copy
 from itertools import groupby, islice
 from operator import itemgetter
 from typing import Any, Final
@@ -13,7 +12,6 @@ from respkv.keyspace.type_table.base import Command
 from respkv.keyspace.type_table.stream import entries_of
 from respkv.keyspace.type_table.table import TYPES, neutral_of, payload_of, shift_times
 from respkv.keyspace.types.streams.groups import Group
-from respkv.keyspace.types.streams.sorted_ids import MemoryIds
 from respkv.keyspace.types.streams.stream import Stream
 from respkv.keyspace.types.values import Container
 
@@ -104,7 +102,8 @@ def _without_claims(group: Group, last_id: int) -> Group:
     if not group.subtables():
         return group
     ids = {*group.released.pending.all(), *group.pending.not_below(last_id + 1, len(group.pending))}
-    kept = copy(group)  # RDB is written from `pending`, which may omit some of the deliveries
-    kept.pending = MemoryIds()
+    kept = Group(group.name, group.last_id, group.entries_read)
+    kept.consumers, kept.released = group.consumers, group.released
+    kept.deliveries = group.deliveries  # RDB is written from `pending`, which omits some of them
     kept.pending.add_some(sorted(ids))
     return kept
