@@ -43,8 +43,19 @@ async def for_any_loop(client: Any) -> AsyncIterator[Any]:
     finally:
         with warnings.catch_warnings(action="ignore", category=ResourceWarning):
             if not await _closes(client):
+                _forget_connections(client)
                 await asyncio.sleep(0)  # the loop still refers to the failed tasks
                 gc.collect()  # nothing else can close the sockets of a closed loop
+
+
+def _forget_connections(client: Any) -> None:
+    """Their parsers still refer to the sockets."""
+    if not isinstance(client, redis.asyncio.RedisCluster):
+        client.connection_pool.reset()
+        return
+    for node in [*client.get_nodes(), *client.nodes_manager.startup_nodes.values()]:
+        node._connections.clear()
+        node._free.clear()
 
 
 async def _closes(client: Any) -> bool:
