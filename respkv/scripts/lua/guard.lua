@@ -69,7 +69,8 @@ local function pace()
       wanted = taken < SHORT_S and steps < STEPS and steps * 2 or steps
     end
   end
-  if deferred_kib and gcinfo() > deferred_kib then
+  local limit_kib = deferred_kib -- a checkpoint in between may reset this too
+  if limit_kib and gcinfo() > limit_kib then
     deferred_kib, is_hurried = nil, true
     collectgarbage("restart")
   end
