@@ -92,6 +92,7 @@ def shared() -> ColdData:
     data = ColdData()
     assert data.stored.keyspace.used_bytes() > 50 * CACHE_BYTES
     data.call(split("SWAPDB 0 1"))  # the first one in a process builds a lookup table
+    data.call(split("JSON.GET j2 $..[?(@>1)]"))  # the first filter imports a library
     return data
 
 
