@@ -1,5 +1,6 @@
 """However a consumer of `redeliver-keys` closes, no job is lost or doubled."""
 
+import contextlib
 import socket
 import ssl
 from collections.abc import Callable, Iterator
@@ -83,7 +84,9 @@ def test_no_kind_of_close_after_the_reply_doubles_a_job(node, connect):
                 assert client.reply() == [KEY, job]
             if ending == "half-close":
                 half_close(client)
-                assert client.reply() == "closed"
+                # At the server's EOF, OpenSSL may try to send an alert.
+                with contextlib.suppress(BrokenPipeError):
+                    assert client.reply() == "closed"
             elif ending == "reset":
                 reset(client.socket)
     assert remaining(node) == []

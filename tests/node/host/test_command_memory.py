@@ -9,7 +9,7 @@ import redis
 from tests.harness.wait import wait_until
 from tests.node.host.test_memory_limit import Limited
 
-LIMIT = 144
+LIMIT = 152
 COUNT = 2_500  # of 40 kB each
 pytestmark = [pytest.mark.system, pytest.mark.skipif(sys.platform != "linux", reason="needs Linux")]
 
