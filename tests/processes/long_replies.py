@@ -122,9 +122,10 @@ def ask_while_writing(
         asyncio.run(_fill(ports, keys))
         elections = _elections(local_cluster.nodes)
         until = time.monotonic() + seconds
-        figures = multiprocessing.Array("d", 3)
+        forking = multiprocessing.get_context("fork")  # a new process would import compiled code
+        figures = forking.Array("d", 3)
         nodes = [node.port for node in local_cluster.nodes]
-        reader = multiprocessing.Process(
+        reader = forking.Process(
             target=_run_reader, args=(nodes, until, figures, [b"KEYS", b"*"]), daemon=True
         )
         reader.start()
