@@ -36,7 +36,7 @@ async def for_any_loop(client: Any) -> AsyncIterator[Any]:
     """Like `async with client`, but the block may use the client on another event loop."""
     await client.__aenter__()
     if isinstance(client, redis.asyncio.RedisCluster):  # it has connected, to read the slots
-        for node in [*client.get_nodes(), *client.nodes_manager.startup_nodes.values()]:
+        for node in _nodes_of(client):
             await node.disconnect()
     try:
         yield client
@@ -48,12 +48,16 @@ async def for_any_loop(client: Any) -> AsyncIterator[Any]:
                 gc.collect()  # nothing else can close the sockets of a closed loop
 
 
+def _nodes_of(client: Any) -> list[Any]:
+    return [*client.get_nodes(), *client.nodes_manager.startup_nodes.values()]
+
+
 def _forget_connections(client: Any) -> None:
     """Their parsers still refer to the sockets."""
     if not isinstance(client, redis.asyncio.RedisCluster):
         client.connection_pool.reset()
         return
-    for node in [*client.get_nodes(), *client.nodes_manager.startup_nodes.values()]:
+    for node in _nodes_of(client):
         node._connections.clear()
         node._free.clear()
 
