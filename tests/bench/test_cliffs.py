@@ -13,6 +13,7 @@ from bench.cliffs.cost_table import cost_table
 from bench.cliffs.families import FAMILIES
 from bench.cliffs.frequent import PLACES, ROWS, SEARCH_ROWS, frequent
 from bench.cliffs.scenario import CASES, cliffs
+from bench.cliffs.searches import SMALL_SEARCHES
 from bench.harness.bench import Bench
 from bench.harness.processes import Build
 from bench.report import PURE
@@ -71,7 +72,8 @@ def test_every_frequent_operation_runs_without_an_error_reply(
     monkeypatch.setattr("bench.cliffs.frequent.PIPELINE_CALLS_MAX", 2)
     build = Build(PURE, str(Path(sys.executable).with_name("respkv")), False)
     bench = Bench([build], None, tmp_path, 1, 0, 0, random.Random(1), print)
-    rows = [*ROWS, *[row for row in SEARCH_ROWS if len(row.setup) < 5]]  # the small indexes
+    small = {title for _, lines in SMALL_SEARCHES for title in lines}
+    rows = [*ROWS, *[row for row in SEARCH_ROWS if row.title in small]]
     figures = frequent(bench, rows, place)
     assert [len(figure.rounds[PURE]) for figure in figures] == [1] * len(rows)
 
