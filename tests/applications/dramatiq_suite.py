@@ -12,8 +12,6 @@ from importlib.metadata import version
 from pathlib import Path
 from xml.etree import ElementTree
 
-from tests.harness.releases import extract
-
 VERSION = version("dramatiq")
 # Tests of the other rate limiters sleep for seconds; dramatiq's own CI skips them too.
 FILES = ["test_redis.py", "test_results.py", "test_barrier.py", "test_concurrent_rate_limiter.py"]
@@ -28,7 +26,7 @@ def fetch(folder: Path) -> Path:
     arguments = ["download", "-q", "--no-deps", "--no-binary", "dramatiq", f"dramatiq=={VERSION}"]
     subprocess.run([sys.executable, "-m", "pip", *arguments, "-d", str(folder)], check=True)
     with tarfile.open(folder / f"dramatiq-{VERSION}.tar.gz") as package:
-        extract(package, folder)
+        package.extractall(folder)
     tests = folder / f"dramatiq-{VERSION}" / "tests"
     shutil.copy(FIXTURES, tests / "common.py")
     (tests / "__init__.py").touch()

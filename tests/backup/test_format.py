@@ -8,7 +8,6 @@ from respkv.backup.objects import VERSION
 from tests.backup.format_fixture import FIXTURES, write_later
 from tests.backup.tools import logged_writes, restore_into, succeed
 from tests.backup.workload import write_sample
-from tests.harness.releases import extract
 
 pytestmark = pytest.mark.system
 
@@ -26,7 +25,7 @@ def without_delivery_times(state):
 @pytest.mark.parametrize("version", range(1, VERSION + 1))
 def test_a_backup_of_each_format_is_restored(source, target, url, version):
     with tarfile.open(FIXTURES / f"format-{version}.tar.xz") as archive:
-        extract(archive, url)
+        archive.extractall(url)
     assert succeed("backup", "verify", url)["objects"] >= 4  # a head, two snapshots and a log
     assert logged_writes(url, "--command", "lpop")[0]["keys"] == ["list"]
     restore_into(target, url)
