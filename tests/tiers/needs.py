@@ -28,7 +28,6 @@ DEBIAN_PACKAGES = {  # by tier: a program or a pattern of files, and the package
         "openssl": "openssl",
         "chromium": "chromium",
         "nginx": "nginx",
-        "haproxy": "haproxy",
         "prometheus-redis-exporter": "prometheus-redis-exporter",
         "sidekiq": "ruby-sidekiq",
         "php": "php-cli",

@@ -110,6 +110,7 @@ def common_values(state: State) -> dict[str, str]:
         "OTHER_BACKUP_PATH": state.backup * (is_on_local_path and state.backup != LOCAL_BACKUP),
         "PROXY_PORT": str(state.proxy_port),
         "SERVERS": "\n".join(f"    server {host} {host}:6379" for host in state.hosts),
+        "CHECKED_SERVERS": "\n".join(f"    server {host} {host}:8080" for host in state.hosts),
         "TARGETS": json.dumps([address_of(host, 8080) for host in state.hosts]),
         "NAME": json.dumps(state.name or "production"),
         "JOB": f"respkv-{state.name}".removesuffix("-"),

@@ -11,7 +11,7 @@ from contextlib import ExitStack, contextmanager, suppress
 import pytest
 
 from tests.applications.queues.application import Application
-from tests.applications.queues.haproxy import HAProxy
+from tests.deploy.haproxy import HAProxy
 from tests.harness.local_cluster import LocalNode
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.wait import TimedOut, wait_until

@@ -3,13 +3,14 @@
 import json
 import socket
 import subprocess
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 
 import pytest
 
 from bench.overload.retry_storm import Clients, Generator
 from respkv.cli.probe import probe
 from respkv.cli.top import top
+from tests.deploy.haproxy import HAProxy
 from tests.harness.client import Client
 from tests.harness.http_server import HttpServer
 from tests.harness.local_cluster import reset
@@ -27,6 +28,10 @@ OPTIONS = "--tcp-backlog", str(BACKLOG)
 def queue_length(port):
     listeners = subprocess.check_output(["ss", "-Hltn4", f"sport = :{port}"], text=True)
     return int(listeners.split()[2])
+
+
+def is_connected(port):
+    return subprocess.check_output(["ss", "-Htn", "state", "established", f"dport = :{port}"])
 
 
 @contextmanager
@@ -76,6 +81,25 @@ def test_a_follower_returns_during_a_storm_at_its_leader(tmp_path):
             assert probe("wait-ready", ["--port", str(follower.port)]) == 0
             with Client(follower.port) as reader:
                 assert reader.call("GET", "missed") == b"1"
+
+
+def test_haproxy_keeps_its_nodes_and_its_clients_during_a_storm(tmp_path):
+    group = LocalReplicated(tmp_path)
+    proxy = HAProxy(tmp_path, group.nodes)
+    generator = Generator(tmp_path, [proxy.port], Clients(logs_in=True, timeout_seconds=1))
+    with group, ExitStack() as stack:
+        for node in group.nodes:  # which includes its HTTP process
+            assert probe("wait-ready", ["--port", str(node.port)]) == 0
+        stack.enter_context(proxy).wait(lambda: all(map(is_connected, proxy.checked_ports)))
+        with Client(proxy.port) as patient:
+            assert patient.call("PING") == b"PONG"
+            subprocess.run(generator.storm_command(2_000, timeouts=5), check=True)
+            assert patient.call("SET", "after", "1") == b"OK"
+        assert "is DOWN" not in proxy.log_text()
+        group.nodes[0].kill_group()
+        proxy.wait(lambda: not proxy.uses(group.nodes[0]))
+        assert "no TLS connection" in proxy.log_text()
+        assert all(map(proxy.uses, group.nodes[1:]))
 
 
 def test_any_client_gets_in_at_a_port_that_the_storm_does_not_use(tmp_path):

@@ -20,8 +20,8 @@ haproxy)
     done
     claim /etc/haproxy ca.crt=respkv-ca.crt $new_config ||
         fail "this host's HAProxy serves another deployment. To replace that, delete haproxy.cfg and \
-respkv-ca.crt in /etc/haproxy. To serve both, add this folder's section 'listen respkv' to its \
-configuration, with another name, port and CA file"
+respkv-ca.crt in /etc/haproxy. To serve both, add this folder's two 'listen' sections to its \
+configuration, with other names, addresses and CA file"
     if [ ! -d /etc/haproxy ]; then
         apt-get update
         apt-get install -y haproxy

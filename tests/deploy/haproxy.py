@@ -1,11 +1,10 @@
 """Three nodes behind HAProxy, with the configuration that `respkv init` writes."""
 
-import os
 import re
-import shutil
 from pathlib import Path
 
 from respkv.cli.init.deployment import TEMPLATES
+from tests.deploy.programs import find_program
 from tests.harness.certificates import Authority
 from tests.harness.local_cluster import LocalNode
 from tests.harness.ports import listening_port
@@ -18,13 +17,13 @@ class HAProxy(Process):
     def __init__(self, folder: Path, nodes: list[LocalNode]) -> None:
         super().__init__(folder / "haproxy.log")
         self.port = listening_port()
+        self.checked_ports = [listening_port() for _ in nodes]
         authority = Authority(folder)
-        own, servers = authority.issue("node"), []
-        for node in nodes:
-            tls_port, http_port = listening_port(), listening_port()
-            servers.append(
-                f"    server {node.directory.name} 127.0.0.1:{tls_port} port {http_port}"
-            )
+        own, servers, checked = authority.issue("node"), [], []
+        for node, http_port in zip(nodes, self.checked_ports, strict=True):
+            tls_port = listening_port()
+            servers.append(f"    server {node.directory.name} 127.0.0.1:{tls_port}")
+            checked.append(f"    server {node.directory.name} 127.0.0.1:{http_port}")
             node.options += (
                 "--tls-port", str(tls_port), "--http-port", str(http_port), "--http-tls", "yes",
                 "--tls-cert-file", own.cert, "--tls-key-file", own.key, "--tls-auth-clients", "no",
@@ -36,6 +35,7 @@ class HAProxy(Process):
             "/etc/haproxy/respkv-ca.crt": authority.cert,
             "@PROXY_PORT@": str(self.port),
             "@SERVERS@": "\n".join(servers),
+            "@CHECKED_SERVERS@": "\n".join(checked),
         }.items():
             text = text.replace(old, new)
         self._configuration = folder / "haproxy.cfg"
@@ -43,8 +43,7 @@ class HAProxy(Process):
 
     def start(self) -> None:
         """Start HAProxy."""
-        program = shutil.which("haproxy", path=f"{os.environ['PATH']}:/usr/sbin") or "haproxy"
-        self.spawn([program, "-db", "-f", self._configuration])
+        self.spawn([find_program("haproxy") or "haproxy", "-db", "-f", self._configuration])
 
     def uses(self, node: LocalNode) -> bool:
         """Return whether a node gets connections."""
