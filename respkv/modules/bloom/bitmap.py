@@ -37,7 +37,9 @@ class Bitmap:
 
     def set(self, bit: int) -> None:
         """Set a bit."""
-        self._writable(bit >> (BLOCK_SHIFT + 3))[bit >> 3 & BLOCK_BYTES - 1] |= 1 << (bit & 7)
+        block, at = self._writable(bit >> (BLOCK_SHIFT + 3)), bit >> 3 & BLOCK_BYTES - 1
+        byte: int = block[at]  # compiled, `|=` on an item would work on objects
+        block[at] = byte | 1 << (bit & 7)
 
     def _writable(self, number: int) -> bytearray:
         if not self._is_private[number]:

@@ -1,8 +1,8 @@
 """INFO keyspace, and the estimates that come from a sample of deadlines."""
 
-from collections.abc import Iterator
 from typing import Final
 
+from respkv.keyspace.database import Database
 from respkv.node.node import Node
 
 SAMPLED_KEYS: Final = 256  # of one database number, over all partitions
@@ -18,9 +18,9 @@ def keyspace_fields(node: Node) -> dict[str, object]:
             own[0] += count
             own[1] += with_deadline
             own[2] += with_field_deadlines
-    for number, count, ttls_ms in _sampled_ttls(node):
+    for number, total_ttl_ms, _, _ in _estimates(node):
         if number in sums:
-            sums[number][3] += int(count * _mean([max(0, ttl_ms) for ttl_ms in ttls_ms]))
+            sums[number][3] += total_ttl_ms
     return {
         f"db{number}": f"keys={keys},expires={expires},"
         f"avg_ttl={total_ttl_ms // max(1, expires)},subexpiry={hashes}"
@@ -32,28 +32,36 @@ def keyspace_fields(node: Node) -> dict[str, object]:
 def stale_percent(node: Node) -> float:
     """Estimate the percentage of keys with a deadline that have expired and are not removed yet."""
     stale, total = 0.0, 0
-    for _, count, ttls_ms in _sampled_ttls(node):
-        stale += count * _mean([1 if ttl_ms < 0 else 0 for ttl_ms in ttls_ms])
+    for _, _, expired, count in _estimates(node):
+        stale += expired
         total += count
     return 100 * stale / max(1, total)
 
 
-def _mean(numbers: list[int]) -> float:
-    return float(sum(numbers)) / len(numbers)
-
-
-def _sampled_ttls(node: Node) -> Iterator[tuple[int, int, list[int]]]:
-    """Yield the number of each database with deadlines, their count, and a sample of TTLs."""
+def _estimates(node: Node) -> list[tuple[int, int, float, int]]:
+    """Return each database with deadlines: its number, their TTLs' sum, how many passed, and all."""
     replicas, now_ms = node.reported_replicas(), node.runtime.now_ms()
+    estimates: list[tuple[int, int, float, int]] = []
     for replica in replicas:
         keyspace, wanted = replica.keyspace, max(SAMPLED_KEYS_MIN, SAMPLED_KEYS // len(replicas))
         for number, db in keyspace.databases.items():
-            deadlines = db.deadlines
-            if not deadlines.count:
-                continue
-            step = db.size() // wanted + 1
-            sample = [deadlines.at(at * step) for at in range(-(-db.size() // step))]
-            found = [each for each in sample if each >= 0]
-            found = found or [deadlines.at(at) for at in deadlines.earliest(wanted)]
-            ttls_ms = [keyspace.to_unix_ms(each) - now_ms for each in found]
-            yield number, deadlines.count, ttls_ms or [0]
+            if count := db.deadlines.count:
+                sample, total_ms, expired = _sample(db, wanted), 0, 0
+                for deadline_ms in sample:
+                    ttl_ms = keyspace.to_unix_ms(deadline_ms) - now_ms
+                    total_ms += max(ttl_ms, 0)
+                    expired += ttl_ms < 0
+                size = max(len(sample), 1)
+                estimates.append((number, count * total_ms // size, count * expired / size, count))
+    return estimates
+
+
+def _sample(db: Database, wanted: int) -> list[int]:
+    deadlines, size = db.deadlines, db.size()
+    found: list[int] = []
+    position, step = 0, size // wanted + 1
+    while position < size:
+        if (deadline_ms := deadlines.at(position)) >= 0:
+            found.append(deadline_ms)
+        position += step
+    return found or [deadlines.at(at) for at in deadlines.earliest(wanted)]
