@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from respkv.network.addresses import is_loopback_client, keep_alive, local_address, remote_address
 from respkv.network.socket_state import socket_state
+from respkv.system import system
 
 OPEN: Final = 0
 PEER_CLOSED: Final = 1
@@ -68,6 +69,11 @@ class ClientSocket:
         """Return the file descriptor, or -1 if it is closed."""
         connected = None if self.is_lost else self.transport.get_extra_info("socket")
         return -1 if connected is None else int(connected.fileno())
+
+    def waited_before_close(self) -> bool | None:
+        """Ask the kernel whether the client has closed some time after its last bytes."""
+        connected = self.transport.get_extra_info("socket")
+        return connected is not None and system.waited_before_close(connected)
 
     def poll(self) -> tuple[bool, bool]:
         """Ask the kernel whether there is unread input, and whether the client has closed."""
