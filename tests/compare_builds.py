@@ -16,7 +16,7 @@ from respkv.clock import SeededRng
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
-from respkv.replica.apply.replay import apply_entry
+from respkv.replica.execution.replay import apply_entry
 from respkv.wire.run import encode_command
 
 def commands(rng):

@@ -24,7 +24,7 @@ from respkv.entry import NOOP, Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.chunk_format import Digest
 from respkv.keyspace.snapshots.state import dump_state, state_digest
-from respkv.replica.apply.replay import apply_entry
+from respkv.replica.execution.replay import apply_entry
 from tests.commands.reference import Argv, Ours
 from tests.fuzz.commands_search import LARGE_BYTES, Search
 from tests.harness.releases import semantics_of, unpack
@@ -41,7 +41,7 @@ if os.path.exists("respkv/replica/replay.py"):  # before 0.3.0
 else:
     from respkv.keyspace.snapshots.chunk_format import Digest
     from respkv.keyspace.snapshots.state import dump_state
-    from respkv.replica.apply.replay import apply_entry
+    from respkv.replica.execution.replay import apply_entry
 
 logging.disable(logging.CRITICAL)
 head = struct.Struct("<QQBHI")

@@ -48,7 +48,7 @@ class Message:
       `hint_index` is an entry that the leader refuses to apply; `log_term` is the index of one
       that it wants witnessed (`member/multiraft/witnesses.py`).
     - HEARTBEAT_REPLY: `context` is the acknowledged round; `hint_index` is an entry that the
-      follower refuses to apply (`replica/apply/poison_entries.py`); `index` is its last entry,
+      follower refuses to apply (`replica/execution/poison_entries.py`); `index` is its last entry,
       if that is not synced yet. `hint_term` is its consent to skipping that entry, and `reject`
       an operator's approval. `commit` is the index of the snapshot that it asks for, and
       `log_term` that of the entry that it has witnessed; see `Progress`.

@@ -34,8 +34,8 @@ from respkv.errors import CommandError
 from respkv.frontend import once
 from respkv.frontend.client_session import ClientSession
 from respkv.node.waiting.inbox import NO_RUNS
-from respkv.replica.apply.transaction import PUBLISHES
 from respkv.replica.batch import database_number
+from respkv.replica.execution.transaction import PUBLISHES
 from respkv.replica.pipeline import BYTES_MAX, COMMANDS_MAX, Pipeline
 from respkv.wire.run import Argv, Run, encode_command
 

@@ -13,9 +13,9 @@ from respkv.entry import Entry
 from respkv.errors import CommandError, DataUnreadable
 from respkv.keyspace.database import Database, Databases
 from respkv.keyspace.keyspace import COUNTED_SINGLY, Keyspace
-from respkv.replica.apply.replay import parse_entry
-from respkv.replica.apply.transaction import Transaction
 from respkv.replica.client import Item
+from respkv.replica.execution.replay import parse_entry
+from respkv.replica.execution.transaction import Transaction
 from respkv.replica.runtime import Runtime
 from respkv.storage.damage import RecordDamaged
 from respkv.storage.prefetch import Probe

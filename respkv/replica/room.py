@@ -15,8 +15,8 @@ from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.admission.disk import disk_bytes
 from respkv.replica.admission.in_flight import RECORDED_WRITE_BYTES, Call, add_calls, written_by
-from respkv.replica.apply.transaction import Transaction
 from respkv.replica.batch import database_number, select_in_transaction
+from respkv.replica.execution.transaction import Transaction
 from respkv.replica.node_storage import AMPLE, NodeStorage
 from respkv.replica.prefetch import refusal_for_read_error
 

@@ -6,7 +6,7 @@ from respkv.config.tokenizer import to_bytes
 from respkv.groups import group_name
 from respkv.log.apply_marks import CRASHES, POISON_INDEX
 from respkv.node.node import Node
-from respkv.replica.apply import transaction
+from respkv.replica.execution import transaction
 from respkv.replica.replica import Replica
 
 STUCK: Final = "entry_stuck"

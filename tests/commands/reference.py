@@ -16,7 +16,7 @@ from respkv.keyspace.context import Effects
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest_chunks
-from respkv.replica.apply.replay import apply_entry
+from respkv.replica.execution.replay import apply_entry
 from respkv.scripts.preemption import Task
 from respkv.semantics import SEMANTICS
 from respkv.wire.reply import Reply, encode

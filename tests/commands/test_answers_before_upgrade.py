@@ -5,7 +5,7 @@ import pytest
 from respkv.commands.generic.once import recaller
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.apply.replay import apply_entry
+from respkv.replica.execution.replay import apply_entry
 from respkv.semantics import ANSWER_SEMANTICS
 from respkv.wire.reply import encode
 from respkv.wire.run import encode_command

@@ -11,8 +11,8 @@ from respkv.keyspace.packing import unpack
 from respkv.keyspace.type_table.table import neutral_of, payload_of
 from respkv.keyspace.types.packed import Packed
 from respkv.keyspace.types.streams.stream import Stream
-from respkv.replica.apply.effects_log import EntryEffects
-from respkv.replica.apply.unblock import serve_ready
+from respkv.replica.execution.effects_log import EntryEffects
+from respkv.replica.execution.unblock import serve_ready
 from tests.feed.calls import WRITES, Calls
 
 

@@ -15,7 +15,7 @@ from respkv.keyspace.slots import SLOTS, Layout, slot_of
 from respkv.keyspace.snapshots.checkpoints import KeyspaceCheckpoint, opening_checkpoint
 from respkv.keyspace.snapshots.state import state_digest
 from respkv.keyspace.types.values import Container
-from respkv.replica.apply.replay import apply_entry
+from respkv.replica.execution.replay import apply_entry
 from respkv.steps import complete, finish
 from respkv.storage.volume import FileSet
 from respkv.wire.run import encode_command

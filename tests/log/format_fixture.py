@@ -9,7 +9,7 @@ from respkv.log.files import FileSystem
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.snapshot import read_snapshot, snapshot_name
 from respkv.log.wal import Wal
-from respkv.replica.apply.replay import apply_entry
+from respkv.replica.execution.replay import apply_entry
 from respkv.wire.run import encode_command
 from tests.log.snapshot_file import write_snapshot
 

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from respkv.entry import Entry
 from respkv.errors import InvariantViolation
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.apply.replay import apply_entry
+from respkv.replica.execution.replay import apply_entry
 from respkv.wire.run import encode_command
 
 # Arguments that look like RESP framing could mislead an optimised parser.

@@ -16,7 +16,7 @@ from respkv.log.recovery import recover
 from respkv.log.script_mark import IN_SERVER, ScriptMark, read_mark
 from respkv.log.wal import Wal
 from respkv.member.multiraft.cluster_file import Membership
-from respkv.replica.apply.replay import apply_entry
+from respkv.replica.execution.replay import apply_entry
 from respkv.replica.legacy.script_marks import ScriptMarks
 from respkv.replica.legacy.script_salvage import drop_script, find_script, harmless_command
 from respkv.simulation.faulty_disk import FaultyDisk, SimulatedCrash

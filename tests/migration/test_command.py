@@ -9,7 +9,7 @@ from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.rdb.payload import seal
 from respkv.keyspace.snapshots.state import dump_state, load_state
-from respkv.replica.apply.replay import apply_entry
+from respkv.replica.execution.replay import apply_entry
 from respkv.wire.run import encode_command
 
 

@@ -18,7 +18,7 @@ BUGS = [
     ),
     PlantedBug(
         "blocked call served after its timeout",
-        "replica/apply/unblock.py",
+        "replica/execution/unblock.py",
         [("0 < call.deadline_ms < keyspace.now_ms", "False")],
         scenario="timed-out-consumer",
     ),
@@ -62,7 +62,11 @@ BUGS = [
             )
         ],
         # Otherwise the leftover call would time out again and again, in an endless loop.
-        elsewhere=("replica/apply/unblock.py", "0 < call.deadline_ms < keyspace.now_ms", "False"),
+        elsewhere=(
+            "replica/execution/unblock.py",
+            "0 < call.deadline_ms < keyspace.now_ms",
+            "False",
+        ),
         share="waiting",
     ),
     PlantedBug(

@@ -2,7 +2,7 @@
 
 from tests.planted_bugs.bug import PlantedBug
 
-POISON = "replica/apply/poison_entries.py"
+POISON = "replica/execution/poison_entries.py"
 
 _EXACT = "tests/watch/test_exact.py::"
 
@@ -149,7 +149,7 @@ BUGS = [
     ),
     PlantedBug(
         "recovery: a script's effects are replayed without a pause",
-        "replica/apply/replay.py",
+        "replica/execution/replay.py",
         [("transaction.time_slice = self._time_slice", "pass")],
         test="tests/node/recovery/test_replay.py::test_a_replay_pauses_between_slow_commands",
     ),
@@ -208,7 +208,7 @@ BUGS = [
     ),
     PlantedBug(
         "recovery: a failed import is a command's result",
-        "replica/apply/transaction.py",
+        "replica/execution/transaction.py",
         [
             (
                 "OSError, ImportError, SystemError, InvariantViolation),",

@@ -108,7 +108,7 @@ BUGS = [
     ),
     PlantedBug(
         "search: a forwarded search has all permissions",
-        "replica/apply/forwarded_results.py",
+        "replica/execution/forwarded_results.py",
         [("user and flags & AS_USER", "user and flags & SCRIPT")],
         test="tests/search/test_permissions.py::test_a_search_needs_all_prefixes",
     ),

@@ -56,7 +56,7 @@ BUGS = [
     ),
     PlantedBug(
         "permissions rechecked on one replica only",
-        "replica/apply/replay.py",
+        "replica/execution/replay.py",
         [("checked(handler, self._principal, keyspace)", "handler")],
         simulation=REVOKING,
     ),

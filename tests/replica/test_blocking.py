@@ -8,7 +8,7 @@ from respkv.clock import SeededRng
 from respkv.entry import COMMANDS, NOOP, Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
-from respkv.replica.apply.replay import apply_entry
+from respkv.replica.execution.replay import apply_entry
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.wire.run import encode_command
 from tests.replica.one_voter import OneVoter, RecordingClient

@@ -8,7 +8,7 @@ import pytest
 from respkv.clock import SeededRng
 from respkv.commands.table import SCRIPT, resolve, resolve_logged
 from respkv.entry import COMMANDS
-from respkv.replica.apply.transaction import Transaction
+from respkv.replica.execution.transaction import Transaction
 from respkv.replica.principal import Principal
 from respkv.scripts.shebang import sha_of
 from respkv.simulation.faulty_disk import FaultyDisk

@@ -4,7 +4,7 @@ from respkv.clock import SeededRng
 from respkv.commands.generic import scan  # noqa: F401  (importing it declares RANDOMKEY)
 from respkv.commands.table import resolve
 from respkv.keyspace.snapshots.state import state_digest
-from respkv.replica.apply.transaction import Transaction
+from respkv.replica.execution.transaction import Transaction
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.wire.run import encode_command
 from tests.replica.one_voter import OneVoter, RecordingClient

@@ -5,7 +5,7 @@ import pytest
 from respkv.commands.generic.once import once
 from respkv.commands.table import resolve
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.apply.transaction import TICKET_COMMAND, Transaction
+from respkv.replica.execution.transaction import TICKET_COMMAND, Transaction
 from respkv.wire.reply import encode
 from tests.commands.large.test_algebra import begin, fill, on_disk, sent
 from tests.commands.reference import split

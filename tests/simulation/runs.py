@@ -20,7 +20,7 @@ from typing import Protocol
 
 from respkv.commands.table import Argv
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.apply import transaction
+from respkv.replica.execution import transaction
 from respkv.simulation.faulty_disk import SimulatedCrash
 from respkv.simulation.world import World
 from tests.harness.reports import commit, write_report

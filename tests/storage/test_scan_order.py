@@ -11,7 +11,7 @@ from respkv.keyspace.iteration import scan_keys, scan_range, walk_keys
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import NoNode
 from respkv.keyspace.snapshots.state import state_digest
-from respkv.replica.apply.replay import apply_entry
+from respkv.replica.execution.replay import apply_entry
 from respkv.semantics import KEY_ORIGIN_SEMANTICS
 from respkv.steps import finish
 from respkv.wire.run import encode_command

@@ -13,7 +13,7 @@ from respkv.commands.table import Handler
 from respkv.entry import Entry
 from respkv.keyspace.event_classes import EXPIRED, HASH
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.apply.replay import apply_entry, parse_entry
+from respkv.replica.execution.replay import apply_entry, parse_entry
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv
 

@@ -5,8 +5,8 @@ from functools import partial
 from respkv.commands.table import Handler
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.apply.replay import EntryReplay
-from respkv.replica.apply.transaction import Transaction
+from respkv.replica.execution.replay import EntryReplay
+from respkv.replica.execution.transaction import Transaction
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv, Run
 

@@ -18,7 +18,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import NoNode
 from respkv.keyspace.slots import Layout, slot_of
 from respkv.log.damage import LogDamaged
-from respkv.replica.apply.replay import apply_entry
+from respkv.replica.execution.replay import apply_entry
 from respkv.steps import FREED_AT_ONCE
 
 # Takes a partition's state, which is usable only during the call, and its log's last clock offset.

@@ -17,8 +17,8 @@ from respkv.keyspace.blocked import BlockedCallId
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.requests import unwrapped
 from respkv.keyspace.slots import Layout, slot_of
-from respkv.replica.apply.replay import apply_entry, parse_entry
-from respkv.replica.apply.unblock import serve_ready
+from respkv.replica.execution.replay import apply_entry, parse_entry
+from respkv.replica.execution.unblock import serve_ready
 from respkv.semantics import HISTORY_SEMANTICS
 from respkv.wire.reply import NULL_ARRAY, Reply, is_error
 from respkv.wire.run import Argv

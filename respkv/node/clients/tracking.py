@@ -19,7 +19,7 @@ from respkv.node.clients.session import AppliedTracking, ClientTracking, Session
 from respkv.node.clients.tracking_prefixes import PrefixIndex
 from respkv.pubsub.broker import CHANNEL
 from respkv.pubsub.keyspace_notifications import Notifications
-from respkv.replica.apply.client_handlers import KnownReply, Track, TrackedRead
+from respkv.replica.execution.client_handlers import KnownReply, Track, TrackedRead
 from respkv.replica.replica import Replica
 from respkv.steps import Steps
 from respkv.wire.reply import Push, Reply, encode

@@ -9,9 +9,9 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import NodeEnvironment
 from respkv.node.clients.session import Session
 from respkv.node.waiting import reasons
-from respkv.replica.apply.effects_log import EntryEffects
-from respkv.replica.apply.transaction import DeferredReply, count_script_calls, execute
 from respkv.replica.cluster_time import ClusterTime
+from respkv.replica.execution.effects_log import EntryEffects
+from respkv.replica.execution.transaction import DeferredReply, count_script_calls, execute
 from respkv.replica.runtime import Runtime
 from respkv.scripts.preemption import Task
 from respkv.steps import Steps

@@ -16,7 +16,7 @@ from respkv.node.routing.fan_out import PartitionCall
 from respkv.node.routing.reply_order import PartitionClient
 from respkv.node.stats.latency import Latency
 from respkv.node.stats.load import LEASE_MS, HotKeys, LoadSampler, command_and_keys, wire_bytes
-from respkv.replica.apply.transaction import DeferredReply
+from respkv.replica.execution.transaction import DeferredReply
 from respkv.replica.runtime import Runtime
 from respkv.runtime.history import SPAN_SECONDS_MIN, SPANS_MAX, History
 from respkv.wire.reply import Reply, encode_into

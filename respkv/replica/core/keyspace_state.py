@@ -4,9 +4,9 @@ from typing import Final
 
 from respkv.consensus.raft import UNLIMITED, Raft
 from respkv.log.damage import LogDamaged
-from respkv.replica.apply.replay import EntryReplay
-from respkv.replica.apply.speculation import Speculation
 from respkv.replica.core.wave import Wave
+from respkv.replica.execution.replay import EntryReplay
+from respkv.replica.execution.speculation import Speculation
 from respkv.replica.runtime import Runtime
 
 COMMITTED: Final = 0  # it is the result of the applied entries, and may be read

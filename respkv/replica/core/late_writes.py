@@ -3,10 +3,10 @@
 from collections.abc import Iterable
 
 from respkv.errors import CommandError
-from respkv.replica.apply.transaction import PUBLISHES
 from respkv.replica.batch import COLLECTING, COMPOSED, LOCAL, LOGGED, QUEUED, READ, Batch, replying
 from respkv.replica.client import Client, Item
 from respkv.replica.core.base import ReplicaBase
+from respkv.replica.execution.transaction import PUBLISHES
 from respkv.replica.outages import BYTES_PER_MS
 from respkv.replica.runtime import Runtime
 

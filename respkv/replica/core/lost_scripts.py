@@ -4,10 +4,10 @@ Such a batch had no effect, so the next leader gets it. But a script may be what
 and must not kill one after another.
 """
 
-from respkv.replica.apply.transaction import Transaction
 from respkv.replica.batch import COMPOSED, LOCAL, Batch, is_script
 from respkv.replica.client import Item
 from respkv.replica.core.proposal_queue import ProposalQueue
+from respkv.replica.execution.transaction import Transaction
 from respkv.replica.protocol.forward import LOST_WITH_SCRIPT
 
 

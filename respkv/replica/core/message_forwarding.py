@@ -6,12 +6,12 @@ different nodes would reach the leader in any order. `pubsub/DESIGN.md` has the 
 
 from typing import Final
 
-from respkv.replica.apply.replay import EntryReplay
-from respkv.replica.apply.speculation import Outcome
-from respkv.replica.apply.transaction import PUBLISHES, Transaction
 from respkv.replica.batch import COMPOSED, LOCAL, SENT, Argv, Batch
 from respkv.replica.client import Client, Item
 from respkv.replica.core.base import ReplicaBase
+from respkv.replica.execution.replay import EntryReplay
+from respkv.replica.execution.speculation import Outcome
+from respkv.replica.execution.transaction import PUBLISHES, Transaction
 from respkv.replica.protocol.forwarded_messages import ForwardedMessage, SentMessages
 
 MESSAGE_BYTES_MAX: Final = 4 << 20  # of one batch; more would delay Raft's messages on the link

@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 from typing import Final
 
-from respkv.replica.apply.speculation import Speculation
 from respkv.replica.batch import Batch
+from respkv.replica.execution.speculation import Speculation
 from respkv.replica.runtime import Runtime
 
 TURN_US_MAX: Final = 20_000  # a wave takes no further batch in this turn

@@ -14,7 +14,7 @@ from respkv.errors import InvariantViolation
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.keyspace import Keyspace
 from respkv.log.snapshot import SnapshotName
-from respkv.replica.apply.replay import EntryReplay
+from respkv.replica.execution.replay import EntryReplay
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.saved_states import loading_state
 from respkv.steps import Steps

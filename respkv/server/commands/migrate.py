@@ -38,8 +38,8 @@ from respkv.node.clients.internal_client import InternalClient
 from respkv.node.routing.router import RETRY_SECONDS, ClusterRouter
 from respkv.node.waiting import reasons
 from respkv.node.waiting.inbox import Wait
-from respkv.replica.apply.transaction import Transaction
-from respkv.replica.apply.watch import WatchList
+from respkv.replica.execution.transaction import Transaction
+from respkv.replica.execution.watch import WatchList
 from respkv.replica.replica import Replica
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv, encode_command

@@ -8,7 +8,7 @@ from respkv.node.acl.acl_log import CERTIFICATE, PASSWORD
 from respkv.node.node import Node
 from respkv.node.stats.samples import Totals
 from respkv.pubsub.broker import CHANNEL, PATTERN, SHARD
-from respkv.replica.apply import transaction
+from respkv.replica.execution import transaction
 from respkv.server.info.keyspace import stale_percent
 
 # Counters of things that respkv never does.

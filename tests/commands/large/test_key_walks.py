@@ -13,7 +13,7 @@ from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cache.cache import CacheBudget
 from respkv.keyspace.key_walk import KeyWalk
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.apply.replay import apply_entry
+from respkv.replica.execution.replay import apply_entry
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.steps import Steps, complete, finish
 from respkv.storage.volume import FileSet, Volume

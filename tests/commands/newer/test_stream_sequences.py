@@ -15,7 +15,7 @@ import pytest
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import state_digest
-from respkv.replica.apply.replay import apply_entry
+from respkv.replica.execution.replay import apply_entry
 from respkv.wire.run import encode_command
 from tests.commands.comparison import EXAMPLES
 from tests.commands.reference import REDIS_8, VALKEY, Argv, Ours

@@ -18,7 +18,7 @@ from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.chunk_format import Digest
 from respkv.keyspace.snapshots.state import dump_state
-from respkv.replica.apply.replay import apply_entry
+from respkv.replica.execution.replay import apply_entry
 from respkv.wire.run import encode_command
 
 
@@ -111,7 +111,7 @@ import sys
 
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.apply.replay import apply_entry
+from respkv.replica.execution.replay import apply_entry
 from respkv.scripts.legacy.engine import engine
 from respkv.wire.run import encode_command
 

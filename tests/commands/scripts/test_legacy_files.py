@@ -25,7 +25,7 @@ import sys
 import respkv.server.serve
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.apply.replay import apply_entry
+from respkv.replica.execution.replay import apply_entry
 from respkv.wire.run import encode_command
 
 assert "respkv.scripts.legacy" not in sys.modules

@@ -14,7 +14,7 @@ import redis
 
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.apply.replay import apply_entry
+from respkv.replica.execution.replay import apply_entry
 from respkv.replica.snapshots.saved_states import IN_PROCESS_BYTES
 from respkv.wire.run import encode_command
 from tests.harness.client import Client

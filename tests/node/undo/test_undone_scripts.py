@@ -63,7 +63,7 @@ def test_only_the_call_with_the_script_fails(site, call):
 
 @pytest.mark.parametrize("limit", OTHER_LIMITS)
 def test_every_limit_undoes_the_script(limit, monkeypatch):
-    monkeypatch.setattr("respkv.replica.core.execution.SCRIPT_BYTES_MAX", 100_000)
+    monkeypatch.setattr("respkv.replica.core.executor.SCRIPT_BYTES_MAX", 100_000)
     with SimulatedServer() as server:
         node, subscriber = server.leader(), server.leader().raw_client()
         node.call("RPUSH", "{a}due", *JOBS)

@@ -6,7 +6,7 @@ from functools import wraps
 
 from respkv.commands.table import Argv, Handler, lookup
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.apply import replay
+from respkv.replica.execution import replay
 from respkv.wire.reply import Reply
 
 WRITES = (b"SET", b"GETSET", b"INCR", b"INCRBY", b"DEL", b"HSET", b"RPUSH", b"LPUSH", b"XADD")

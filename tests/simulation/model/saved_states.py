@@ -14,7 +14,7 @@ from respkv.log.snapshot import (
     original_names,
     snapshots,
 )
-from respkv.replica.apply.replay import apply_entry
+from respkv.replica.execution.replay import apply_entry
 from respkv.simulation.host import DIRECTORY
 from respkv.simulation.machine import Machine
 from respkv.simulation.violation import Violation

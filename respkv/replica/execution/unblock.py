@@ -10,7 +10,7 @@ from respkv.errors import CommandError, WrongType
 from respkv.keyspace.blocked import BlockedCall
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.values import type_name
-from respkv.replica.apply.transaction import error_reply
+from respkv.replica.execution.transaction import error_reply
 from respkv.semantics import ANSWER_SEMANTICS
 from respkv.storage.damage import RecordLost
 from respkv.wire.reply import NULL_ARRAY, PairMap, Reply

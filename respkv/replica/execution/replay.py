@@ -15,10 +15,10 @@ from respkv.entry import COMMANDS, FORWARDED, Entry
 from respkv.errors import InvariantViolation
 from respkv.keyspace.keyspace import Keyspace
 from respkv.module_list import load
-from respkv.replica.apply.effects_log import read_watched
-from respkv.replica.apply.transaction import TICKET_COMMAND, Transaction, checked, error_reply
-from respkv.replica.apply.unblock import serve_ready
 from respkv.replica.batch import Handler, select_in_transaction
+from respkv.replica.execution.effects_log import read_watched
+from respkv.replica.execution.transaction import TICKET_COMMAND, Transaction, checked, error_reply
+from respkv.replica.execution.unblock import serve_ready
 from respkv.replica.legacy.script_marks import ScriptMarks
 from respkv.replica.principal import NODE, PRINCIPAL_COMMAND, read_principal
 from respkv.replica.protocol.forward import commands_of, commands_offset

@@ -13,18 +13,6 @@ from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.settings import Settings
 from respkv.keyspace.cluster_wide.users import Users
 from respkv.replica.admission.refusals import busy_error_line, refusal_of
-from respkv.replica.apply.forwarded_results import Results, encode_results, tracked_reads
-from respkv.replica.apply.replay import EntryReplay
-from respkv.replica.apply.speculation import Outcome, Speculation
-from respkv.replica.apply.transaction import (
-    DeferredReply,
-    Transaction,
-    checked,
-    count_script_calls,
-    error_reply,
-    execute,
-)
-from respkv.replica.apply.unblock import serve_ready
 from respkv.replica.batch import (
     COMPOSED,
     LOCAL,
@@ -42,6 +30,18 @@ from respkv.replica.core.forwarding import announce_end, announce_run
 from respkv.replica.core.message_forwarding import add_to_outcomes, drop_aborted, track_transactions
 from respkv.replica.core.reads import ENTRY_BYTES_MAX
 from respkv.replica.core.wake_notices import await_served
+from respkv.replica.execution.forwarded_results import Results, encode_results, tracked_reads
+from respkv.replica.execution.replay import EntryReplay
+from respkv.replica.execution.speculation import Outcome, Speculation
+from respkv.replica.execution.transaction import (
+    DeferredReply,
+    Transaction,
+    checked,
+    count_script_calls,
+    error_reply,
+    execute,
+)
+from respkv.replica.execution.unblock import serve_ready
 from respkv.replica.protocol.forward import Origin, Undo, origin_parts
 from respkv.replica.runtime import Runtime
 from respkv.steps import Steps

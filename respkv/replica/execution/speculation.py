@@ -15,11 +15,16 @@ from respkv.errors import CommandError
 from respkv.keyspace.blocked import BlockedCallId
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import Change
-from respkv.replica.apply.effects_log import EntryEffects
-from respkv.replica.apply.transaction import Transaction, checked, count_script_calls, error_reply
-from respkv.replica.apply.unblock import serve_ready
 from respkv.replica.batch import COMPOSED, LOCAL, LOGGED, READ, Batch
 from respkv.replica.client import Item
+from respkv.replica.execution.effects_log import EntryEffects
+from respkv.replica.execution.transaction import (
+    Transaction,
+    checked,
+    count_script_calls,
+    error_reply,
+)
+from respkv.replica.execution.unblock import serve_ready
 from respkv.replica.pipeline import COMMANDS_MAX
 from respkv.scripts.preemption import Task
 from respkv.wire.reply import EncodedReply, Reply, encode, frozen, is_error, note_call

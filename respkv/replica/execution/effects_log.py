@@ -12,7 +12,7 @@ from respkv.commands.table import BLOCKING, Argv, lookup
 from respkv.errors import Refused
 from respkv.keyspace.context import Effects
 from respkv.keyspace.keyspace import Keyspace, Watched
-from respkv.replica.apply.undone_scripts import undone
+from respkv.replica.execution.undone_scripts import undone
 from respkv.replica.principal import NODE, Principal
 from respkv.semantics import HISTORY_SEMANTICS
 from respkv.wire.run import EXEC, MULTI, encode_command

@@ -35,10 +35,10 @@ from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.keyspace import Keyspace, Watched
 from respkv.keyspace.local import Change
 from respkv.keyspace.positions.requests import MISMATCH
-from respkv.replica.apply.client_handlers import KnownReply, Publication, track_in_order
-from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.batch import select_in_transaction
 from respkv.replica.client import Client
+from respkv.replica.execution.client_handlers import KnownReply, Publication, track_in_order
+from respkv.replica.execution.effects_log import EntryEffects
 from respkv.replica.principal import NODE, NOT_CURRENT, Principal
 from respkv.scripts.queued import CachingScript
 from respkv.semantics import PARTS_SEMANTICS

@@ -26,7 +26,7 @@ from respkv.log.apply_marks import (
     PartitionMarks,
     no_marks,
 )
-from respkv.replica.apply.entry_summary import summary_of
+from respkv.replica.execution.entry_summary import summary_of
 
 logger = logging.getLogger("respkv")
 

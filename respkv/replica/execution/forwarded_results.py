@@ -33,12 +33,12 @@ from respkv.errors import CommandError, InvariantViolation, RelayedError
 from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.local import Change
 from respkv.keyspace.positions.requests import unwrapped
-from respkv.replica.apply.client_handlers import Publication, Track, TrackedRead, tracking_of
-from respkv.replica.apply.effects_log import encode_watched, read_watched
-from respkv.replica.apply.speculation import Outcome
-from respkv.replica.apply.transaction import TICKET_COMMAND, DeferredReply, Transaction
 from respkv.replica.batch import LOCAL, Batch, Handler, select_in_transaction, time_in_pipeline
 from respkv.replica.client import Item
+from respkv.replica.execution.client_handlers import Publication, Track, TrackedRead, tracking_of
+from respkv.replica.execution.effects_log import encode_watched, read_watched
+from respkv.replica.execution.speculation import Outcome
+from respkv.replica.execution.transaction import TICKET_COMMAND, DeferredReply, Transaction
 from respkv.replica.principal import NODE, read_principal
 from respkv.scripts.as_user import AsUser
 from respkv.wire.reply import EncodedReply, Reply, encode, is_error
