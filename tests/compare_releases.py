@@ -41,7 +41,7 @@ if os.path.exists("respkv/replica/replay.py"):  # before 0.3.0
 else:
     from respkv.keyspace.snapshots.chunk_format import Digest
     from respkv.keyspace.snapshots.state import dump_state
-    from respkv.replica.execution.replay import apply_entry
+    from respkv.replica.apply.replay import apply_entry
 
 logging.disable(logging.CRITICAL)
 head = struct.Struct("<QQBHI")

@@ -3,6 +3,7 @@
 from respkv.commands.lists import push_to
 from respkv.commands.table import FREES, INTERNAL, WRITE, Argv, command
 from respkv.errors import WrongType
+from respkv.keyspace.context import WRITING
 from respkv.keyspace.deliveries import Delivery
 from respkv.keyspace.keyspace import Keyspace
 from respkv.storage.damage import RecordLost
@@ -42,9 +43,9 @@ def return_all(keyspace: Keyspace, time_ms: int) -> None:
     """Return every delivery as of a log time, in a copy of the state that no entry will follow."""
     context = keyspace.context
     keyspace.now_ms = context.leader_ms = max(keyspace.now_ms, time_ms)
-    context.applying = True
+    outer = context.enter(WRITING)
     return_deliveries(keyspace, list(keyspace.deliveries.by_token)[::-1])
-    context.applying = False
+    context.leave(outer)
 
 
 def _push_back(keyspace: Keyspace, delivery: Delivery) -> bool:

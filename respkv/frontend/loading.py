@@ -3,7 +3,7 @@
 from respkv.commands.table import Handler
 from respkv.keyspace.keyspace import Keyspace
 from respkv.node.node import Node
-from respkv.replica.execution.transaction import execute
+from respkv.replica.execution.call import execute
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv
 

@@ -37,8 +37,9 @@ from respkv.node.routing.fan_out import FAN_OUT_COMMANDS
 from respkv.node.routing.router import ClusterRouter
 from respkv.node.waiting import reasons
 from respkv.replica.batch import database_number, select_in_transaction
+from respkv.replica.execution.call import execute
 from respkv.replica.execution.client_handlers import KnownReply
-from respkv.replica.execution.transaction import PUBLISHES, TICKET_COMMAND, Transaction, execute
+from respkv.replica.execution.transaction import PUBLISHES, TICKET_COMMAND, Transaction
 from respkv.replica.execution.watch import WatchList
 from respkv.scripts.cache import is_evalsha, is_function
 from respkv.scripts.queued import CachingScript, QueuedScripts

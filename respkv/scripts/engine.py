@@ -4,6 +4,7 @@ from typing import Any, Final
 
 from respkv.errors import CommandError, Refused, RelayedError, quoted
 from respkv.keyspace.cluster_wide.functions import Code, Function, Libraries
+from respkv.keyspace.context import IN_SCRIPT
 from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts import preemption, shebang
 from respkv.scripts.accelerator import Accelerator, installed
@@ -85,15 +86,8 @@ class Engine:
             Exception: a command raised something other than an error reply, which aborted the
                 script.
         """
-        db, applying, may_block = (
-            keyspace.db_index,
-            keyspace.context.applying,
-            keyspace.context.may_block,
-        )
-        keyspace.context.applying = keyspace.context.may_block = False
-        keyspace.context.in_script = True
-        must_finish = keyspace.context.must_finish
         state = self._idle.pop() if self._idle else self._acquire_state()
+        db, outer = keyspace.db_index, keyspace.context.enter(IN_SCRIPT)
         now = keyspace.node.command_stats.clock()
         preemption.begin(program, argv, now)
         reply: Reply
@@ -125,10 +119,7 @@ class Engine:
             self._close(state)  # the script may run again, and must not find half-built variables
             raise
         finally:
-            keyspace.context.may_block = may_block
-            keyspace.context.in_script = False
-            keyspace.context.must_finish = must_finish
-            keyspace.context.applying = applying
+            keyspace.context.leave(outer)
             if keyspace.db_index != db:
                 keyspace.select(db)
         if caller.last_error:

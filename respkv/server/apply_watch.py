@@ -6,7 +6,7 @@ from respkv.config.tokenizer import to_bytes
 from respkv.groups import group_name
 from respkv.log.apply_marks import CRASHES, POISON_INDEX
 from respkv.node.node import Node
-from respkv.replica.execution import transaction
+from respkv.replica.execution import call
 from respkv.replica.replica import Replica
 
 STUCK: Final = "entry_stuck"
@@ -24,7 +24,7 @@ class ApplyWatch:
         self._node = node
         self._skips: set[tuple[int, int]] = set()  # the partitions and entries that are reported
         self._listed: list[str] = []  # those that the alarm names
-        self._internal_errors = transaction.internal_errors
+        self._internal_errors = call.internal_errors
 
     def tick(self) -> None:
         """Update the alarms. Called once per heartbeat interval."""
@@ -38,11 +38,11 @@ class ApplyWatch:
                     self._report_skip(
                         f"entry {index} of {group_name(replica.partition)}: {commands}"
                     )
-        if self._internal_errors != transaction.internal_errors:
-            self._internal_errors = transaction.internal_errors
+        if self._internal_errors != call.internal_errors:
+            self._internal_errors = call.internal_errors
             alarms.report(
                 INTERNAL_ERROR,
-                f"a bug made the command {transaction.last_failed_command!r} fail, perhaps half "
+                f"a bug made the command {call.last_failed_command!r} fail, perhaps half "
                 "way. Please report it, with the traceback from this node's log",
             )
         paths = [path for manager in managers if (path := manager.outvoted.path())]

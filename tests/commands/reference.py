@@ -12,7 +12,7 @@ from pathlib import Path
 from respkv.commands.table import READONLY, SPECULATIVE, WRITE, Command, resolve
 from respkv.entry import Entry
 from respkv.errors import CommandError, NeedsUpgrade, ScriptTooSlow
-from respkv.keyspace.context import Effects
+from respkv.keyspace.context import IN_TRANSACTION, READING, WRITING, Effects
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest_chunks
@@ -222,8 +222,8 @@ class Ours:
         self._begin()
         if command.flags & SPECULATIVE:
             return encode(self._run_script(command, argv), resp)
-        keyspace.context.applying = bool(command.flags & WRITE)
-        keyspace.context.may_block = False  # there is no client to block
+        outer = keyspace.context.enter(IN_TRANSACTION)  # there is no client to block
+        keyspace.context.enter(WRITING if command.flags & WRITE else READING)
         before = _state(keyspace) if self._proves and keyspace.size() < 100 else []
         expired = keyspace.local.stats.expired
         try:
@@ -235,7 +235,7 @@ class Ours:
                 assert _state(keyspace) == before, f"{argv} failed and changed the keyspace"
             reply = error
         assert keyspace.db_index == self._db, f"{argv} left another database selected"
-        keyspace.context.applying = False
+        keyspace.context.leave(outer)
         if command.flags & WRITE:
             self._replicate(argv)
         return encode(reply, resp)
@@ -263,7 +263,7 @@ class Ours:
     def _run_script(self, command: Command, argv: Argv) -> Reply:
         """Run a script as a leader does: once, replicating its effects to the follower."""
         keyspace = self.keyspace
-        keyspace.context.applying = keyspace.context.may_block = False
+        outer = keyspace.context.enter(IN_TRANSACTION)
         effects = EffectRecorder(keyspace, self._db)
         try:
             if command.flags & READONLY:
@@ -277,6 +277,7 @@ class Ours:
             keyspace.context.effects = None
             assert keyspace.db_index == self._db, f"{argv} left another database selected"
             assert not keyspace.context.applying
+            keyspace.context.leave(outer)
             if effects.commands:
                 self._replicate(*effects.commands)
 

@@ -4,6 +4,7 @@ import pytest
 
 from respkv.commands.table import resolve
 from respkv.errors import CommandError
+from respkv.keyspace.context import WRITING
 from respkv.keyspace.keyspace import Keyspace
 
 # Replies of redis-server 7.0.15 with --cluster-enabled yes, all slots assigned, and k set.
@@ -21,7 +22,7 @@ REFUSED = {
 @pytest.mark.parametrize("line", REFUSED)
 def test_a_cluster_has_one_database(line: str) -> None:
     keyspace = Keyspace(databases=1)
-    keyspace.context.applying = True
+    keyspace.context.enter(WRITING)
     keyspace.set(b"k", b"v")
     argv = line.encode().split()
     with pytest.raises(CommandError) as refused:
@@ -31,7 +32,7 @@ def test_a_cluster_has_one_database(line: str) -> None:
 
 def test_copy_to_database_0_works_in_a_cluster() -> None:
     keyspace = Keyspace(databases=1)
-    keyspace.context.applying = True
+    keyspace.context.enter(WRITING)
     keyspace.set(b"k", b"v")
     argv = [b"COPY", b"k", b"{k}2", b"DB", b"0"]
     assert resolve(argv).handler(keyspace, argv) == 1

@@ -6,6 +6,7 @@ import pytest
 
 from respkv.commands.table import resolve_logged
 from respkv.errors import CommandError
+from respkv.keyspace.context import WRITING
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.packing import unpack
 from respkv.keyspace.type_table.table import neutral_of, payload_of
@@ -47,13 +48,10 @@ class MirroredKeyspace:
                     unpack(database, key, value)
         for keyspace in (self.keyspace, self._unpacked):
             keyspace.begin_entry(1, keyspace.context.index + 1, keyspace.now_ms + elapsed_ms)
-            keyspace.context.applying, keyspace.context.effects = (
-                True,
-                EntryEffects(keyspace, 1 << 20, False),
-            )
+            keyspace.context.enter(WRITING)
+            keyspace.context.effects = EntryEffects(keyspace, 1 << 20, False)
             with suppress(CommandError):
                 resolve_logged(argv).handler(keyspace, argv)
-            keyspace.context.applying = True
             serve_ready(keyspace)
         feeds = self.keyspace.feed, self._unpacked.feed
         assert len({each.dump_head() + each.stream.dump() for each in feeds}) == 1, argv

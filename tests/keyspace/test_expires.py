@@ -4,6 +4,7 @@ from random import Random
 
 import pytest
 
+from respkv.keyspace.context import WRITING
 from respkv.keyspace.expires import WINDOW_BITS
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
@@ -22,7 +23,7 @@ def earliest_keys(keyspace: Keyspace) -> list[bytes]:
 def test_deadlines_follow_their_keys() -> None:
     rng = Random(20)
     keyspace = Keyspace()
-    keyspace.context.applying = True
+    keyspace.context.enter(WRITING)
     present = {b"%d" % number for number in range(5_500)}
     names = sorted(present)
     for key in names:

@@ -9,6 +9,7 @@ import pytest
 import respkv.commands  # noqa: F401  (declares the commands)
 from respkv.commands.table import WRITE, resolve_logged
 from respkv.errors import LogTimeBehind
+from respkv.keyspace.context import READING, WRITING
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
 from respkv.wire.reply import encode
@@ -21,7 +22,7 @@ Model = dict[bytes, dict[bytes, tuple[bytes, int]]]  # key -> field -> value, de
 def call(keyspace: Keyspace, *words: bytes | str | int) -> Any:
     argv = [word if isinstance(word, bytes) else str(word).encode() for word in words]
     command = resolve_logged(argv)
-    keyspace.context.applying = bool(command.flags & WRITE)
+    keyspace.context.enter(WRITING if command.flags & WRITE else READING)
     reader = hiredis.Reader()
     reader.feed(encode(command.handler(keyspace, argv), 2))
     return reader.gets()

@@ -6,6 +6,7 @@ import pytest
 
 from respkv.commands.strings import incr
 from respkv.errors import InvariantViolation, LogTimeBehind
+from respkv.keyspace.context import READING, WRITING
 from respkv.keyspace.iteration import all_keys, random_key, scan_keys
 from respkv.keyspace.keyspace import COUNTED_SINGLY, Keyspace
 from respkv.keyspace.lru_lfu import AccessTracker
@@ -18,7 +19,7 @@ def at(now_ms: int, keyspace: Keyspace | None = None) -> Keyspace:
     """Return a keyspace that is applying an entry with this log time."""
     keyspace = keyspace or Keyspace()
     keyspace.begin_entry(1, 1, now_ms)
-    keyspace.context.applying = True
+    keyspace.context.enter(WRITING)
     return keyspace
 
 
@@ -45,7 +46,7 @@ def test_read_of_an_expired_key_changes_nothing() -> None:
     keyspace.set(b"k", b"v")
     keyspace.set_deadline(b"k", 1_500)
     keyspace.set_deadline(b"k", 999)
-    keyspace.context.applying = False
+    keyspace.context.enter(READING)
     before = state_digest(keyspace)
     assert keyspace.lookup(b"k") is None
     assert not keyspace.contains(b"k")
@@ -60,7 +61,7 @@ def test_read_past_a_deadline_by_the_leader_clock_alone_waits_for_log_time() -> 
     keyspace = at(1_000)
     keyspace.set(b"k", b"v")
     keyspace.set_deadline(b"k", 2_000)
-    keyspace.context.applying = False
+    keyspace.context.enter(READING)
     keyspace.context.leader_ms = 2_000
     assert keyspace.lookup(b"k") == b"v"
     keyspace.context.leader_ms = 2_001
@@ -100,7 +101,7 @@ def test_removing_an_expired_key_counts_as_a_change_only_in_semantics_3(semantic
         keyspace.set(b"k", b"v")
         keyspace.set_deadline(b"k", 2_000)
         keyspace.begin_entry(1, 2, 9_000, semantics)
-        keyspace.context.applying = True
+        keyspace.context.enter(WRITING)
         watched = keyspace.watched(0, b"k")
         remove(keyspace)
         assert keyspace.has_changed(watched) == (semantics == 3)
@@ -217,7 +218,7 @@ def test_rng_is_determined_by_the_log_while_applying_and_varies_between_reads() 
     assert one.rng().below(1 << 60) == other.rng().below(1 << 60)
     one.context.position = 1
     assert one.rng().below(1 << 60) != other.rng().below(1 << 60)
-    other.context.applying = False
+    other.context.enter(READING)
     assert other.rng().below(1 << 60) != other.rng().below(1 << 60)
 
 
@@ -227,7 +228,7 @@ def test_random_key_finds_the_only_key_that_has_not_expired() -> None:
         keyspace.store(0, b"old%d" % number, b"v", 1_500)
     keyspace.set(b"k", b"v")
     at(2_000, keyspace)
-    keyspace.context.applying = False
+    keyspace.context.enter(READING)
     assert random_key(keyspace) == b"k"
     assert keyspace.size() == 1_001
 

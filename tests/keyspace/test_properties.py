@@ -4,6 +4,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
+from respkv.keyspace.context import WRITING
 from respkv.keyspace.iteration import scan_keys
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
@@ -82,14 +83,14 @@ def test_loaded_dump_behaves_exactly_like_the_original(
     before: list[tuple[str, bytes, int]], after: list[tuple[str, bytes, int]]
 ) -> None:
     original = Keyspace(DATABASES)
-    original.context.applying = True
+    original.context.enter(WRITING)
     for step in before:
         apply(original, step)
         check(original)
     original.end_entry()  # a state is saved only between entries
     loaded = load_state(list(dump_state(original)))
     assert state_digest(loaded) == state_digest(original)
-    loaded.context.applying = True
+    loaded.context.enter(WRITING)
     loaded.select(original.db_index)
     for step in after:
         assert apply(loaded, step) == apply(original, step)
@@ -109,7 +110,7 @@ def test_scan_returns_every_key_that_is_present_throughout(
     stable: int, changing: list[tuple[bool, int]], count: int, per_step: int
 ) -> None:
     keyspace = Keyspace()
-    keyspace.context.applying = True
+    keyspace.context.enter(WRITING)
     for number in range(60):
         keyspace.set(b"changing%d" % number, b"v")
         if number < stable:

@@ -7,6 +7,7 @@ import pytest
 
 from respkv import commands  # noqa: F401 - importing it declares the commands
 from respkv.commands.table import resolve
+from respkv.keyspace.context import READING, WRITING
 from respkv.keyspace.counters import COUNTERS
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots import chunk_format
@@ -20,10 +21,10 @@ VALUE = bytes(range(256)) * 4096  # 1 MiB
 def run(keyspace: Keyspace, *lines: list[bytes]) -> Keyspace:
     """Apply the commands as one log entry."""
     keyspace.begin_entry(1, keyspace.context.index + 1, 1)
-    keyspace.context.applying = True
+    keyspace.context.enter(WRITING)
     for argv in lines:
         resolve(argv).handler(keyspace, argv)
-    keyspace.context.applying = False
+    keyspace.context.enter(READING)
     return keyspace
 
 

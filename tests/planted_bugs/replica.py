@@ -208,7 +208,7 @@ BUGS = [
     ),
     PlantedBug(
         "recovery: a failed import is a command's result",
-        "replica/execution/transaction.py",
+        "replica/execution/call.py",
         [
             (
                 "OSError, ImportError, SystemError, InvariantViolation),",

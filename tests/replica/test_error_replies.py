@@ -4,7 +4,7 @@ import weakref
 
 from respkv.commands.zsets.algebra import zinterstore
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.execution.transaction import execute
+from respkv.replica.execution.call import execute
 
 
 class OtherReply:

@@ -4,6 +4,7 @@ import pytest
 
 from respkv.commands.generic.once import once
 from respkv.commands.table import resolve
+from respkv.keyspace.context import WRITING
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.execution.transaction import TICKET_COMMAND, Transaction
 from respkv.wire.reply import encode
@@ -13,7 +14,7 @@ from tests.harness.long_threshold import lowered_threshold
 
 
 def call(keyspace: Keyspace, *argv: bytes) -> None:
-    keyspace.context.applying = True
+    keyspace.context.enter(WRITING)
     resolve([*argv]).handler(keyspace, [*argv])
 
 

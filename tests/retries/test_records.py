@@ -6,6 +6,7 @@ import pytest
 
 from respkv.commands.table import TABLE
 from respkv.errors import CommandError
+from respkv.keyspace.context import WRITING
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions import forgotten
 from respkv.keyspace.positions.requests import BYTES_MAX, KEPT_MS
@@ -17,7 +18,7 @@ NOW = 1000 * NOW_MS
 
 def run(keyspace: Keyspace, line: str) -> Any:
     argv = [word.replace(b"/", b" ") for word in line.encode().split()]  # user/id
-    keyspace.context.applying = True
+    keyspace.context.enter(WRITING)
     try:
         return TABLE[argv[0]].handler(keyspace, argv)
     except CommandError as error:

@@ -20,7 +20,7 @@ from typing import Protocol
 
 from respkv.commands.table import Argv
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.execution import transaction
+from respkv.replica.execution import call
 from respkv.simulation.faulty_disk import SimulatedCrash
 from respkv.simulation.world import World
 from tests.harness.reports import commit, write_report
@@ -99,12 +99,12 @@ def run_in_fork(
 
 def _result_of(simulation: Callable[[int], Simulation], seed: int, seconds: int) -> Result:
     cluster = simulation(seed)
-    internal_errors = transaction.internal_errors
+    internal_errors = call.internal_errors
     failure = ""
     try:
         with observed_writes(cluster.before_write):
             cluster.run(seconds)
-        if transaction.internal_errors != internal_errors:
+        if call.internal_errors != internal_errors:
             failure = "a command handler failed with an internal error"
     except AssertionError as error:
         failure = f"{type(error).__name__}: {error}"

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from random import Random
 
+from respkv.keyspace.context import READING, WRITING
 from respkv.keyspace.snapshots.state import state_digest
 from respkv.semantics import ANSWER_SEMANTICS
 from tests.commands.reference import Argv, Ours, split
@@ -44,10 +45,10 @@ class Pair:
         self.now_ms += self.random.choice((5, 700, 3_000))
         self.run("EXISTS none")
         for ours in (self._model, self._ours):
-            ours.keyspace.context.applying = True
+            ours.keyspace.context.enter(WRITING)
             ours.keyspace.sweep(20)
             ours.keyspace.sweep_fields(20)
-            ours.keyspace.context.applying = False
+            ours.keyspace.context.enter(READING)
 
     def reopen(self) -> None:
         self.stored.save_all()

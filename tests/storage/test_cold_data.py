@@ -9,6 +9,7 @@ from respkv.commands.introspection.describe import commands
 from respkv.commands.table import CONNECTION, INDEXED, INTERNAL, SCRIPT, keys_of, resolve
 from respkv.errors import CommandError
 from respkv.keyspace.cache.keys import SUBTABLE_BYTES
+from respkv.keyspace.context import WRITING
 from respkv.replica.prefetch import CommandProbe
 from tests.commands.generated_calls import CallGenerator
 from tests.commands.reference import Argv, Ours, split
@@ -163,7 +164,7 @@ def calls_of(line: str, keys: list[bytes]) -> list[Argv]:
 def test_expiry_reads_no_value(data: ColdData) -> None:
     keyspace = data.stored.keyspace
     keyspace.begin_entry(1, 1 << 20, NOW_MS + 100_000)
-    keyspace.context.applying = True
+    keyspace.context.enter(WRITING)
     read, peak = data.cost_of(lambda: keyspace.sweep(len(data.keys)))
     assert keyspace.size() == len(data.keys) // (COPIES + 1)
     assert read <= HEAD_BYTES * len(data.keys)

@@ -8,6 +8,7 @@ from respkv.clock import SeededRng
 from respkv.commands.generic.scan import keys, scan
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cache.cache import CacheBudget
+from respkv.keyspace.context import READING, WRITING
 from respkv.keyspace.keyspace import Keyspace
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.storage.damage import RecordDamaged
@@ -32,12 +33,12 @@ def stored(disk: FaultyDisk, rewrites: int = 0) -> Keyspace:
     volume, rng = Volume(disk, "data"), Random(1)
     volume.buffer_bytes = 8_000
     keyspace = Keyspace(1, Backing(FileSet(volume, 0), CacheBudget(2_000)))
-    keyspace.context.applying = True
+    keyspace.context.enter(WRITING)
     rewritten = [(key, rng.choice([1, 1_000, 3_000])) for key in rng.sample(KEYS, rewrites)]
     for key, size in [(key, 10) for key in KEYS] + rewritten:
         keyspace.set(key, b"v" * size)
         keyspace.trim_cache()
-    keyspace.context.applying = False
+    keyspace.context.enter(READING)
     return keyspace
 
 

@@ -7,6 +7,7 @@ import pytest
 from respkv.commands.common.scan_options import ScanOptions
 from respkv.commands.generic.scan import scan_incrementally
 from respkv.entry import Entry
+from respkv.keyspace.context import READING, WRITING
 from respkv.keyspace.iteration import scan_keys, scan_range, walk_keys
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import NoNode
@@ -57,14 +58,14 @@ def rewrite(keyspaces: list[Keyspace], random: Random, index: int) -> None:
     if is_flushed:
         steps = random.sample(STABLE, len(STABLE))
     for keyspace in keyspaces:
-        keyspace.context.applying = True
+        keyspace.context.enter(WRITING)
         if is_flushed:
             keyspace.flush(0)
         for key in steps:
             if not keyspace.delete(key):
                 deadline_ms = NOW_MS + 10**6 + 700 * (index % 5) if len(key) + index & 1 else None
                 keyspace.store(0, key, key * 9, deadline_ms)
-        keyspace.context.applying = False
+        keyspace.context.enter(READING)
 
 
 @pytest.mark.slow

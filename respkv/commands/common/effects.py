@@ -8,6 +8,7 @@ commands that store the result.
 from respkv.commands.common.import_guard import write_refusal
 from respkv.commands.table import Argv, lookup
 from respkv.errors import InvariantViolation
+from respkv.keyspace.context import WRITING
 from respkv.keyspace.keyspace import Keyspace
 from respkv.wire.reply import Reply
 
@@ -20,9 +21,9 @@ def run_logged(keyspace: Keyspace, argv: Argv) -> Reply:
     if keyspace.watches_writes and (refused := write_refusal(keyspace, argv)):
         raise refused  # as the replicas would
     keyspace.context.effects.add(keyspace.db_index, argv)
-    keyspace.context.applying = True
+    outer = keyspace.context.enter(WRITING)
     try:
         return command.handler(keyspace, argv)
     finally:
-        keyspace.context.applying = False
+        keyspace.context.leave(outer)
         keyspace.context.position += 1

@@ -24,6 +24,7 @@ from respkv.commands.table import (
     resolve,
 )
 from respkv.errors import BadSyntax, CommandError, InvalidDatabase, ReservedForFeed, quoted
+from respkv.keyspace.context import IN_TRANSACTION
 from respkv.keyspace.iteration import scan_range
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.positions.imports import FAILED, REFUSE, REOPENED, REPORT, Imports
@@ -122,7 +123,7 @@ def apply(keyspace: Keyspace, argv: Argv) -> Reply:
         return OK
     runs = parse_batch(commands)
     imports, db, now_ms = keyspace.imports, keyspace.db_index, keyspace.now_ms
-    may_block, keyspace.context.may_block = keyspace.context.may_block, False
+    outer = keyspace.context.enter(IN_TRANSACTION)
     imports.positions[name] = old + FAILED
     try:
         keyspace.select(0)
@@ -130,7 +131,7 @@ def apply(keyspace: Keyspace, argv: Argv) -> Reply:
             for run in runs:
                 _apply_run(keyspace, run, now_ms)
     finally:
-        keyspace.context.may_block = may_block
+        keyspace.context.leave(outer)
         keyspace.now_ms = keyspace.context.leader_ms = now_ms
         keyspace.select(db)
     imports.positions[name] = new

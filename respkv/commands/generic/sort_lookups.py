@@ -7,6 +7,7 @@ that normally get shorter. The last round does not yield, so all results are val
 from typing import Any, Final
 
 from respkv.commands.generic.sort_keys import Pattern
+from respkv.keyspace.context import READING
 from respkv.keyspace.keyspace import Keyspace
 from respkv.steps import Steps
 
@@ -26,18 +27,17 @@ class ReadContext:
     def __init__(self, keyspace: Keyspace, db: int) -> None:
         self._keyspace = keyspace
         self._db = db
-        self._saved = (False, 0, 0)  # applying, leader_ms, db_index
+        self._saved = (0, 0, 0)  # the mode, leader_ms, db_index
 
     def __enter__(self) -> None:
         keyspace = self._keyspace
-        self._saved = keyspace.context.applying, keyspace.context.leader_ms, keyspace.db_index
-        keyspace.context.applying = False
+        self._saved = keyspace.context.enter(READING), keyspace.context.leader_ms, keyspace.db_index
         keyspace.context.leader_ms = keyspace.now_ms
         keyspace.select(self._db)
 
     def __exit__(self, *_: object) -> None:
-        applying, leader_ms, db = self._saved
-        self._keyspace.context.applying = applying
+        outer, leader_ms, db = self._saved
+        self._keyspace.context.leave(outer)
         self._keyspace.context.leader_ms = leader_ms
         self._keyspace.select(db)
 

@@ -5,7 +5,7 @@ from typing import Final
 from respkv.errors import DataDamaged
 from respkv.node.clients.session import Session
 from respkv.node.node import Node
-from respkv.replica.execution.transaction import error_reply
+from respkv.replica.execution.call import error_reply
 from respkv.storage.damage import RecordDamaged
 from respkv.storage.prefetch import Probe
 from respkv.wire.streamed_reply import Encoded, StreamedReply, in_pieces

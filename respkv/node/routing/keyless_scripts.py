@@ -10,8 +10,9 @@ from respkv.keyspace.local import NodeEnvironment
 from respkv.node.clients.session import Session
 from respkv.node.waiting import reasons
 from respkv.replica.cluster_time import ClusterTime
+from respkv.replica.execution.call import count_script_calls, execute
 from respkv.replica.execution.effects_log import EntryEffects
-from respkv.replica.execution.transaction import DeferredReply, count_script_calls, execute
+from respkv.replica.execution.transaction import DeferredReply
 from respkv.replica.runtime import Runtime
 from respkv.scripts.preemption import Task
 from respkv.steps import Steps

@@ -12,6 +12,7 @@ from respkv.errors import InvariantViolation, ScriptUndone
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.settings import Settings
 from respkv.keyspace.cluster_wide.users import Users
+from respkv.keyspace.context import IN_BATCH, READING, WRITING
 from respkv.replica.admission.refusals import busy_error_line, refusal_of
 from respkv.replica.batch import (
     COMPOSED,
@@ -30,29 +31,21 @@ from respkv.replica.core.forwarding import announce_end, announce_run
 from respkv.replica.core.message_forwarding import add_to_outcomes, drop_aborted, track_transactions
 from respkv.replica.core.reads import ENTRY_BYTES_MAX
 from respkv.replica.core.wake_notices import await_served
+from respkv.replica.execution.call import count_script_calls, execute
 from respkv.replica.execution.forwarded_results import Results, encode_results, tracked_reads
 from respkv.replica.execution.replay import EntryReplay
 from respkv.replica.execution.speculation import Outcome, Speculation
-from respkv.replica.execution.transaction import (
-    DeferredReply,
-    Transaction,
-    checked,
-    count_script_calls,
-    error_reply,
-    execute,
-)
-from respkv.replica.execution.unblock import serve_ready
+from respkv.replica.execution.transaction import DeferredReply, Transaction, checked
+from respkv.replica.execution.unblock import finish_write
+from respkv.replica.execution.undo import drop_results
 from respkv.replica.protocol.forward import Origin, Undo, origin_parts
 from respkv.replica.runtime import Runtime
 from respkv.steps import Steps
 from respkv.storage.damage import RecordDamaged
-from respkv.wire.reply import Reply, SteppedReply, frozen, note_call
+from respkv.wire.reply import Reply, SteppedReply, frozen
 
 # The most that one script may write. With peers it is half, as their messages are limited to 1 GiB.
 SCRIPT_BYTES_MAX: Final = 512 << 20
-# An undo also has the search indexes built anew, which counts toward its cost.
-INDEXED_BYTES_PER_MS: Final = 5_000
-INDEXING_MS_MAX: Final = 12_000
 
 logger: Final = logging.getLogger("respkv")
 _BUSY_WARNING: Final = (
@@ -78,16 +71,14 @@ class Executor:
         self._runtime = runtime
         self._publish: Callable[[bytes, bytes, bool], None] = partial(_publish, runtime)
         self._blocked = blocked
-        self._undo: Undo | None = None  # while the keyspace is rebuilt
         self._running_since_ms = 0  # when the current script of the speculation began
         self._resumed_ms = 0  # when the speculation was last resumed
 
     def run_items(self, replica: ReplicaBase, items: list[Item]) -> None:
         """Run items as part of the entry being applied, and answer their clients."""
         keyspace = replica.keyspace
-        ready = keyspace.blocked.ready
         keyspace.context.publish = self._publish
-        keyspace.context.in_batch = True
+        outer = keyspace.context.enter(IN_BATCH)
         for item in items:
             client, handler, argvs = item.client, item.handler, item.argvs
             db, kind, principal = item.db, item.kind, item.principal
@@ -100,7 +91,7 @@ class Executor:
             if keyspace.db_index != db:
                 keyspace.select(db)
             logged = kind in (LOGGED, COMPOSED)
-            keyspace.context.applying = logged
+            between = keyspace.context.enter(WRITING if logged else READING)
             if logged and client is not None:
                 client.written_index = replica.applied_index + 1
             replies: list[Reply] = []
@@ -110,19 +101,12 @@ class Executor:
             call = checked(handler, principal, keyspace)
             for argv in argvs:
                 keyspace.trim_cache()
-                try:
-                    reply = call(keyspace, argv)
-                    note_call(reply, argv)
-                    replies.append(reply)
-                except Exception as error:
-                    replies.append(error_reply(error, argv, keyspace))
-                    keyspace.node.command_stats.fail(handler, argv)
+                replies.append(execute(call, keyspace, argv, handler))
                 if logged:
-                    if ready:
-                        served += serve_ready(keyspace)
-                    keyspace.context.position += 1
+                    served += finish_write(keyspace)
                 if ends is not None:
                     ends.append(keyspace.node.command_stats.clock() - served)
+            keyspace.context.leave(between)
             if not logged and type(replies[0]) is SteppedReply and _writes_later(items, argvs):
                 replies = [frozen(reply) for reply in replies]
             has_blocked = type(replies[-1]) is BlockedReply
@@ -145,7 +129,7 @@ class Executor:
                 replica.notify_changes(client)
             if client is not None and client.has_held_message:
                 client.publish_held()
-        keyspace.context.applying = keyspace.context.in_batch = False
+        keyspace.context.leave(outer)
         keyspace.context.publish = None
 
     def speculate(self, replica: ReplicaBase, batch: Batch) -> bool:
@@ -259,24 +243,13 @@ class Executor:
     def _begin_undo(
         self, replica: ReplicaBase, speculation: Speculation, undone: ScriptUndone
     ) -> None:
-        """Drop the data and the batch's results. `snapshots/undo.py` rebuilds the keyspace."""
-        for outcome in speculation.outcomes:
-            if isinstance(outcome.item.handler, Transaction):
-                outcome.item.handler.forget_run()
-        call = speculation.pop_running_call()
-        indexing_ms = replica.keyspace.local.index_memory.used_bytes // INDEXED_BYTES_PER_MS
-        cost_ms = min(indexing_ms, INDEXING_MS_MAX)
-        self._undo = Undo(cost_ms, undone.traits, call, undone.error_line)
-        if replica.keyspace.local.changed:
-            replica.keyspace.local.changed = []
         if replica.refusals.busy:
             replica.refusals.refuse_all(b"")
-        replica.state.begin_undo()
-        replica.keyspace.drop_data()
+        replica.state.begin_undo(drop_results(speculation, replica.keyspace, undone))
 
     def end_undo(self, replica: ReplicaBase) -> tuple[Batch, Undo]:
         """Queue the batch again without the undone call, now that the keyspace is rebuilt or lost."""
-        speculation, undo, self._undo = replica.state.wave.speculations[-1], self._undo, None
+        speculation, undo = replica.state.wave.speculations[-1], replica.state.undo
         assert undo is not None
         undo.cost_ms += self._runtime.monotonic_ms() - self._running_since_ms
         self._end_run(replica, speculation)
@@ -298,7 +271,7 @@ class Executor:
     def _propose_effects(self, replica: ReplicaBase, speculation: Speculation) -> bool:
         """Propose the effects of a speculation; return whether the whole batch has run."""
         batch, effects = speculation.batch, speculation.effects
-        if replica.state.is_undoing:
+        if replica.state.undo is not None:
             return False
         self._end_run(replica, speculation)
         if replica.state.is_lost:  # to damage: the wave is discarded with the keyspace
@@ -343,7 +316,11 @@ class Executor:
     def becomes_busy(self, replica: ReplicaBase, busy_after_ms: int) -> bool:
         """Refuse new commands once a script has run for `busy_after_ms`; return True at that time."""
         waited_ms = self._runtime.monotonic_ms() - self._running_since_ms
-        if replica.refusals.busy or replica.state.is_undoing or not 0 < busy_after_ms <= waited_ms:
+        if (
+            replica.refusals.busy
+            or replica.state.undo is not None
+            or not 0 < busy_after_ms <= waited_ms
+        ):
             return False
         speculation = replica.state.speculation
         program = None if speculation is None else speculation.task.program

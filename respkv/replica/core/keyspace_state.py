@@ -7,16 +7,16 @@ from respkv.log.damage import LogDamaged
 from respkv.replica.core.wave import Wave
 from respkv.replica.execution.replay import EntryReplay
 from respkv.replica.execution.speculation import Speculation
+from respkv.replica.protocol.forward import Undo
 from respkv.replica.runtime import Runtime
 
 COMMITTED: Final = 0  # it is the result of the applied entries, and may be read
-SPECULATIVE: Final = (
-    1  # it also has the effects of a wave of batches whose entries are not applied yet
-)
-PARTIAL: Final = 2  # it also has a part of the next entry, whose replay is paused
-LOST: Final = 3  # it is wrong, and is rebuilt from the local checkpoint and log
-DAMAGED: Final = 4  # it is wrong, and the local checkpoint may be unreadable
-DIVERGED: Final = 5  # it is wrong, and so is the local checkpoint
+SPECULATIVE: Final = 1  # it also has the effects of a wave, whose entries are not applied yet
+UNDOING: Final = 2  # it has no data, and is being rebuilt without the wave's last batch
+PARTIAL: Final = 3  # it also has a part of the next entry, whose replay is paused
+LOST: Final = 4  # it is wrong, and is rebuilt from the local checkpoint and log
+DAMAGED: Final = 5  # it is wrong, and the local checkpoint may be unreadable
+DIVERGED: Final = 6  # it is wrong, and so is the local checkpoint
 
 
 class KeyspaceState:
@@ -29,8 +29,8 @@ class KeyspaceState:
     def __init__(self, raft: Raft, runtime: Runtime) -> None:
         self.value = COMMITTED
         self.wave = Wave(runtime)  # its batches outlast SPECULATIVE if the state is lost
+        self.undo: Undo | None = None  # likewise, it outlasts UNDOING
         self.replay: EntryReplay | None = None  # exactly while PARTIAL
-        self.is_undoing = False  # the keyspace is being rebuilt without the wave's last batch
         self.damage: LogDamaged | None = None  # until the local files are known to avoid it
         # Caches that the state is COMMITTED on a serving sole voter, whose reads need no quorum.
         self.reads_without_quorum = False
@@ -76,16 +76,17 @@ class KeyspaceState:
             self._enter(COMMITTED)
         return speculation
 
-    def begin_undo(self) -> None:
-        """The state stays SPECULATIVE, and the last batch counts as running, until `end_undo`."""
-        self.is_undoing = True
+    def begin_undo(self, undo: Undo) -> None:
+        """SPECULATIVE becomes UNDOING. The wave's last batch counts as running until `end_undo`."""
+        self.undo = undo
+        self._enter(max(self.value, UNDOING))
 
     def end_undo(self) -> None:
-        """Remove the wave's last batch. Without another, SPECULATIVE becomes COMMITTED."""
-        self.is_undoing = False
+        """Remove the wave's last batch. UNDOING becomes SPECULATIVE, or COMMITTED without another."""
+        self.undo = None
         self.wave.pop_newest()
-        if self.value == SPECULATIVE and not self.wave:
-            self._enter(COMMITTED)
+        if self.value == UNDOING:
+            self._enter(SPECULATIVE if self.wave else COMMITTED)
 
     def pause_replay(self, replay: EntryReplay) -> None:
         """COMMITTED becomes PARTIAL."""
@@ -134,7 +135,7 @@ class KeyspaceState:
         if self.has_withheld_messages:
             self._runtime.notifier.messages_lost()
         self.wave.discard()
-        self.is_undoing = False
+        self.undo = None
 
     def _lose(self, value: int) -> None:
         self._raft.release_notices(UNLIMITED)

@@ -1,1 +1,1 @@
-"""Applies committed entries to the keyspace, and runs batches speculatively on the leader."""
+"""Runs handlers: for committed entries, speculatively on the leader, and in transactions."""

@@ -9,10 +9,9 @@ from typing import Final
 
 from respkv.commands.generic.once import REPLY_COMMAND
 from respkv.commands.table import BLOCKING, Argv, lookup
-from respkv.errors import Refused
-from respkv.keyspace.context import Effects
+from respkv.errors import Refused, ScriptUndone
+from respkv.keyspace.context import FINISHING, Effects
 from respkv.keyspace.keyspace import Keyspace, Watched
-from respkv.replica.execution.undone_scripts import undone
 from respkv.replica.principal import NODE, Principal
 from respkv.semantics import HISTORY_SEMANTICS
 from respkv.wire.run import EXEC, MULTI, encode_command
@@ -24,7 +23,7 @@ TOO_MANY: Final = b"ERR a script may not call more than %d commands that write"
 
 
 class EntryEffects(Effects):
-    """Implements `respkv.keyspace.effects.Effects` for the items of one batch."""
+    """Implements `Effects` for the items of one batch."""
 
     def __init__(
         self,
@@ -85,7 +84,7 @@ class EntryEffects(Effects):
                 raise Refused(TOO_LONG % self._bytes_max)
             if len(self._called) >= COMMANDS_MAX:
                 raise Refused(TOO_MANY % COMMANDS_MAX)
-        self._keyspace.context.must_finish = True
+        self._keyspace.context.enter(FINISHING)
         self._add(db, argv, raw)
 
     def entry_bytes(self) -> int:
@@ -96,7 +95,7 @@ class EntryEffects(Effects):
         """See `Effects`."""
         if self._may_undo:
             self.payload, self._called = [], []
-            raise undone(db, argv, error_line)
+            raise ScriptUndone(db, argv, error_line)
 
     def pop_payload(self, head: list[bytes]) -> bytes:
         """Return the entry's payload, which begins with `head`, and free its parts."""

@@ -13,12 +13,14 @@ from respkv.clock import TimeSlice
 from respkv.commands.table import CONNECTION, SCRIPT, lookup
 from respkv.entry import COMMANDS, FORWARDED, Entry
 from respkv.errors import InvariantViolation
+from respkv.keyspace.context import IN_REPLAY, WRITING
 from respkv.keyspace.keyspace import Keyspace
 from respkv.module_list import load
 from respkv.replica.batch import Handler, select_in_transaction
+from respkv.replica.execution.call import execute
 from respkv.replica.execution.effects_log import read_watched
-from respkv.replica.execution.transaction import TICKET_COMMAND, Transaction, checked, error_reply
-from respkv.replica.execution.unblock import serve_ready
+from respkv.replica.execution.transaction import TICKET_COMMAND, Transaction, checked
+from respkv.replica.execution.unblock import finish_write
 from respkv.replica.legacy.script_marks import ScriptMarks
 from respkv.replica.principal import NODE, PRINCIPAL_COMMAND, read_principal
 from respkv.replica.protocol.forward import commands_of, commands_offset
@@ -145,8 +147,8 @@ class EntryReplay:
         if not self._all_runs:
             return True
         keyspace, time_slice = self._keyspace, self._time_slice
-        context, ready, may_pause = keyspace.context, keyspace.blocked.ready, False
-        context.is_replayed = context.applying = True
+        context, may_pause = keyspace.context, False
+        outer = context.enter(IN_REPLAY | WRITING)
         if self._argvs:
             context.leader_ms = keyspace.now_ms
             keyspace.select(self._paused_db)
@@ -155,21 +157,17 @@ class EntryReplay:
                 break
             may_pause, argv = True, self._argvs[self._next]
             keyspace.trim_cache()
-            try:  # `execute`, inlined: the call alone would cost 60 of about 900 ns
-                self._handler(keyspace, argv)
-            except Exception as error:
-                error_reply(error, argv, keyspace)
+            execute(self._handler, keyspace, argv, None)
             if self._transaction is not None:
                 if self._transaction.is_paused:
                     break
                 if self._has_more_commands:
                     self._read_commands(self._transaction)
                     continue
-            if ready:
-                serve_ready(keyspace)
-            context.position += 1
+            finish_write(keyspace)
             self._next += 1
-        context.applying, self._paused_db = False, keyspace.db_index
+        context.leave(outer)
+        self._paused_db = keyspace.db_index
         if self._next < len(self._argvs):
             return False
         keyspace.end_entry()

@@ -13,21 +13,18 @@ from typing import Final
 from respkv.commands.common.blocking import BlockedReply, caller
 from respkv.errors import CommandError
 from respkv.keyspace.blocked import BlockedCallId
+from respkv.keyspace.context import IN_FORWARDED_SPECULATION, IN_SPECULATION, READING, WRITING
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import Change
 from respkv.replica.batch import COMPOSED, LOCAL, LOGGED, READ, Batch
 from respkv.replica.client import Item
+from respkv.replica.execution.call import count_script_calls, execute
 from respkv.replica.execution.effects_log import EntryEffects
-from respkv.replica.execution.transaction import (
-    Transaction,
-    checked,
-    count_script_calls,
-    error_reply,
-)
-from respkv.replica.execution.unblock import serve_ready
+from respkv.replica.execution.transaction import Transaction, checked
+from respkv.replica.execution.unblock import finish_write
 from respkv.replica.pipeline import COMMANDS_MAX
 from respkv.scripts.preemption import Task
-from respkv.wire.reply import EncodedReply, Reply, encode, frozen, is_error, note_call
+from respkv.wire.reply import EncodedReply, Reply, encode, frozen, is_error
 
 # A channel, a message, whether it is a shard channel, and how many of the item's changes precede it
 Message = tuple[bytes, bytes, bool, int]
@@ -129,7 +126,8 @@ class Speculation:
     def _run_items(self) -> None:
         keyspace = self._keyspace
         keyspace.context.publish = self._publish
-        keyspace.context.logs_replies = self.batch.origin is not None
+        is_own = self.batch.origin is None
+        outer = keyspace.context.enter(IN_SPECULATION if is_own else IN_FORWARDED_SPECULATION)
         try:
             extra_items = 0
             for position, item in enumerate(self.batch.items):
@@ -149,15 +147,13 @@ class Speculation:
             keyspace.end_entry()
         finally:
             keyspace.context.effects = keyspace.context.publish = None
-            keyspace.context.applying = keyspace.context.logs_replies = False
-            keyspace.context.must_finish = False
+            keyspace.context.leave(outer)
 
     def _entry_bytes(self) -> int:
         return self.effects.bytes + self._reply_bytes
 
     def _encode_replies(self, resp: int) -> None:
         """Count a forwarded item's replies, so that they cannot crowd out those of later items."""
-        self._keyspace.context.applying = False
         handler, replies = self._outcome.item.handler, self._outcome.replies
         if isinstance(handler, Transaction):
             replies = handler.replies
@@ -239,28 +235,21 @@ class Speculation:
             if refusal is not None:
                 outcome.replies.append(refusal)
                 continue
-            keyspace.context.applying = is_plain or is_replayed
+            outer = keyspace.context.enter(WRITING if is_plain or is_replayed else READING)
             if is_plain:
                 effects.log(db, argv)
             elif kind == COMPOSED and not is_replayed:
                 effects.begin(db)
-            try:
-                reply = call(keyspace, argv)
-            except Exception as error:
-                reply = error_reply(error, argv, keyspace)
-            keyspace.context.must_finish = False
+            reply = execute(call, keyspace, argv, None)
             if is_error(reply):  # a script may return one as well
                 keyspace.node.command_stats.fail(handler, argv)
             if type(reply) is BlockedReply:
                 outcome.blocked = keyspace.context.position, reply
             else:
-                note_call(reply, argv)
                 outcome.replies.append(frozen(reply))
+            keyspace.context.leave(outer)
             if is_plain or is_replayed or (kind == COMPOSED and effects.end(db)):
-                keyspace.context.applying = True
-                if keyspace.blocked.ready:
-                    served += serve_ready(keyspace)
-                keyspace.context.position += 1
+                served += finish_write(keyspace)
             if ends is not None:
                 ends.append(keyspace.node.command_stats.clock() - served)
         if self.batch.origin is not None:

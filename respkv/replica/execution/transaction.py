@@ -1,9 +1,8 @@
-"""Executes command handlers, and MULTI ... EXEC as one atomic item of a batch."""
+"""Executes MULTI ... EXEC as one atomic item of a batch."""
 
-import logging
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 from respkv.clock import TimeSlice
 from respkv.commands.common.lost_values import first_loss, lost_error, refusal_for_loss, spread_loss
@@ -22,36 +21,25 @@ from respkv.commands.table import (
 )
 from respkv.errors import (
     CommandError,
-    DataDamaged,
-    DataUnreadable,
     Discarded,
-    InvariantViolation,
-    LogTimeBehind,
-    ScriptTooSlow,
-    ScriptUndone,
     drop_frames,
 )
 from respkv.keyspace.command_stats import CommandStats
+from respkv.keyspace.context import FINISHING, IN_TRANSACTION, READING, WRITING
 from respkv.keyspace.keyspace import Keyspace, Watched
 from respkv.keyspace.local import Change
 from respkv.keyspace.positions.requests import MISMATCH
 from respkv.replica.batch import select_in_transaction
 from respkv.replica.client import Client
+from respkv.replica.execution.call import execute
 from respkv.replica.execution.client_handlers import KnownReply, Publication, track_in_order
 from respkv.replica.execution.effects_log import EntryEffects
 from respkv.replica.principal import NODE, NOT_CURRENT, Principal
 from respkv.scripts.queued import CachingScript
 from respkv.semantics import PARTS_SEMANTICS
-from respkv.storage.damage import RecordDamaged, RecordLost, RecordUnreadable
-from respkv.wire.reply import NULL_ARRAY, Replies, Reply, frozen, is_error, note_call
+from respkv.storage.damage import RecordLost
+from respkv.wire.reply import NULL_ARRAY, Replies, Reply, frozen, is_error
 from respkv.wire.streamed_reply import joined
-
-logger = logging.getLogger(__name__)
-
-_RERAISED: Final = (
-    *(MemoryError, RecursionError, OSError, ImportError, SystemError, InvariantViolation),
-    *(LogTimeBehind, ScriptTooSlow, ScriptUndone),
-)
 
 # In a logged transaction that runs at most once. Arguments: client, ticket, checksum.
 TICKET_COMMAND: Final = b"RESPKV.TICKET"
@@ -61,67 +49,6 @@ PUBLISHES: Final = frozenset((b"PUBLISH", b"SPUBLISH"))
 UNKNOWN_OUTCOME: Final = (
     b"DAMAGED The outcome depended on a value that is lost; see the server's log"
 )
-
-internal_errors = 0  # unexpected exceptions in handlers, which are bugs; CI fails if not 0
-last_failed_command = ""
-
-
-def error_reply(
-    error: Exception, argv: list[bytes], keyspace: Keyspace | None = None
-) -> CommandError:
-    """Return the error reply for a handler's exception, whether a client error or a bug.
-
-    The caller of a handler that may be logged passes its `keyspace`.
-
-    Raises:
-        MemoryError, RecursionError, OSError, ImportError, SystemError, InvariantViolation: the
-            failure may not occur on other replicas, so this replica must stop.
-        LogTimeBehind, ScriptTooSlow: the read must be retried as part of a batch.
-        ScriptUndone: the batch must run again.
-    """
-    global internal_errors, last_failed_command
-    if isinstance(error, CommandError):
-        return error.without_frames()
-    if isinstance(error, RecordLost):
-        if keyspace is not None and keyspace.context.applying:
-            spread_loss(keyspace, argv)
-        return lost_error(drop_frames(error))
-    if isinstance(error, RecordUnreadable):  # never raised while a logged command runs
-        return DataUnreadable()
-    if isinstance(error, _RERAISED):
-        try:
-            raise error
-        finally:
-            # Its traceback refers to this frame. With `del`, mypyc 2.5 emits code that crashes.
-            error = Exception()
-    internal_errors += 1
-    last_failed_command = argv[0][:64].decode(errors="replace") if argv else "?"
-    logger.error("internal error in %s", last_failed_command, exc_info=error)
-    return CommandError(b"ERR internal error")
-
-
-def execute(
-    handler: Callable[[Any, list[bytes]], Reply], subject: object, argv: list[bytes]
-) -> Reply:
-    """Run one handler and convert its exception to an error reply, as `error_reply` does."""
-    try:
-        reply = handler(subject, argv)
-    except Exception as error:
-        if isinstance(subject, Keyspace):
-            reply = error_reply(error, argv, subject)
-            subject.node.command_stats.fail(handler, argv)
-            return reply
-        # No other replica runs a command of the connection.
-        return DataDamaged() if type(error) is RecordDamaged else error_reply(error, argv)
-    note_call(reply, argv)
-    return reply
-
-
-def count_script_calls(keyspace: Keyspace, client: Client | None) -> None:
-    """Add the calls of the scripts that have just run to their client's commands."""
-    calls, keyspace.context.script_calls = keyspace.context.script_calls, 0
-    if client is not None:
-        client.count_script_calls(calls)
 
 
 class DeferredReply:
@@ -161,13 +88,17 @@ class Transaction:
 
     def __call__(self, keyspace: Keyspace, argv: list[bytes]) -> Reply:
         """Run all commands, or none (a null array) when a watched key has changed."""
-        if self.is_paused:
-            return self._stored(keyspace, self._run_commands(keyspace, self.replies))
-        if self.principal.fails_condition(keyspace):
-            raise Discarded(NOT_CURRENT)
-        if self.ticket is not None:
-            return self._run_once(keyspace, self.ticket)
-        return self._run_all(keyspace)
+        outer = keyspace.context.enter(IN_TRANSACTION)
+        try:
+            if self.is_paused:
+                return self._stored(keyspace, self._run_commands(keyspace, self.replies))
+            if self.principal.fails_condition(keyspace):
+                raise Discarded(NOT_CURRENT)
+            if self.ticket is not None:
+                return self._run_once(keyspace, self.ticket)
+            return self._run_all(keyspace)
+        finally:
+            keyspace.context.leave(outer)
 
     def _run_once(self, keyspace: Keyspace, ticket: list[bytes]) -> Reply:
         """Run the transaction and store its replies, unless it has been run or aborted before."""
@@ -226,7 +157,7 @@ class Transaction:
     def _run_commands(self, keyspace: Keyspace, replies: list[Reply]) -> Reply:
         """Run the commands that have no reply yet; at least one before a pause."""
         began = keyspace.node.command_stats.clock()
-        keyspace.context.may_block = self.is_paused = False
+        self.is_paused = False
         first, time_slice = len(replies), self.time_slice
         keeps_replies = (
             self.client is not None or self.ticket is not None or not keyspace.context.is_replayed
@@ -256,7 +187,6 @@ class Transaction:
                 )
                 if is_error(reply):
                     self.client.count_error(reply)
-        keyspace.context.may_block = True
         self.last_db = keyspace.db_index
         return joined(replies)
 
@@ -300,13 +230,15 @@ class Transaction:
             if keyspace.database.has_lost_keys():
                 self._check_script_keys(keyspace)
             effects.begin(keyspace.db_index, self.watches)
-        keyspace.context.applying = keyspace.context.must_finish = effects.is_logged
+            keyspace.context.enter(FINISHING)
         self.replies = []
-        if self._watch_broken(keyspace):
+        outer = keyspace.context.enter(WRITING if effects.is_logged else READING)
+        is_broken = self._watch_broken(keyspace)
+        keyspace.context.leave(outer)
+        if is_broken:
             return NULL_ARRAY
         self.ran = True
         began = keyspace.node.command_stats.clock()
-        keyspace.context.may_block = False
         events: dict[int, Callable[[], None]] = {}  # by the position of a deferred command
         for handler, command_argv, local in self.commands:
             keyspace.trim_cache()
@@ -322,7 +254,6 @@ class Transaction:
                         self._publish_events, keyspace, command_argv, changes, len(changes)
                     )
             elif flags & (SPECULATIVE | PUBSUB) or not effects.is_logged:
-                keyspace.context.applying = False
                 reply = self._run(keyspace, handler, command_argv)
             else:
                 reply = self._run_logged(keyspace, effects, handler, command_argv)
@@ -333,8 +264,6 @@ class Transaction:
                     handler, command_argv, began, self.client, reply
                 )
             self.replies.append(reply)
-        keyspace.context.applying = False
-        keyspace.context.may_block = True
         self.last_db = keyspace.db_index
         return DeferredReply(partial(self._finish, events))
 
@@ -385,8 +314,9 @@ class Transaction:
         if refusal is not None:
             return refusal
         effects.add_queued(keyspace.db_index, argv)
-        keyspace.context.applying = True
+        outer = keyspace.context.enter(WRITING)
         reply = frozen(execute(handler, keyspace, argv))
+        keyspace.context.leave(outer)
         keyspace.context.position += 1
         effects.selected(keyspace.db_index)
         return reply

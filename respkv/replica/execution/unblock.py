@@ -8,9 +8,10 @@ from respkv.commands.streams.lookup import lookup_readable
 from respkv.commands.streams.reads import ReadOptions, no_such_group
 from respkv.errors import CommandError, WrongType
 from respkv.keyspace.blocked import BlockedCall
+from respkv.keyspace.context import WRITING
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.values import type_name
-from respkv.replica.execution.transaction import error_reply
+from respkv.replica.execution.call import error_reply
 from respkv.semantics import ANSWER_SEMANTICS
 from respkv.storage.damage import RecordLost
 from respkv.wire.reply import NULL_ARRAY, PairMap, Reply
@@ -19,14 +20,21 @@ from respkv.wire.reply import NULL_ARRAY, PairMap, Reply
 FETCHED_AT_ONCE: Final = 32
 
 
-def serve_ready(keyspace: Keyspace) -> float:
-    """Serve the blocked calls on all ready keys in log order; that may make more keys ready.
+def finish_write(keyspace: Keyspace) -> float:
+    """End a command or transaction of the log: serve what it has unblocked, and take its position.
 
-    Returns the seconds that count towards those calls, and not towards the command before them.
+    Returns the seconds that count towards the blocked calls, and not towards the command.
     """
+    seconds = serve_ready(keyspace) if keyspace.blocked.ready else 0.0
+    keyspace.context.position += 1
+    return seconds
+
+
+def serve_ready(keyspace: Keyspace) -> float:
+    """Serve the blocked calls on all ready keys in log order; that may make more keys ready."""
     seconds = 0.0
     ready = keyspace.blocked.ready
-    selected_db = keyspace.db_index
+    selected_db, outer = keyspace.db_index, keyspace.context.enter(WRITING)
     while ready:
         db_key = next(iter(ready))
         del ready[db_key]
@@ -35,6 +43,7 @@ def serve_ready(keyspace: Keyspace) -> float:
             seconds += _serve_key(keyspace, db_key)
         except RecordLost as loss:
             _meet_loss(keyspace, db_key, loss)
+    keyspace.context.leave(outer)
     keyspace.select(selected_db)
     return seconds
 

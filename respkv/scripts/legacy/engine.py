@@ -7,6 +7,7 @@ script that outgrows the shared state therefore restarts in a fresh one, with it
 from typing import Any, Final
 
 from respkv.errors import CommandError
+from respkv.keyspace.context import IN_LEGACY_SCRIPT
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.local import NodeEnvironment, NoNode
 from respkv.scripts import shebang
@@ -67,19 +68,17 @@ class Engine:
             Exception: a command raised something other than an error reply, which aborted the
                 script.
         """
-        db, may_park, node = keyspace.db_index, keyspace.context.may_block, keyspace.node
-        keyspace.context.may_block = False
+        db, node = keyspace.db_index, keyspace.node
         # The options must be the same on every replica.
         keyspace.node = NodeEnvironment(node.command_stats, NoNode())
-        keyspace.context.in_legacy_script = True
+        outer = keyspace.context.enter(IN_LEGACY_SCRIPT)
         calls = Calls(caller, keyspace.rng().below(1 << 31))
         try:
             words, resp = self._run(script, keys, arguments, calls)
         except CommandError as error:
             return CommandError(b"%b script: %b" % (error.text, script.sha))
         finally:
-            keyspace.context.may_block = may_park
-            keyspace.context.in_legacy_script = False
+            keyspace.context.leave(outer)
             keyspace.node = node
             if keyspace.db_index != db:
                 keyspace.select(db)

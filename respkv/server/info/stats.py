@@ -8,7 +8,7 @@ from respkv.node.acl.acl_log import CERTIFICATE, PASSWORD
 from respkv.node.node import Node
 from respkv.node.stats.samples import Totals
 from respkv.pubsub.broker import CHANNEL, PATTERN, SHARD
-from respkv.replica.execution import transaction
+from respkv.replica.execution import call
 from respkv.server.info.keyspace import stale_percent
 
 # Counters of things that respkv never does.
@@ -118,7 +118,7 @@ def stats_fields(node: Node) -> dict[str, object]:
         "tracking_total_items": tracking.items,
         "tracking_total_prefixes": len(tracking.prefixes),
         "total_error_replies": node.stats.error_replies,
-        "unexpected_error_replies": transaction.internal_errors,
+        "unexpected_error_replies": call.internal_errors,
         "dump_payload_sanitizations": spent.get("restore", CommandTimes()).calls,
         "total_reads_processed": node.stats.socket_reads,
         "total_writes_processed": node.stats.socket_writes,
@@ -133,6 +133,6 @@ def stats_fields(node: Node) -> dict[str, object]:
         "respkv_recent": _joined(recent),
         "respkv_refusals": _joined(node.stats.refusals),
         "respkv_unknown_outcomes": node.stats.unknown_outcomes,
-        "respkv_internal_errors": transaction.internal_errors,
+        "respkv_internal_errors": call.internal_errors,
         "respkv_pending_bytes": sum([replica.pending_bytes for replica in node.replicas()]),
     }

@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 
 from respkv.commands.table import resolve
 from respkv.errors import CommandError
+from respkv.keyspace.context import WRITING
 from respkv.keyspace.keyspace import Keyspace
 from respkv.wire.reply import encode
 from tests.commands.comparison import call, call_with, check, replies_test, shared
@@ -239,7 +240,7 @@ def test_patterns_must_stay_in_the_slot_in_cluster_mode(
 ) -> None:
     keyspace = Keyspace(databases=1)
     keyspace.begin_entry(1, 1, 1)
-    keyspace.context.applying = True
+    keyspace.context.enter(WRITING)
     cluster.call([b"DEL", b"l"])
     for argv in (split("RPUSH l 3 1 2"), split(line)):
         try:

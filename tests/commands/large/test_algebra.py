@@ -11,6 +11,7 @@ import pytest
 from respkv.commands.algebra import buffers, seen
 from respkv.commands.table import resolve
 from respkv.commands.zsets import long_algebra
+from respkv.keyspace.context import READING, WRITING
 from respkv.keyspace.keyspace import Keyspace
 from respkv.wire.reply import SteppedReply, encode
 from respkv.wire.streamed_reply import StreamedReply
@@ -32,7 +33,7 @@ STORES = """SUNIONSTORE to c a b; SINTERSTORE to to b; SDIFFSTORE to to c d e;
 def begin(keyspace: Keyspace, line: str):
     argv = split(line)
     keyspace.begin_entry(1, keyspace.context.index + 1, 1)
-    keyspace.context.applying = True
+    keyspace.context.enter(WRITING)
     return resolve(argv).handler(keyspace, argv)
 
 
@@ -160,7 +161,8 @@ def test_a_result_that_fits_is_paged_only_by_a_checkpoint() -> None:
 def test_a_read_without_memory_for_its_reply_gets_an_error(line: str) -> None:
     keyspace, argv = Keyspace(), split(line)
     fill(keyspace, "a", range(9), 1 << 20)
-    keyspace.context.applying, keyspace.node.memory_room = False, lambda _: 2 << 20
+    keyspace.context.enter(READING)
+    keyspace.node.memory_room = lambda _: 2 << 20
     assert encode(resolve(argv).handler(keyspace, argv), 2).startswith(b"-OOM ")
 
 

@@ -11,6 +11,7 @@ from respkv.errors import TryAgain
 from respkv.keyspace import key_walk
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cache.cache import CacheBudget
+from respkv.keyspace.context import WRITING
 from respkv.keyspace.key_walk import KeyWalk
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.execution.replay import apply_entry
@@ -30,7 +31,7 @@ def stored_keyspace() -> Keyspace:
     volume = Volume(FaultyDisk(SeededRng(1)), "data")
     volume.buffer_bytes = 1
     keyspace = Keyspace(2, Backing(FileSet(volume, 0), CacheBudget(2_000)))
-    keyspace.context.applying = True
+    keyspace.context.enter(WRITING)
     for key in KEYS:
         keyspace.set(key, b"value")
         keyspace.trim_cache()

@@ -5,6 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from respkv.commands.table import resolve
+from respkv.keyspace.context import WRITING
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.set import Set
 from respkv.keyspace.types.zset import ZSet
@@ -19,7 +20,7 @@ def filled(semantics: int, argv: Argv) -> Keyspace:
     """Return a keyspace with one key, which `argv` fills and which has a deadline."""
     keyspace = Keyspace()
     keyspace.begin_entry(1, 1, 1, semantics)
-    keyspace.context.applying = True
+    keyspace.context.enter(WRITING)
     run(keyspace, argv)
     keyspace.set_deadline(argv[1], 9_000)
     return keyspace

@@ -8,6 +8,7 @@ from timeit import timeit
 import pytest
 
 from respkv.commands.table import resolve
+from respkv.keyspace.context import READING, WRITING
 from respkv.keyspace.keyspace import Keyspace
 from respkv.wire.streamed_reply import StreamedReply, encode_or_begin
 from tests.harness.long_threshold import lowered_threshold
@@ -21,9 +22,9 @@ MEMBERS = 5_000
 def answer(keyspace: Keyspace, *argv: bytes) -> bytes:
     """Return the complete encoded reply to one command."""
     keyspace.begin_entry(1, keyspace.context.index + 1, 1)
-    keyspace.context.applying = True
+    keyspace.context.enter(WRITING)
     encoded = encode_or_begin(resolve(list(argv)).handler(keyspace, list(argv)), 2)
-    keyspace.context.applying = False
+    keyspace.context.enter(READING)
     if not isinstance(encoded, StreamedReply):
         return encoded
     parts: list[bytes] = []

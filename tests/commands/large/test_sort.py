@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 from respkv.commands.common.incremental_sort import sort_incrementally
 from respkv.commands.table import resolve
 from respkv.errors import CommandError
+from respkv.keyspace.context import READING, WRITING
 from respkv.keyspace.keyspace import Keyspace
 from respkv.steps import finish
 from respkv.wire.reply import SteppedReply
@@ -67,10 +68,10 @@ class Database:
         self._index += 1
         keyspace = self.keyspace
         keyspace.begin_entry(1, self._index, self._index)
-        keyspace.context.applying = True
+        keyspace.context.enter(WRITING)
         with contextlib.suppress(CommandError):
             resolve(argv).handler(keyspace, argv)
-        keyspace.context.applying = False
+        keyspace.context.enter(READING)
 
     def read(self, argv: Argv) -> object:
         self.keyspace.context.leader_ms = self.keyspace.now_ms

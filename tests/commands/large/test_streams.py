@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from respkv.commands.table import resolve
 from respkv.errors import CommandError
+from respkv.keyspace.context import WRITING
 from respkv.keyspace.keyspace import Keyspace
 from respkv.wire.reply import encode
 from respkv.wire.streamed_reply import LONG_ITEMS, StreamedReply, encode_or_begin
@@ -31,7 +32,7 @@ class Database:
     def call(self, line: bytes) -> object:
         self._index += 1
         self.keyspace.begin_entry(1, self._index, self._index)
-        self.keyspace.context.applying = True
+        self.keyspace.context.enter(WRITING)
         argv: Argv = line.split()
         return resolve(argv).handler(self.keyspace, argv)
 

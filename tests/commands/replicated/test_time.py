@@ -4,6 +4,7 @@ from itertools import pairwise
 
 import pytest
 
+from respkv.keyspace.context import WRITING
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.state import state_digest
 from tests.cluster.split.splits import split
@@ -65,7 +66,7 @@ def test_time_rises_in_a_new_term_although_the_clock_has_not_moved():
     old, new = Keyspace(), Keyspace()
     for keyspace in old, new:
         keyspace.begin_entry(1, 1, 1_000)
-        keyspace.context.applying = True
+        keyspace.context.enter(WRITING)
     replies = [old.time_reply() for _ in range(5)]
     new.begin_entry(2, 2, 1_000)
     assert is_rising([*replies, new.time_reply()])

@@ -15,6 +15,7 @@ import pytest
 import respkv.server.commands  # noqa: F401 - importing it declares the commands
 from respkv.commands.table import lookup
 from respkv.entry import Entry
+from respkv.keyspace.context import WRITING
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.snapshots.chunk_format import Digest
 from respkv.keyspace.snapshots.state import dump_state
@@ -71,7 +72,7 @@ def test_semantics_2_refuses_script_features_that_were_added_later(
 ) -> None:
     keyspace = Keyspace(1)
     keyspace.begin_entry(1, 1, 1, semantics=2)
-    keyspace.context.applying = True
+    keyspace.context.enter(WRITING)
     command = lookup(b"EVAL")
     assert command is not None
     assert command.handler(keyspace, [b"EVAL", script.encode(), b"0"]) == refusal
@@ -101,7 +102,7 @@ def test_semantics_2_refuses_script_features_that_were_added_later(
 def test_later_answers_do_not_reach_legacy_entries(script: str, reply: object) -> None:
     keyspace = Keyspace(1)
     keyspace.begin_entry(1, 1, 1, semantics=3)
-    keyspace.context.applying = True
+    keyspace.context.enter(WRITING)
     assert lookup(b"EVAL").handler(keyspace, [b"EVAL", script.encode(), b"0"]) == reply
 
 

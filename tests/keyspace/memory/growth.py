@@ -9,6 +9,7 @@ from pathlib import Path
 
 from respkv.commands.table import lookup
 from respkv.keyspace.cache.cache import CACHED_KEY_BYTES
+from respkv.keyspace.context import WRITING
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.memory_estimate import KEY_BYTES
 
@@ -44,7 +45,7 @@ def fill(kind: str, elements: int) -> Keyspace:
     """Return a keyspace with `elements` elements in values of one kind."""
     keyspace = Keyspace()
     keyspace.begin_entry(1, 1, 1_700_000_000_000)
-    keyspace.context.applying = True
+    keyspace.context.enter(WRITING)
     name, _, size = kind.partition(" ")
     if name in ("string", "deadline"):
         options = [b"EX", b"100"] if name == "deadline" else []

@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from respkv.replica.execution.undone_scripts import traits_of
+from respkv.replica.execution.undo import traits_of
 from respkv.simulation.world import SECOND
 from tests.harness.simulated import SimulatedReplicatedCluster
 from tests.harness.sockets import let_pass

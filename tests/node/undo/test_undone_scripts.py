@@ -2,6 +2,7 @@
 
 import pytest
 
+from respkv.replica.core.keyspace_state import UNDOING
 from tests.cluster.split.splits import partitions_at, request_split, wait_for_split
 from tests.cluster.split.test_split import assert_filled, fill, one_partition
 from tests.harness.simulated import SimulatedReplicatedCluster, SimulatedServer
@@ -123,7 +124,7 @@ def test_info_counts_the_committed_keys_during_an_undo():
         client.send("EVAL", "for i = 1, 30 do redis.call('SET', i, i) end", "0")
         wait_until(lambda: undo_count(server), "no undo")
         info = node.info("all")
-        assert node.machine.node.replica.state.is_undoing
+        assert node.machine.node.replica.state.value == UNDOING
         assert info["db0"].startswith("keys=100,expires=100,")
         assert int(info["used_memory"]) >= int(used)
         assert UNDONE in str(client.reply())
