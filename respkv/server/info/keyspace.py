@@ -59,9 +59,10 @@ def _estimates(node: Node) -> list[tuple[int, int, float, int]]:
 def _sample(db: Database, wanted: int) -> list[int]:
     deadlines, size = db.deadlines, db.size()
     found: list[int] = []
-    position, step = 0, size // wanted + 1
-    while position < size:
-        if (deadline_ms := deadlines.at(position)) >= 0:
+    step = size // wanted + 1
+    for stride in range(-(-size // step)):
+        # The offset varies, since a program may write keys of several kinds in turn.
+        position = stride * step + stride % step
+        if position < size and (deadline_ms := deadlines.at(position)) >= 0:
             found.append(deadline_ms)
-        position += step
     return found or [deadlines.at(at) for at in deadlines.earliest(wanted)]

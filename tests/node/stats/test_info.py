@@ -47,6 +47,15 @@ def test_rates_are_per_second_and_old_samples_are_forgotten() -> None:
     assert (samples.over_limit_ms, samples.over_limit_total_ms) == (0, 600)
 
 
+@pytest.mark.parametrize("kinds", [2, 3, 4])
+def test_the_mean_ttl_covers_kinds_of_keys_that_are_written_in_turn(client, kinds):
+    with client.pipeline(transaction=False) as pipeline:
+        for number in range(3_000):
+            pipeline.set(number, 1, ex=1_000 if number % kinds else 10_000_000)
+        pipeline.execute()
+    assert client.info()["db0"]["avg_ttl"] == pytest.approx(1e10 / kinds, rel=0.1)
+
+
 def test_data_shows_in_the_mean_ttl_and_the_memory_fields(client: redis.Redis) -> None:
     client.set("a", "x" * 100_000, ex=10_000)
     client.set("b", 1, ex=30_000)
