@@ -98,7 +98,7 @@ def test_haproxy_keeps_its_nodes_and_its_clients_during_a_storm(tmp_path):
         assert "is DOWN" not in proxy.log_text()
         group.nodes[0].kill_group()
         proxy.wait(lambda: not proxy.uses(group.nodes[0]))
-        assert "no TLS connection" in proxy.log_text()
+        assert "is unreachable" in proxy.log_text()
         assert all(map(proxy.uses, group.nodes[1:]))
 
 
