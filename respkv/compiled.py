@@ -90,7 +90,7 @@ class CompiledModules:
 
 
 class SourceModules:
-    """A finder that claims respkv's source modules before pytest's assertion rewriter does.
+    """A finder that takes respkv's source modules before pytest's assertion rewriter does.
 
     pytest would rewrite all of them because the package ships a plugin, which takes seconds without
     a cache.

@@ -34,7 +34,7 @@ UNITS_PER_SECOND, PIPELINES_PER_SECOND = 100_000, 40_000
 # A burst from the page cache may read one page in 1,000 requests, such as file system metadata.
 STRAY_BYTES_MAX = 4
 ATTEMPTS = 5
-ADMISSION_READS = 3  # A full cache admits a string only after repeated, recent misses.
+CACHING_READS = 3  # A full cache takes a string only after repeated, recent misses.
 METHOD = "# misses leaves out checkpoints and AOF rewrites; see bench/storage/README.md"
 
 
@@ -187,7 +187,7 @@ def _warm_up(bench: Bench, servers: Servers, work: Work) -> None:
             load_records(server.nodes[0].directory)
             if work.fits_cache:
                 reads = ((data, 2 * count) for data, count in in_order([GET], work.keys))
-                send(server.port, (each for each in reads for _ in range(ADMISSION_READS)), 1)
+                send(server.port, (each for each in reads for _ in range(CACHING_READS)), 1)
             run_units(server, prepared, 2 * BURST_SECONDS)
 
 

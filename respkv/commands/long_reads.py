@@ -60,7 +60,7 @@ def serves_many(keyspace: Keyspace) -> bool:
 
     Those replies are not stored, so nodes may decide differently.
     """
-    is_limited = keyspace.node.memory_room is not None
+    is_limited = keyspace.node.memory_budget is not None
     return is_limited and len(keyspace.blocked.answered) >= SERVED_WHOLE_MAX
 
 

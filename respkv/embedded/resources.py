@@ -82,7 +82,7 @@ class TempResources:
         self.directory = Path(tempfile.gettempdir(), f"respkv-{os.urandom(8).hex()}")
         sweeper = [interpreter(), "-IS", str(Path(__file__).with_name("sweeper.py"))]
         self._sweeper = start_child([*sweeper, str(self.directory)], subprocess.DEVNULL)
-        self._claims: list[socket.socket] = []
+        self._reservations: list[socket.socket] = []
         self.directory.mkdir(0o700)
 
     def reserve(self, port: int) -> bool:
@@ -91,14 +91,14 @@ class TempResources:
         The reservation is a bound UDP socket with the same number, so it holds while a node is
         down.
         """
-        claim = socket.socket(type=socket.SOCK_DGRAM)
+        reservation = socket.socket(type=socket.SOCK_DGRAM)
         try:
-            claim.bind((HOST, port))
+            reservation.bind((HOST, port))
             socket.create_server((HOST, port)).close()
         except OSError:
-            claim.close()
+            reservation.close()
             return False
-        self._claims.append(claim)
+        self._reservations.append(reservation)
         return True
 
     def free_port(self) -> int:
@@ -121,5 +121,5 @@ class TempResources:
         """Delete the directory and release the ports."""
         shutil.rmtree(self.directory, ignore_errors=True)
         kill_child(self._sweeper)
-        for claim in self._claims:
-            claim.close()
+        for reservation in self._reservations:
+            reservation.close()

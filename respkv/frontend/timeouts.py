@@ -3,7 +3,7 @@
 import logging
 
 from respkv.frontend.client_session import ClientSession, sessions_of
-from respkv.frontend.segment import first_write
+from respkv.frontend.stretch import first_write
 from respkv.node.clients.session import Session
 from respkv.node.node import Node
 

@@ -375,7 +375,7 @@ class Database:
 
         The key that it displaces becomes the last one, and the same rule applies to that.
         """
-        last, origin = added.position, origins.claim(added.key)
+        last, origin = added.position, origins.assign(added.key)
         position = min(origin, last)
         while origin < last:
             self._swap_with_last(origin)

@@ -22,7 +22,7 @@ def local_address(transport: Any) -> tuple[str, int]:
 
 
 def is_loopback_client(host: str) -> bool:
-    """Return whether protected mode admits a host. As in Redis, 127.0.0.2 is not admitted."""
+    """Return whether protected mode allows a host. As in Redis, 127.0.0.2 is not allowed."""
     return host in ("127.0.0.1", "::1")
 
 

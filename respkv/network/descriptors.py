@@ -19,13 +19,13 @@ class DescriptorBudget:
 
     def __init__(self, on_refusal: Callable[[], None]) -> None:
         self.clients_max = sys.maxsize
-        self.sessions: list[Sized] = []  # the admitted clients of each kind of port
+        self.sessions: list[Sized] = []  # the accepted clients of each kind of port
         self.outgoing = 0  # sockets that commands have opened
         self.make_room: Callable[[int], None] = lambda _: None  # for so many sockets in all
         self._on_refusal = on_refusal
         self._sockets: dict[int, socket.socket] = {}  # by descriptor; some may be closed
 
-    def admits_session(self) -> bool:
+    def has_room_for_session(self) -> bool:
         """Return whether an accepted client may stay."""
         return sum(map(len, self.sessions)) < self.clients_max
 

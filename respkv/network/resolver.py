@@ -29,7 +29,7 @@ class NameResolver:
     def __init__(self, resolve: Resolve = socket.getaddrinfo) -> None:
         self._resolve = resolve
         self._free = asyncio.Semaphore(CONCURRENT_LOOKUPS_MAX)
-        self._unclaimed: dict[str, asyncio.Future[list[str] | Exception]] = {}  # by host
+        self._unread: dict[str, asyncio.Future[list[str] | Exception]] = {}  # by host
 
     async def addresses(self, host: str, port: int) -> list[str]:
         """Return the IP addresses of a host.
@@ -44,12 +44,12 @@ class NameResolver:
         return [host]
 
     async def _lookup(self, host: str, port: int) -> list[str]:
-        lookup = self._unclaimed.get(host)
+        lookup = self._unread.get(host)
         if lookup is None:
             await self._free.acquire()
-            lookup = self._unclaimed[host] = self._start(host, port)
+            lookup = self._unread[host] = self._start(host, port)
         outcome = await asyncio.shield(lookup)
-        self._unclaimed.pop(host, None)
+        self._unread.pop(host, None)
         if isinstance(outcome, Exception):
             raise copy_of(outcome)
         return outcome

@@ -6,7 +6,7 @@ from typing import Any, Final
 from respkv.errors import CommandError
 from respkv.keyspace.cluster_wide.functions import Function
 from respkv.node.routing.keyless_scripts import KeylessScripts
-from respkv.replica.admission.refusals import busy_error_line
+from respkv.replica.refusals import busy_error_line
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Runtime
 from respkv.scripts.preemption import Task

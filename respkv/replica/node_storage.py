@@ -7,7 +7,7 @@ from respkv import file_names
 from respkv.keyspace.cache.backing import Backing
 from respkv.keyspace.cache.cache import UNLIMITED, CacheBudget
 from respkv.log.files import FileSystem
-from respkv.replica.admission.refusals import PENDING_BYTES_MAX
+from respkv.replica.refusals import PENDING_BYTES_MAX
 from respkv.storage.prefetch import Prefetcher
 from respkv.storage.volume import FileSet, Volume, owner_of
 
@@ -32,7 +32,7 @@ class NodeStorage:
         self.is_low = False  # on disk space
         self.is_full = False  # only the reserve is left; see `server/disk_space.py`
         self.room_bytes = AMPLE  # that writes may add to the disk until it is next measured
-        self.claimed_bytes = 0  # of that room
+        self.charged_bytes = 0  # of that room
         self.checks_keys = False  # the room is not ample, or a value may be lost or unreadable
         self.may_have_lost_keys = False
         self.read_error_ticks = 0  # while positive, a write's records are read before it is logged
@@ -46,9 +46,9 @@ class NodeStorage:
         self.is_raising_format = False
         self._reserved: dict[int, FileSet] = {}
 
-    def set_room(self, room_bytes: int, claimed_bytes: int) -> None:
-        """Record a measurement of the disk, which does not include `claimed_bytes` yet."""
-        self.room_bytes, self.claimed_bytes = room_bytes, claimed_bytes
+    def set_room(self, room_bytes: int, charged_bytes: int) -> None:
+        """Record a measurement of the disk, which does not include `charged_bytes` yet."""
+        self.room_bytes, self.charged_bytes = room_bytes, charged_bytes
         self.checks_keys = (
             room_bytes != AMPLE or self.may_have_lost_keys or self.read_error_ticks > 0
         )

@@ -43,7 +43,7 @@ class Pipeline:
         self.scripts_may_publish = False
         self.reads_before_write = False
         self.publishes_before_write = False
-        self.batch_serial = 0  # if it is short: the batch that has admitted it
+        self.batch_serial = 0  # if it is short: the batch that it has joined
         # If it is short: its reads so far, while their replies can be taken back.
         self.answered: list[AnsweredRead] | None = None
 

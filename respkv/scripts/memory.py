@@ -10,9 +10,9 @@ allocator leaves headroom above that for small replies, and its limit is lifted 
 
 from typing import Any, Final
 
+from respkv.budget.memory import MemoryBudget
 from respkv.errors import Refused
 from respkv.keyspace.context import Effects
-from respkv.keyspace.local import ProcessMemory
 from respkv.steps import Steps
 
 MEMORY_MAX: Final = 512 << 20  # of a script in Lua: filling it takes half a second
@@ -33,7 +33,7 @@ class ScriptMemory:
     """The memory of one Lua state, and of the script that is running in it."""
 
     def __init__(self, runtime: Any) -> None:
-        self.process: ProcessMemory | None = None  # None: there is no memory limit
+        self.budget: MemoryBudget | None = None  # None: there is no memory limit
         self.bytes_max = MEMORY_MAX
         self.was_measured = False  # the script has been large enough for that
         # For the sandbox: see `check_memory` and `check_call` in guard.lua.
@@ -56,13 +56,13 @@ class ScriptMemory:
         """Return the memory that the Lua state uses."""
         return int(self._runtime.get_memory_used(total=True))
 
-    def begin(self, process: ProcessMemory | None) -> None:
+    def begin(self, budget: MemoryBudget | None) -> None:
         """Begin a script, without the cost of a measurement."""
-        self.process, self.was_measured = process, False
-        if process is not None:
+        self.budget, self.was_measured = budget, False
+        if budget is not None:
             self._first_bytes = self._measured_bytes = self.used_bytes()
             self._unmeasured_bytes = self._passed_bytes = 0
-            self._allow(self._first_bytes, process.likely_free_bytes())
+            self._allow(self._first_bytes, budget.likely_free_bytes())
         elif self._is_tight:
             self._is_tight = False
             self._set_limits(MEMORY_MAX, MEMORY_MAX)
@@ -79,7 +79,7 @@ class ScriptMemory:
 
     def is_due(self) -> bool:
         """Return whether the script has grown enough for `reserving`."""
-        if self.process is None:
+        if self.budget is None:
             return False
         grown_bytes = max(self.used_bytes() - self._measured_bytes, 0)
         return grown_bytes + self._unmeasured_bytes >= STEP_BYTES
@@ -90,24 +90,24 @@ class ScriptMemory:
         Raises:
             Refused: there is no room, and the script is large enough to be the cause.
         """
-        process = self.process
-        if process is None:
+        budget = self.budget
+        if budget is None:
             return
         entry_bytes = 0 if effects is None else effects.entry_bytes()
         wanted_bytes = more_bytes + entry_bytes + STEP_BYTES
-        free_bytes: int = yield from process.making_room(wanted_bytes)
+        free_bytes: int = yield from budget.making_room(wanted_bytes)
         used_bytes = self._measured_bytes = self.used_bytes()
         self._unmeasured_bytes, self.was_measured = 0, True
         held_bytes = max(used_bytes - self._first_bytes, 0) + self._passed_bytes
-        if wanted_bytes > max(free_bytes, process.small_bytes() - held_bytes):
-            raise Refused(_NO_ROOM % (process.total_bytes() >> 20))
-        self._allow(used_bytes, max(free_bytes - entry_bytes, process.small_bytes()), more_bytes)
+        if wanted_bytes > max(free_bytes, budget.small_bytes() - held_bytes):
+            raise Refused(_NO_ROOM % (budget.limit_bytes >> 20))
+        self._allow(used_bytes, max(free_bytes - entry_bytes, budget.small_bytes()), more_bytes)
 
     def refusal(self) -> Refused:
         """Return the error of a script that has reached `bytes_max`."""
-        if self.process is None or self.bytes_max == MEMORY_MAX:
+        if self.budget is None or self.bytes_max == MEMORY_MAX:
             return Refused(NO_MEMORY)
-        return Refused(_NO_ROOM % (self.process.total_bytes() >> 20))
+        return Refused(_NO_ROOM % (self.budget.limit_bytes >> 20))
 
     def lift(self) -> None:
         """Let Lua allocate without a limit, until `restrict`."""

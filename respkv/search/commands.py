@@ -23,7 +23,7 @@ from respkv.search.arguments import Arguments, parse_count, quoted, unsupported
 from respkv.search.definitions import checked_schema, index_name
 from respkv.search.documents import Sources
 from respkv.search.indexer import NO_MEMORY, Indexer, LocalIndex
-from respkv.search.room import Room
+from respkv.search.result_guard import ResultGuard
 from respkv.semantics import AGGREGATE_SEMANTICS, HYBRID_SEMANTICS, SEARCH_SEMANTICS
 from respkv.storage.damage import RecordLost
 from respkv.wire.reply import OK, Reply, SteppedReply
@@ -71,7 +71,7 @@ def cursor(keyspace: Keyspace, argv: Argv) -> Reply:
         cursors.remove(found)
         return OK
     found.count = count or found.count
-    return _paced(keyspace, next_part(cursors, found, Room(keyspace)))
+    return _paced(keyspace, next_part(cursors, found, ResultGuard(keyspace)))
 
 
 @command(name="FT.INFO", arity=2, flags=_FLAGS, group="search", tips=VARIES, since=SEARCH_SEMANTICS,
@@ -92,7 +92,7 @@ def _aggregate(keyspace: Keyspace, argv: Argv, is_hybrid: bool, shape: Shape) ->
     return _run(
         local,
         sources,
-        lambda: aggregated(*begin(argv[2:], sources), local.cursors, sources.room, shape),
+        lambda: aggregated(*begin(argv[2:], sources), local.cursors, sources.guard, shape),
     )
 
 

@@ -12,7 +12,7 @@ from respkv.keyspace.types.values import Value, type_name
 from respkv.modules.json.value import Document
 from respkv.scripts.preemption import checkpoint, is_running
 from respkv.search.query.request import Query
-from respkv.search.room import Room
+from respkv.search.result_guard import ResultGuard
 from respkv.search.schema import Schema
 
 Source = dict[bytes, bytes] | bytes  # the fields of a hash, or the text of a JSON document
@@ -55,7 +55,7 @@ class Sources:
     def __init__(self, keyspace: Keyspace) -> None:
         context = keyspace.context
         self.keyspace = keyspace
-        self.room = Room(keyspace)
+        self.guard = ResultGuard(keyspace)
         self.may_pause = not (context.applying or context.in_script or is_running())
         self.view: View | None = None  # replaces the keyspace once the search has paused
         self.fields: tuple[bytes, ...] | None = None  # see `select_fields`

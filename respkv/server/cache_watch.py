@@ -144,7 +144,7 @@ def _helpful_size(sample: MissSample, limit_bytes: int, memory_bytes: int) -> in
     reuses = sorted([key_bytes * keys for keys in sample.distances if keys != NOT_REUSED])
     if misses < DISTANCES_MIN or len(reuses) < REUSED_SHARE_MIN * misses:
         return 0
-    # A new working set that fits is missed repeatedly too, until the full cache has admitted it.
+    # A new working set that fits is missed repeatedly too, until the full cache has taken it.
     if len(reuses) - bisect_right(reuses, limit_bytes) < DISTANT_SHARE_MIN * len(reuses):
         return 0
     # A distance omits the keys that were only hit, and these may fill the present cache.

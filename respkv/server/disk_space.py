@@ -18,7 +18,7 @@ from respkv.replica.snapshots.threshold import log_limit
 logger = logging.getLogger("respkv")
 
 LOW_RESERVES: Final = 3  # with less free space than this many, compaction works harder
-AMPLE_BYTES: Final = 4 << 30  # with more room than this, admission does not count what writes need
+AMPLE_BYTES: Final = 4 << 30  # with more room than this, nobody estimates what writes need
 # Writes may take this fraction of a record file from the reserve, so that small ones are never
 # refused before the disk counts as full.
 BORROWED_SHARE: Final = 2
@@ -45,7 +45,7 @@ class DiskSpace:
         self._node = node
         self._segment_bytes = segment_bytes
         self._inodes = 0  # spare ones, which any new file may take
-        self._carried_bytes = 0  # claimed before the last measurement, and counted again
+        self._carried_bytes = 0  # charged before the last measurement, and counted again
         self._refused_at_bytes = 0  # WAL size when writes were first refused for log-bytes-max
         self._split_bytes = 0  # of log that a split has kept, and that the limit does not count
         self._released_for_bytes = 0  # dead bytes for which a spare segment was last deleted
@@ -72,7 +72,7 @@ class DiskSpace:
         missing = volume.fs.reserve_inodes(volume.directory, self._inodes + FREEING_INODES)
         storage.is_full = free < reserve or is_stalled or missing > self._inodes
         storage.is_low = storage.is_full or wal.full or free < LOW_RESERVES * reserve
-        # Without a spare segment not even DEL could be logged, so that has the first claim.
+        # Without a spare segment not even DEL could be logged, so that comes first.
         needs_spare = wal.preallocated_bytes() < self._segment_bytes // FREEING_SHARE
         self._allows_spare = needs_spare or (
             free >= reserve + self._segment_bytes and missing <= self._inodes
@@ -92,7 +92,7 @@ class DiskSpace:
             room_bytes = AMPLE
         else:
             room_bytes += storage.volume.file_bytes_min // BORROWED_SHARE
-        recent, self._carried_bytes = storage.claimed_bytes - self._carried_bytes, 0
+        recent, self._carried_bytes = storage.charged_bytes - self._carried_bytes, 0
         if any([replica.pending_bytes for replica in self._node.replicas()]):
             self._carried_bytes = recent  # those writes may not have been applied yet
         storage.set_room(room_bytes, self._carried_bytes)

@@ -5,6 +5,7 @@ from functools import partial
 from itertools import chain
 from typing import Any, ClassVar, Protocol
 
+from respkv.budget.resident import HostMemory
 from respkv.cluster.bootstrap import BootstrapRequest
 from respkv.cluster.initial_cluster import InitialCluster
 from respkv.cluster.join import Answer
@@ -16,7 +17,6 @@ from respkv.member.coordination.coordinator import ClusterCoordinator
 from respkv.member.membership.discovery import Discovery
 from respkv.member.membership.gossip import Gossip, GossipOwner
 from respkv.member.membership.member import ClusterMember
-from respkv.node.host.memory_limit import HostMemory
 from respkv.node.node import Node
 from respkv.replica.protocol.codec import PeerMessage
 from respkv.replica.replica import Replica

@@ -175,7 +175,7 @@ class Machines(Generic[Kind]):
     def _deliver(self, frame: Addressed) -> None:
         assert isinstance(frame, Frame)
         node, sender = self.nodes[frame.recipient], self.nodes[frame.sender]
-        # A node admits a peer's new process only after the links of the old one have closed. The
+        # A node accepts a peer's new process only after the links of the old one have closed. The
         # protocol relies on that order only if a restart can lose acknowledged entries.
         is_overtaken = sender.booted and 0 < frame.incarnation < sender.incarnation
         if is_overtaken and sender.config["appendfsync"] != "always":

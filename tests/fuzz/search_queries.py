@@ -19,7 +19,7 @@ from respkv.search.aggregation import functions
 from respkv.search.aggregation.cursors import Cursors
 from respkv.search.aggregation.replies import aggregated
 from respkv.search.index.index import Index
-from respkv.search.room import Room
+from respkv.search.result_guard import ResultGuard
 from respkv.search.schema import parse_schema
 from respkv.steps import finish
 from respkv.wire.reply import SteppedReply, encode
@@ -141,7 +141,9 @@ def random_hybrid(rng: Random) -> list[bytes]:
 def aggregate(begin: Callable, arguments: list[bytes], documents: dict[bytes, bytes]) -> bytes:
     """`begin` is a method of an index, which returns the request and its rows."""
     try:
-        reply = aggregated(*begin(arguments, documents.__getitem__), Cursors(None, None), Room())
+        reply = aggregated(
+            *begin(arguments, documents.__getitem__), Cursors(None, None), ResultGuard()
+        )
     except CommandError as error:
         return encode(error, 2)
     reply = finish(reply.steps) if isinstance(reply, SteppedReply) else reply

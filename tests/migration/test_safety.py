@@ -176,9 +176,9 @@ def test_a_destination_takes_large_values_from_one_export_and_may_not_evict(star
     target.call("RPUSH", "list", *items)
     server = server_at(copy.url, "", "")
     with closing(Destination(server)) as first, closing(Destination(server)) as second:
-        first.claim("first")
+        first.register("first")
         with pytest.raises(MigrationError, match="another respkv export"):
-            second.claim("second")
+            second.register("second")
         first.write(0, {b"list": (target.call("DUMP", "list"), 0)})
         assert copy.data.run("LRANGE list 0 -1") == [items]
         first.check_evictions()

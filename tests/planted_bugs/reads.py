@@ -177,8 +177,8 @@ BUGS = [
     ),
     PlantedBug(
         "pipeline: the ACL is confirmed midway",
-        "frontend/gates.py",
-        [("_needs_confirmed_acl(session, prepared, segment.runs)", "False")],
+        "frontend/gates/gates.py",
+        [("_needs_confirmed_acl(session, prepared, stretch.runs)", "False")],
         test=_PIPELINES + "test_the_pipeline_of_a_restricted_user_is_not_interleaved",
     ),
     PlantedBug(

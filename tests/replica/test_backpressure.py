@@ -7,7 +7,7 @@ import pytest
 
 from respkv.clock import SeededRng
 from respkv.commands.table import resolve
-from respkv.replica.admission.refusals import (
+from respkv.replica.refusals import (
     BATCH_BYTES_MAX,
     PENDING_BYTES_MAX,
     TOO_LARGE,

@@ -27,7 +27,7 @@ _UNKNOWN_HOLDER: Final = "an unknown process"
 
 
 class Lease:
-    """One process's claim to be the writer. Several threads may renew it at the same time."""
+    """One process's right to be the writer. Several threads may renew it at the same time."""
 
     def __init__(self, bucket: Bucket) -> None:
         self._bucket = bucket

@@ -7,12 +7,12 @@ import socket
 import time
 
 from respkv import file_names
+from respkv.budget.shares import least_limit_bytes, lower_limit
 from respkv.cli.suggestions import parse_options
 from respkv.config import Config
 from respkv.config.options import OPTIONS
 from respkv.log.files import join
 from respkv.log.filesystem import RealFileSystem
-from respkv.node.host.memory_limit import least_limit_bytes, lower_limit
 from respkv.system import system
 from respkv.system.portable import UNKNOWN_FREE_BYTES
 

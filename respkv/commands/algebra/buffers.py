@@ -21,18 +21,18 @@ ADVICE: Final = b"Use its STORE variant and read the result in parts"
 Row = tuple[Any, ...]
 
 
-class Room:
+class GrowthGuard:
     """Ends a read whose growing result approaches the memory limit, if it may still be refused."""
 
     def __init__(self, keyspace: Keyspace) -> None:
         must_finish = keyspace.context.applying or keyspace.context.must_finish
-        self._free_bytes = None if must_finish else keyspace.node.memory_room
+        self._budget = None if must_finish else keyspace.node.memory_budget
 
     def check(self, before_bytes: int, held_bytes: int) -> None:
         """Raise `DoesNotFit` unless a result that has grown could grow by another half."""
-        if self._free_bytes and held_bytes // CHECKED_BYTES > before_bytes // CHECKED_BYTES:
+        if self._budget and held_bytes // CHECKED_BYTES > before_bytes // CHECKED_BYTES:
             more = held_bytes // 2
-            if more > (free := self._free_bytes(more)):
+            if more > (free := self._budget.command_room_bytes(more)):
                 raise DoesNotFit(b"the command", held_bytes + more, held_bytes + free, ADVICE)
 
 
@@ -69,10 +69,10 @@ class Blocks:
 class SortedRows:
     """A merge sort of tuples, each with a member at `member_at`."""
 
-    def __init__(self, member_at: int, room: Room) -> None:
+    def __init__(self, member_at: int, guard: GrowthGuard) -> None:
         self.count = 0
         self._member_at = member_at
-        self._room = room
+        self._guard = guard
         self._runs_bytes = 0
         self._runs: list[Blocks] = []
         self._rows: list[Row] = []
@@ -93,7 +93,7 @@ class SortedRows:
             for start in range(0, len(self._rows), step):
                 run.add(self._rows[start : start + step])
             self._runs.append(run)
-            self._room.check(self._runs_bytes, self._runs_bytes + run.size)
+            self._guard.check(self._runs_bytes, self._runs_bytes + run.size)
             self._runs_bytes += run.size
             self._rows, self._rows_bytes = [], 0
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from respkv.commands.algebra.buffers import Blocks, Room
+from respkv.commands.algebra.buffers import Blocks, GrowthGuard
 from respkv.commands.algebra.results import SetResult
 from respkv.commands.algebra.scans import in_steps, scanning, subtracting
 from respkv.commands.algebra.seen import seen_members
@@ -57,12 +57,12 @@ def reply_of(
 ) -> Reply:
     """Return the result as a reply, which `short` builds unless it is long."""
     held: Held = []
-    blocks, room = Blocks(), Room(keyspace)
+    blocks, guard = Blocks(), GrowthGuard(keyspace)
 
     def add(members: list[bytes]) -> None:
         size = blocks.size
         blocks.add(members)
-        room.check(size, blocks.size)
+        guard.check(size, blocks.size)
 
     def replying() -> Steps[Reply]:
         yield from compute(keyspace, sets, add, held)

@@ -67,7 +67,7 @@ def _sorted(sizes: Sizes, keys: Keys, argv: Argv) -> Work:
 
 def _mean_found_bytes(sizes: Sizes, key: bytes, pattern: Pattern) -> int:
     """Only a memory limit is worth reading the records of a sample."""
-    is_sampled = sizes.keyspace.node.memory_room is not None and not pattern.is_fixed
+    is_sampled = sizes.keyspace.node.memory_budget is not None and not pattern.is_fixed
     value = sizes.loaded(key).value if is_sampled else None
     if not isinstance(value, Container):
         return 32

@@ -111,7 +111,7 @@ def total_of(sizes: list[Size]) -> Size:
 class Sizes:
     """Looks up sizes in the database `db`.
 
-    `in_flight` and `expected` have the large values that admitted writes, and the calls estimated
+    `in_flight` and `expected` have the large values that accepted writes, and the calls estimated
     so far, will create. They ignore the databases of the keys, which covers MOVE and COPY.
     """
 

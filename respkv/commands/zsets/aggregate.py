@@ -5,7 +5,7 @@ from functools import partial
 from math import copysign, isnan
 from typing import Any, Final, cast
 
-from respkv.commands.algebra.buffers import Room
+from respkv.commands.algebra.buffers import GrowthGuard
 from respkv.commands.algebra.results import ZSetResult
 from respkv.commands.algebra.scans import scanning, subtracting
 from respkv.commands.arguments import parse_int64, parse_natural
@@ -45,7 +45,7 @@ class Operation:
         operands = operands_at(keyspace, argv[position + 1 : options], ("zset", "set"))
         self.sources: list[Source] = [Source(operand) for operand in operands]
         self.merges_repeats = False  # see `smallest_first`
-        self.room = Room(keyspace)
+        self.guard = GrowthGuard(keyspace)
         self.held: Held = []
         self._keyspace = keyspace
         self.aggregate: Callable[[float, float], float] = _sum

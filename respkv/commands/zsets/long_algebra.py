@@ -18,7 +18,7 @@ UNION_BYTES_MAX: Final = 12 << 20  # of objects; resizing a larger dict would pa
 
 def long_reply(operation: Operation, compute: Compute, scanned: list[Operand]) -> Reply:
     """Return the result in the order of its scores."""
-    rows, with_scores = SortedRows(1, operation.room), operation.with_scores
+    rows, with_scores = SortedRows(1, operation.guard), operation.with_scores
     examined = sum([operand.size for operand in scanned])
     operation.merges_repeats = examined >= LONG_ITEMS
 
@@ -37,7 +37,7 @@ def long_reply(operation: Operation, compute: Compute, scanned: list[Operand]) -
 
 def long_union(operation: Operation, add: Add) -> Steps[None]:
     """Aggregate the first members in a dict, and the others by sorting their occurrences."""
-    sources, later = operation.smallest_first(), SortedRows(0, operation.room)
+    sources, later = operation.smallest_first(), SortedRows(0, operation.guard)
     totals: dict[bytes, float] = {}
     size = 0
 

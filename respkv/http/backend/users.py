@@ -26,7 +26,7 @@ RECHECK_SECONDS: Final = 1.0  # if there is a verdict to fall back on
 SWEEP_SECONDS: Final = 1.0  # between two searches for logins that have ended
 
 
-class Claim(NamedTuple):
+class Attempt(NamedTuple):
     """The ways to read the credentials of a request."""
 
     named: Sequence[Login] = ()  # as a user other than `default`
@@ -49,16 +49,16 @@ class Users:
         """Return whether requests need no password."""
         return self._is_open and not self._credentials.hashes and bool(await self._anonymous())
 
-    async def identify(self, claim: Claim) -> Nodes:
-        """Return the client of the user that a claim proves. An unknown name stands for `default`.
+    async def identify(self, attempt: Attempt) -> Nodes:
+        """Return the client of the user that an attempt proves. An unknown name stands for `default`.
 
         Raises:
-            Problem: the claim is wrong (401), or no node can check it (503).
+            Problem: the credentials are wrong (401), or no node can check them (503).
         """
-        if claim.named:
-            found = self._connected(claim.named) or await self._named(claim)
+        if attempt.named:
+            found = self._connected(attempt.named) or await self._named(attempt)
         else:
-            found = await self._default(claim.passwords)
+            found = await self._default(attempt.passwords)
         if found is None:
             raise Unauthorized()
         return found
@@ -66,7 +66,8 @@ class Users:
     async def log_in(self, login: Login) -> Nodes:
         """Return the client of exactly this user; raises as `identify` does."""
         if login.user == DEFAULT_USER:
-            return await self.identify(Claim(passwords=[login.password] if login.password else []))
+            passwords = [login.password] if login.password else []
+            return await self.identify(Attempt(passwords=passwords))
         found = self._connected([login]) or await self._verified([login])
         if found is None:
             raise Unauthorized()
@@ -132,31 +133,31 @@ class Users:
             self._is_open = False
         self._clients.pop(nodes.login, nodes).pool.close()
 
-    async def _named(self, claim: Claim) -> Nodes | None:
+    async def _named(self, attempt: Attempt) -> Nodes | None:
         """Try the likely reading first, because each wrong one appears in ACL LOG."""
         default = None
         credentials = self._credentials
         if (
-            any(map(credentials.knows, claim.passwords))
-            or (claim.is_token and not credentials.hashes)
+            any(map(credentials.knows, attempt.passwords))
+            or (attempt.is_token and not credentials.hashes)
             or await self._anonymous()
         ):
-            default = await self._default(claim.passwords)
+            default = await self._default(attempt.passwords)
         if default is None:
-            return await self._verified(claim.named)
+            return await self._verified(attempt.named)
         has_password = default.login != ANONYMOUS
-        if claim.is_token and has_password:
+        if attempt.is_token and has_password:
             return default
-        lookup = ("ACL", "GETUSER", claim.named[0].user)
+        lookup = ("ACL", "GETUSER", attempt.named[0].user)
         try:
             (user,) = await self._ask(default, [lookup], has_password)
         except OSError:
-            if has_password and self._clients.keys().isdisjoint(claim.named):
+            if has_password and self._clients.keys().isdisjoint(attempt.named):
                 return default
-            return await self._verified(claim.named)
+            return await self._verified(attempt.named)
         if user is None:
             return default
-        found = await self._verified(claim.named)
+        found = await self._verified(attempt.named)
         return (found or default) if isinstance(user, ResponseError) else found
 
     async def _default(self, passwords: Sequence[bytes]) -> Nodes | None:

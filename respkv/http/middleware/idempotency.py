@@ -57,15 +57,15 @@ class Idempotency:
         if len(keys) > 1 or not 0 < len(key) <= KEY_BYTES_MAX:
             raise Problem(400, f"Send one Idempotency-Key of 1 to {KEY_BYTES_MAX} bytes")
         request, nodes = Request(scope, receive), scope["user"]
-        claim = os.urandom(NONCE_BYTES) + await _fingerprint(request)
-        first = await _note(nodes, key, _REQUEST, claim)
-        if first[NONCE_BYTES:] != claim[NONCE_BYTES:]:
+        marker = os.urandom(NONCE_BYTES) + await _fingerprint(request)
+        first = await _note(nodes, key, _REQUEST, marker)
+        if first[NONCE_BYTES:] != marker[NONCE_BYTES:]:
             raise Problem(
                 422,
                 "This Idempotency-Key was used for another request. Nothing was changed; use a new key",
                 title="Idempotency-Key reused",
             )
-        if first != claim and (stored := await _note(nodes, key, _RESPONSE)):
+        if first != marker and (stored := await _note(nodes, key, _RESPONSE)):
             await _decode(stored)(scope, receive, send)
             return
         tickets = Tickets(first[:NONCE_BYTES], await nodes.is_cluster_mode())

@@ -1,4 +1,4 @@
-"""Admission control: limits on the requests in flight, and on the size and pace of bodies."""
+"""Limits on the requests in flight, and on the size and pace of bodies."""
 
 import asyncio
 import time

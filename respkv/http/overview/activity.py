@@ -103,7 +103,7 @@ class Activity:
         return round(usec / self.calls[name] / 1000, 4) if self.calls[name] else None
 
     def write_percentile_ms(self, percent: int) -> float | None:
-        """Return a percentile of the time from a write's admission to its reply."""
+        """Return a percentile of the time from a write's dispatch to its reply."""
         waits = self._histograms["write_wait"]
         return _percentile(waits, percent) / 1000 if waits else None
 

@@ -60,7 +60,7 @@ def _ranked(found: list[_Request]) -> list[_Request]:
 def _divided(overview: Overview, reports: Reports, own: NodeRow, request: Any) -> dict[str, int]:
     """Return the milliseconds of each cause, largest first. They add up to the request's time."""
     end_ms, total_ms, *_, work_ms, measured = request
-    claims = {reason.decode(): waited_ms for reason, waited_ms in measured}
+    bounds = {reason.decode(): waited_ms for reason, waited_ms in measured}
     scripts, commands, disks = [0], [0], []
     for node, report in reports:
         end = end_ms + _offset_ms(node) - _offset_ms(own)
@@ -68,21 +68,21 @@ def _divided(overview: Overview, reports: Reports, own: NodeRow, request: Any) -
         if node is own or (node["leads"] and len(overview["partitions"]) == 1):
             scripts.append(sum(_overlaps(report, b"script-spans", end, total_ms)))
             commands.append(sum(_overlaps(report, b"command-spans", end, total_ms)))
-    executed = claims.get("execution", 0)
-    claims["script"] = max(max(scripts) - executed, 0)
-    # Earlier claims win. A slow script makes writers wait for admission, so it comes first.
-    claims["admission"] = claims.pop("admission", 0)
+    executed = bounds.get("execution", 0)
+    bounds["script"] = max(max(scripts) - executed, 0)
+    # Earlier causes win. A slow script makes writers wait for admission, so it comes first.
+    bounds["admission"] = bounds.pop("admission", 0)
     # A quorum leaves out the slowest disks, unless nodes are down.
     followers = max([len(each["followers"]) for each in overview["partitions"]], default=0)
     spare = max(followers // 2 - sum([not node["up"] for node in overview["nodes"]]), 0)
-    claims["disk"] = max(sorted(disks, reverse=True)[spare:], default=0)
-    claims["commands"] = max(max(scripts) + max(commands), work_ms) - executed - claims["script"]
-    claims["other"] = left = total_ms
+    bounds["disk"] = max(sorted(disks, reverse=True)[spare:], default=0)
+    bounds["commands"] = max(max(scripts) + max(commands), work_ms) - executed - bounds["script"]
+    bounds["other"] = left = total_ms
     waits = {}
-    for cause, claimed in claims.items():
-        if claimed > 0 and left > 0:
-            waits[cause] = min(claimed, left)
-            left -= claimed
+    for cause, bound_ms in bounds.items():
+        if bound_ms > 0 and left > 0:
+            waits[cause] = min(bound_ms, left)
+            left -= bound_ms
     return dict(sorted(waits.items(), key=lambda each: -each[1]))
 
 

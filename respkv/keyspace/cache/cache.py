@@ -45,7 +45,7 @@ BYPASSING: Final = -1  # in place of a slot
 BYPASSING_BYTES_MAX: Final = 16 << 10
 MISSED_BITS: Final = 16  # this many recent misses are remembered, as a power of two
 MISSED_MASK: Final = (1 << MISSED_BITS) - 1
-ADMITTED_ONE_IN: Final = 64  # of the others, so that a larger working set gets in too
+CACHED_ONE_IN: Final = 64  # of the others, so that a larger working set gets in too
 COPIED_BYTES_MAX: Final = 2 << 20  # of shared strings, that one `trim` writes
 WRITE_COST: Final = 512  # of one record, in bytes of payload
 PAGE_BYTES: Final = 4_096
@@ -123,7 +123,7 @@ class CacheBudget:
         self.limit_bytes = limit_bytes
         self.used_bytes = 0
         self.head_bytes: int = 0  # of paged values; not in `used_bytes`, as `trim` cannot free them
-        self.scanned_bytes: int = 0  # that bulk reads have missed; see `Cache._admits_scan`
+        self.scanned_bytes: int = 0  # that bulk reads have missed; see `Cache._caches_scan`
         self.hits = 0
         self.misses = 0  # lookups that have read a record
         self.sample: MissSample | None = None  # set by `server/cache_watch.py`
@@ -147,14 +147,14 @@ class CacheBudget:
         """Return whether the heads of paged values take more than this fraction of the limit."""
         return self.head_bytes * divisor > max(self.limit_bytes, HEAD_PAGES_MIN * self.page_bytes)
 
-    def admits(self, number: int, is_element: bool) -> bool:
+    def takes(self, number: int, is_element: bool) -> bool:
         """Note a miss of the key with this number, and return whether to cache it."""
         if self.used_bytes < self.limit_bytes - (self.limit_bytes >> 6):
             return True
         if self.was_missed(number, is_element):
             return True
         self._bypasses += 1
-        return self._bypasses % ADMITTED_ONE_IN == 0
+        return self._bypasses % CACHED_ONE_IN == 0
 
     def was_missed(self, number: int, is_element: bool = False) -> bool:
         """Note a miss of the key with this number, and return whether it had one recently."""
@@ -213,13 +213,13 @@ class Cache:
         self.stored_bytes: int = 0  # the `stored_size` of all keys; a subtable does not know it
         self._cold_bytes: int = 0  # the same for the keys that are not cached
         self._has_elements: bool = False  # instead of keys
-        self._scanned_bytes: int = 0  # see `_admits_scan`
+        self._scanned_bytes: int = 0  # see `_caches_scan`
         self._scan_start: int = 0
         self._evictable = KeyList()
         self._spared_bytes: int = 0  # by those keys
         self._hand = 0
         self._next_pending = 0
-        # See `CacheBudget.admits`: a key's is this plus its position. 0: not in the budget's list.
+        # See `CacheBudget.takes`: a key's is this plus its position. 0: not in the budget's list.
         self._first_number: int = 0
 
     def typical_bytes(self, count: int) -> int:
@@ -244,13 +244,13 @@ class Cache:
         self._count_miss(key, record)
         if may_bypass and record.data[0] == STRING and self._bypasses(record.position, record.size):
             return self._uncached(key, record)
-        return self._admit_record(key, record.position, record.data)
+        return self._insert_record(key, record.position, record.data)
 
     def _bypasses(self, position: int, size: int) -> bool:
         number = self._first_number + position
-        return size <= BYPASSING_BYTES_MAX and not self.budget.admits(number, self._has_elements)
+        return size <= BYPASSING_BYTES_MAX and not self.budget.takes(number, self._has_elements)
 
-    def _admits_scan(self, missed: int, slack_max: int) -> bool:
+    def _caches_scan(self, missed: int, slack_max: int) -> bool:
         """Note that a bulk read has missed records, and return whether to cache them; see DESIGN.md."""
         budget, count = self.budget, max(self.table.count, 1)
         each = max(self.table.live_bytes // count, self.typical_bytes(1)) + CACHED_KEY_BYTES
@@ -283,10 +283,10 @@ class Cache:
         cached.stored_size = len(key) + weight
         return cached
 
-    def _admit_record(self, key: bytes, position: int, body: bytes) -> CachedKey:
+    def _insert_record(self, key: bytes, position: int, body: bytes) -> CachedKey:
         payload = payload_in(body)
         value = decode(body[0], payload)
-        return self._admit(self._bypassing(key, value, position, weight_of(body[0], payload)))
+        return self._insert(self._bypassing(key, value, position, weight_of(body[0], payload)))
 
     def was_missed(self, cached: CachedKey) -> bool:
         """Note that a key was just loaded, and return whether that has happened recently too."""
@@ -311,7 +311,7 @@ class Cache:
         else:
             cached.dirty_in = self.epoch
             self.dirty_count += 1
-            self._admit(cached)
+            self._insert(cached)
 
     def _forget_loss(self, cached: CachedKey) -> None:
         self.table.forget_loss(cached.position)
@@ -407,9 +407,9 @@ class Cache:
             self.by_position.add(position, cached)
         cached.position = position
 
-    # --- admission and eviction --------------------------------------------------------------
+    # --- insertion and eviction --------------------------------------------------------------
 
-    def _admit(self, cached: CachedKey) -> CachedKey:
+    def _insert(self, cached: CachedKey) -> CachedKey:
         self.by_key.add(cached.key, cached)
         self.by_position.add(cached.position, cached)
         self._cold_bytes -= cached.stored_size

@@ -23,7 +23,7 @@ KEYS_MAX: Final = 8_192  # about 1 MB; beyond this, the sampling rate is halved
 DISTANCES_MAX: Final = 2_000
 FIRST_ONE_IN: Final = 16
 TIMED_ONE_IN: Final = 127  # a prime, so that it does not keep step with a pipeline
-# Only the read is timed, and not the index, the admission, or the eviction or write that follows.
+# Only the read is timed, and not the index, the insertion, or the eviction or write that follows.
 COST_PER_READ: Final = 4
 NOT_REUSED: Final = 1 << 40  # in place of a distance
 _HASH_RANGE: Final = 1 << 32
@@ -33,7 +33,7 @@ _MULTIPLIER: Final = 0x9E3779B1  # Fibonacci hashing, because hot keys may have 
 class MissSample:
     """Misses since `clear_costs`, and reuse distances since `clear_distances`.
 
-    A key counts as reused from its third miss on. Two misses prove nothing: a full cache admits a
+    A key counts as reused from its third miss on. Two misses prove nothing: a full cache takes a
     string only at its second miss, and a scan may precede the first real use of a key.
     """
 
@@ -54,7 +54,7 @@ class MissSample:
         self._stack: list[int] = []  # the same serials, all positive, in ascending order
 
     def note_miss(self, number: int, key: bytes, record: Fetched) -> None:
-        """Count a lookup that has read a whole record. For `number`, see `CacheBudget.admits`."""
+        """Count a lookup that has read a whole record. For `number`, see `CacheBudget.takes`."""
         self._misses += 1
         self._misses_to_timed -= 1
         if not self._misses_to_timed:

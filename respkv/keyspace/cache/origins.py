@@ -43,7 +43,7 @@ class Origins:
         if position != last:
             self.put(position, self.take(last))
 
-    def claim(self, key: bytes) -> int:
+    def assign(self, key: bytes) -> int:
         """Return the origin of a key that is being added."""
         origin = self.removed.get(key)  # compiled, `pop` costs more than two lookups
         if origin is None:

@@ -307,12 +307,12 @@ class Subtable(Cache):
 
     def _scan(self, start: int, end: int) -> list[bytes]:
         bodies, owner = self._bodies(start, end), self._source or self
-        if owner.budget.limit_bytes != UNLIMITED and owner._admits_scan(
+        if owner.budget.limit_bytes != UNLIMITED and owner._caches_scan(
             len(bodies), SLACK_BYTES_MAX
         ):
             for at, body in enumerate(bodies, start):
                 if owner._cached_at(at) is None and self.table.shares_record(owner.table, at):
-                    owner._admit_record(key_in(body), at, body).is_used = True
+                    owner._insert_record(key_in(body), at, body).is_used = True
         return bodies
 
     def _bodies(self, start: int, end: int) -> list[bytes]:
@@ -391,7 +391,7 @@ class Subtable(Cache):
         cached = CachedKey(original.key, copy_value(original.value), position)
         cached.dirty_in = self.epoch
         self.dirty_count += 1
-        self._admit(cached)
+        self._insert(cached)
 
     def drop(self) -> None:
         self._detach_reader()
@@ -407,7 +407,7 @@ class Subtables:
         self.budget = budget
         self.by_number: dict[int, Subtable] = {}
         self.last_number: int = 0
-        self.unclaimed: set[int] = set()  # while a checkpoint is opened
+        self.orphans: set[int] = set()  # while a checkpoint is opened
 
     def may_page(self) -> bool:
         """Return whether collections may get pages. Whoever only reads a store sets no limit."""
@@ -434,11 +434,11 @@ class Subtables:
         subtable = self.by_number[number] = Subtable(self, number, table, self.budget)
         return subtable
 
-    def claim(self, number: int, last_page: int) -> Subtable:
+    def adopt(self, number: int, last_page: int) -> Subtable:
         """Return the subtable that a head names. A checkpoint has no table for an empty one."""
         subtable = self.by_number.get(number) or self.open(number, self.new_table(0))
         subtable.last_page = last_page
-        self.unclaimed.discard(number)
+        self.orphans.discard(number)
         return subtable
 
     def new_table(self, columns: int) -> Table:

@@ -85,7 +85,7 @@ class ExpiringHashes:
         """Adopt the state of an opened checkpoint."""
         reader = DumpReader(head)
         number, last_page, self.earliest_ms = reader.unpack(_HEAD)
-        self._use(self._registry.claim(number, last_page)).load(reader)
+        self._use(self._registry.adopt(number, last_page)).load(reader)
 
     def _use(self, pages: Subtable) -> Tree:
         pages.table.is_vital = True

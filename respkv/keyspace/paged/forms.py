@@ -109,5 +109,5 @@ def open_paged(registry: Subtables, payload: bytes) -> Container:
     head = DumpReader(payload)
     code = head.read(1)[0]
     numbers = head.numbers("Q", 2 * int.from_bytes(head.read(4), "little"))
-    claimed = [registry.claim(numbers[at], numbers[at + 1]) for at in range(0, len(numbers), 2)]
-    return _FORMS[code][0](head, claimed)
+    subtables = [registry.adopt(numbers[at], numbers[at + 1]) for at in range(0, len(numbers), 2)]
+    return _FORMS[code][0](head, subtables)

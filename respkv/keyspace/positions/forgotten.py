@@ -20,7 +20,7 @@ _BUCKET: Final = Struct("<2sH")
 
 
 class Forgotten:
-    """Errs in one direction only: it may refuse a new request, but admits no repeat.
+    """Errs in one direction only: it may refuse a new request, but accepts no repeat.
 
     The exception is sequence 0, for ids that are used once. They are too many to keep for ever, so
     their oldest tombstones are dropped. They have buckets of their own, from `BUCKETS` on.

@@ -200,7 +200,7 @@ class Requests:
         return result
 
     def store(self, checksum: int, reply: Kept, now_ms: int, unix_ms: int, semantics: int) -> None:
-        """Store the result of the command that `find` has just admitted."""
+        """Store the result of the command that `find` has just accepted."""
         if not self._has_user_quotas and semantics >= USER_QUOTA_SEMANTICS:
             self._begin_user_quotas()
         record = self._record

@@ -86,7 +86,7 @@ def rename_feed(keyspace: Keyspace) -> None:
 
 
 def fail_waiting_calls(keyspace: Keyspace, error: bytes) -> None:
-    """Fail the calls that were admitted while the stream's names meant something else."""
+    """Fail the calls that were accepted while the stream's names meant something else."""
     for name in own_names(keyspace) or [keyspace.feed.name]:
         for call in list(keyspace.blocked.by_id.values()):
             if name in call.keys or (call.argv[0].upper() in _MOVES and call.argv[2] == name):

@@ -148,7 +148,7 @@ class RollbackGuard:
         lsn = self._node.runtime.wal.durable_lsn
         return {"runs": self._membership.incarnations, "lsn": lsn, "seen": seen}
 
-    def admit(self, node_id: str, introduction: bytes, connected: bytes) -> dict[str, Any]:
+    def check_peer(self, node_id: str, introduction: bytes, connected: bytes) -> dict[str, Any]:
         """Check a peer's introduction, and return its fields without the incarnations.
 
         `connected` is the introduction of a connected process with the same node id, if any.

@@ -36,7 +36,7 @@ class Question:
 
 
 class Quiet:
-    """Keeps this node's own claim true, and checks that of a failed node with the witnesses."""
+    """Keeps this node's own announcement true, and checks that of a failed node with the witnesses."""
 
     def __init__(
         self,
@@ -60,7 +60,7 @@ class Quiet:
         self._withheld: dict[Publisher, int] = {}  # the last message of each
         self._check: Question | None = None
 
-    # --- this node's claim -------------------------------------------------------------------
+    # --- this node's announcement ------------------------------------------------------------
 
     def withdraw(self) -> None:
         """Tell the peers that this node is not quiet, ahead of whatever it sends next."""
@@ -99,7 +99,7 @@ class Quiet:
         for publisher, message in withheld.items():
             publisher.release_output(message)
 
-    # --- the claim of a failed node ----------------------------------------------------------
+    # --- the announcement of a failed node ---------------------------------------------------
 
     def was_quiet(self, node: int, number: int, term: int) -> bool | None:
         """Return whether `number` was a node's last message before a term; None: not known yet."""

@@ -65,7 +65,7 @@ class Destination:
         """Close the connection."""
         self._client.close()
 
-    def claim(self, run: str) -> None:
+    def register(self, run: str) -> None:
         """Raise MigrationError if another export is connected: it could write an older value last."""
         with self._server.explaining(), suppress(Refused):  # the user may lack these commands
             self._client.call("CLIENT", "SETNAME", f"respkv-export:{run}")

@@ -242,7 +242,7 @@ class LiveExport:
         while True:
             try:
                 with closing(Destination(self._server)) as destination:
-                    destination.claim(self._run)
+                    destination.register(self._run)
                     if self._is_paused():
                         self._report("warning", f"{self._server.name} {_PAUSED}.", {})
                     return self._follow(Mirror(self._source, destination), destination)

@@ -87,7 +87,7 @@ class PeerProtocol:
         self.refusals = refusals
         self.counters = counters
         self.address = ""  # for the log; inbound connections omit the ephemeral port
-        self.peer_id = ""  # only claimed until `authenticated`
+        self.peer_id = ""  # unproven until `authenticated`
         self.authenticated = False
         self.since_ms = 0  # connect time, Unix milliseconds
         self.transport: Any = None

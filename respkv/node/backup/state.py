@@ -21,7 +21,7 @@ CHILDREN: Final = PARTITIONS_MAX  # in a hold: the partitions that will split of
 
 @dataclass
 class Hold:
-    """A backup's claim on the entries that it has not stored yet."""
+    """A backup's hold on the entries that it has not stored yet."""
 
     stored: dict[int, int]  # by partition: the index of the last entry that the backup has
     expires_ms: int  # Unix time; 0: never

@@ -77,9 +77,9 @@ class Inbox:
         self.timer = RequestTimer()
         self.wait: Wait | None = None  # it stays here after its end, until the requests run again
         self.resumed: Wait | None = None  # while DISPATCHING: the wait that has just ended
-        self.is_interrupted = False  # the rest of the current segment must be put back
+        self.is_interrupted = False  # the rest of the current stretch must be put back
         self.is_ending = False  # the connection closes once everything has run
-        self.returned_runs = 0  # at the start of `runs`: what the current segment has put back
+        self.returned_runs = 0  # at the start of `runs`: what the current stretch has put back
         # What the peers have answered for these requests, by the `id` of their arguments.
         self.peer_replies: dict[int, list[Reply]] | None = None
         self.on_ready: Callable[[], None] | None = None
@@ -116,7 +116,7 @@ class Inbox:
         return began_ms
 
     def take(self, count: int) -> list[Run]:
-        """Remove and return the first runs, as the next segment."""
+        """Remove and return the first runs, as the next stretch."""
         runs = self.runs
         self.returned_runs, self.is_interrupted = 0, False
         if count == len(runs):
@@ -127,7 +127,7 @@ class Inbox:
         return taken
 
     def put_back(self, argvs: list[Argv]) -> None:
-        """Return calls of one run that have not run. A segment puts its calls back in order."""
+        """Return calls of one run that have not run. A stretch puts its calls back in order."""
         if argvs:
             self.put_back_runs([(argvs, b"".join([encode_command(argv) for argv in argvs]))])
 
@@ -138,11 +138,11 @@ class Inbox:
             self.returned_runs += len(runs)
 
     def interrupt(self) -> None:
-        """Have the rest of the current segment pass the gates again."""
+        """Have the rest of the current stretch pass the gates again."""
         self.is_interrupted = True
 
     def put_first(self, runs: list[Run]) -> None:
-        """Return the end of a segment that has not begun."""
+        """Return the end of a stretch that has not begun."""
         self._insert(0, runs)
 
     def take_back(self, argvs: list[Argv]) -> None:

@@ -13,7 +13,6 @@ from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.settings import Settings
 from respkv.keyspace.cluster_wide.users import Users
 from respkv.keyspace.context import IN_BATCH, READING, WRITING
-from respkv.replica.admission.refusals import busy_error_line, refusal_of
 from respkv.replica.batch import (
     COMPOSED,
     LOCAL,
@@ -39,6 +38,7 @@ from respkv.replica.execution.transaction import DeferredReply, Transaction, che
 from respkv.replica.execution.unblock import finish_write
 from respkv.replica.execution.undo import drop_results
 from respkv.replica.protocol.forward import Origin, Undo, origin_parts
+from respkv.replica.refusals import busy_error_line, refusal_of
 from respkv.replica.runtime import Runtime
 from respkv.steps import Steps
 from respkv.storage.damage import RecordDamaged

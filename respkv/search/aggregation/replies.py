@@ -11,7 +11,7 @@ from respkv.search.aggregation.rows import CHUNK_ROWS, Row, Rows, size_of_row
 from respkv.search.aggregation.stages import Evaluate, Group, Limit
 from respkv.search.aggregation.values import printed
 from respkv.search.arguments import invalid
-from respkv.search.room import Room
+from respkv.search.result_guard import ResultGuard
 from respkv.steps import Steps, finish
 from respkv.wire.reply import LARGE_BYTES, MapReply, PerProtocol, Reply, SteppedReply
 
@@ -34,10 +34,14 @@ def hybrid_reply(elapsed_ms: Callable[[], float], total: int, rows: list[Reply])
 
 
 def aggregated(
-    request: Aggregation, rows: Rows, cursors: Cursors, room: Room, shape: Shape = aggregate_reply
+    request: Aggregation,
+    rows: Rows,
+    cursors: Cursors,
+    guard: ResultGuard,
+    shape: Shape = aggregate_reply,
 ) -> Reply:
     """Return the reply; it is computed in steps unless a few of them suffice."""
-    steps = _or_error(_run(request, rows, cursors, room, shape))
+    steps = _or_error(_run(request, rows, cursors, guard, shape))
     try:
         for _ in range(0 if rows.is_long else _INLINE_STEPS):
             next(steps)
@@ -54,7 +58,7 @@ def _or_error(steps: Steps[Reply]) -> Steps[Reply]:
 
 
 def _run(
-    request: Aggregation, rows: Rows, cursors: Cursors, room: Room, shape: Shape
+    request: Aggregation, rows: Rows, cursors: Cursors, guard: ResultGuard, shape: Shape
 ) -> Steps[Reply]:
     count: int | None = rows.count
     for stage in request.stages:
@@ -67,16 +71,16 @@ def _run(
     for step in pipeline:
         if len(output.rows) > ROWS_MAX and not request.cursor_rows:
             raise invalid(f"a reply may have at most {ROWS_MAX} rows; add LIMIT or WITHCURSOR")
-        room.check(sum([stage.held_bytes for stage in request.stages], output.held.size))
+        guard.check(sum([stage.held_bytes for stage in request.stages], output.held.size))
         yield step
         if may_suspend and output.held.size > max(AHEAD_BYTES_MAX, rows.size):
             cursor.pipeline = pipeline
             break
     cursor.total = _total(request, len(output.rows) if count is None else count)
     if not request.cursor_rows:
-        room.check(output.held.size, output.held.size)
+        guard.check(output.held.size, output.held.size)
         return shape(cursor.total, list(output.rows))
-    return (yield from _reading(cursors, cursor, cursor.count, room))
+    return (yield from _reading(cursors, cursor, cursor.count, guard))
 
 
 def _pipeline(request: Aggregation, rows: Rows, output: Output) -> Steps[None]:
@@ -118,19 +122,19 @@ def _total(request: Aggregation, rows: int) -> int:
     return rows
 
 
-def next_part(cursors: Cursors, cursor: Cursor, room: Room) -> Reply:
+def next_part(cursors: Cursors, cursor: Cursor, guard: ResultGuard) -> Reply:
     """Return a cursor's next rows, and its ID unless they are the last."""
-    steps = _or_error(_reading(cursors, cursor, cursor.count, room))
+    steps = _or_error(_reading(cursors, cursor, cursor.count, guard))
     is_short = cursor.pipeline is None and cursor.output.size_of(cursor.count) < LARGE_BYTES
     return finish(steps) if is_short else SteppedReply(steps, [])
 
 
-def _reading(cursors: Cursors, cursor: Cursor, count: int, room: Room) -> Steps[Reply]:
+def _reading(cursors: Cursors, cursor: Cursor, count: int, guard: ResultGuard) -> Steps[Reply]:
     """Several of these may run for one cursor. One more row than `count` shows that it goes on."""
     count = min(count, ROWS_MAX)
     while cursor.pipeline is not None and len(cursor.output.rows) <= count:
         cursors.renew(cursor)
-        room.check(cursor.output.held.size)  # a refusal leaves the cursor as it is
+        guard.check(cursor.output.held.size)  # a refusal leaves the cursor as it is
         try:
             step = next(cursor.pipeline)
         except StopIteration:
@@ -143,7 +147,7 @@ def _reading(cursors: Cursors, cursor: Cursor, count: int, room: Room) -> Steps[
             yield step
     if cursor.has_failed:
         raise CommandError(NOT_FOUND)
-    room.check(0, cursor.output.size_of(count))
+    guard.check(0, cursor.output.size_of(count))
     part = cursor.output.take(count)
     return PerProtocol(partial(_shape_part, cursor.total, part, cursors.keep(cursor)))
 

@@ -13,7 +13,7 @@ from respkv.search.arguments import invalid
 from respkv.search.documents import Load, Source, Sources, size_of
 from respkv.search.index.documents import loaded
 from respkv.search.query.request import Request
-from respkv.search.room import Room
+from respkv.search.result_guard import ResultGuard
 from respkv.search.schema import Schema
 from respkv.steps import Steps
 from respkv.wire.reply import (
@@ -95,8 +95,8 @@ class Results:
 
     def reply(self, load: Load) -> Reply:
         if is_long(len(self._keys) * (1 + len(self._selected) // 8), self.sources):
-            room = load.room if isinstance(load, Sources) else Room()
-            return SteppedReply(self._in_steps(room), [self.sources])
+            guard = load.guard if isinstance(load, Sources) else ResultGuard()
+            return SteppedReply(self._in_steps(guard), [self.sources])
         if not self._request.has_content:
             return self._finish(None)
         if not self._selected:
@@ -104,14 +104,14 @@ class Results:
         contents = [self._fields(at) for at in range(len(self._keys))]
         return stepped_if_large(self._finish(contents), self._size)
 
-    def _in_steps(self, room: Room) -> Steps[Reply]:
+    def _in_steps(self, guard: ResultGuard) -> Steps[Reply]:
         if not self._request.has_content:
             return self._finish(None)
         contents = []
         for at in range(len(self._keys)):
             try:
                 contents.append(self._fields(at))
-                room.check(self._size, self._size if len(contents) == len(self._keys) else 0)
+                guard.check(self._size, self._size if len(contents) == len(self._keys) else 0)
             except CommandError as error:
                 return copy_of(error)
             yield 0

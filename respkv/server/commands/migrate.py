@@ -253,14 +253,14 @@ class MigrationTask:
             for _ in handshake:
                 refused = await _read_error(reader, replies, seconds)
                 refusal = refused if refusal is None else refusal
-            is_admitted = refusal is None
+            is_accepted = refusal is None
             streams = []
             for dumped in dumped_keys:
                 refused = await _read_error(reader, replies, seconds)
-                if refused is None and is_admitted:
+                if refused is None and is_accepted:
                     sent.append(dumped)
                 elif (
-                    is_admitted
+                    is_accepted
                     and refused in _UNREADABLE
                     and (stream := ambiguous_value_in(dumped[1]))
                 ):

@@ -18,7 +18,7 @@ from respkv.errors import CommandError
 from respkv.frontend.client_session import ClientSession
 from respkv.keyspace.cluster_wide.functions import Function
 from respkv.member.replicated.remote_session import RemoteSession
-from respkv.replica.admission.refusals import busy_error_line
+from respkv.replica.refusals import busy_error_line
 from respkv.semantics import NEWER_COMMANDS_SEMANTICS
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv

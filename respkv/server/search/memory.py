@@ -3,12 +3,12 @@
 import sys
 from typing import Final, NamedTuple
 
+from respkv.budget.shares import SCRATCH_SHARE
 from respkv.node.node import Node
 from respkv.search.arguments import quoted
 from respkv.search.indexer import Indexer, LocalIndex
 
 ALARM: Final = "search_memory"
-SCRATCH_SHARE: Final = 20  # of the limit; a build stops a little more than this below it
 DELETED_SHARE: Final = 16  # of the documents that did fit: so many fewer keys justify a new build
 PAUSE_MS: Final = 60_000  # until a build without any such evidence; each one doubles it
 PAUSE_MS_MAX: Final = 3_600_000

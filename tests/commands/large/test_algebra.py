@@ -5,6 +5,7 @@ import tracemalloc
 from collections import deque
 from collections.abc import Iterable
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 
@@ -162,7 +163,7 @@ def test_a_read_without_memory_for_its_reply_gets_an_error(line: str) -> None:
     keyspace, argv = Keyspace(), split(line)
     fill(keyspace, "a", range(9), 1 << 20)
     keyspace.context.enter(READING)
-    keyspace.node.memory_room = lambda _: 2 << 20
+    keyspace.node.memory_budget = SimpleNamespace(command_room_bytes=lambda _: 2 << 20)
     assert encode(resolve(argv).handler(keyspace, argv), 2).startswith(b"-OOM ")
 
 

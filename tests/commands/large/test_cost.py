@@ -1,4 +1,4 @@
-"""The memory cost of commands is estimated before admission; see respkv/replica/admission."""
+"""The memory cost of commands is estimated before admission; see respkv/replica/room."""
 
 import random
 from pathlib import Path

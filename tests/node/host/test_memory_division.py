@@ -3,8 +3,9 @@
 import pytest
 import redis
 
+from respkv.budget.resident import HostMemory
 from respkv.config import Config, ConfigError, read_config
-from respkv.node.host.memory_limit import HostMemory, MemoryLimit
+from respkv.node.host.memory_limit import MemoryLimit
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster, SimulatedServer
 
 MIB = 1 << 20
@@ -185,8 +186,9 @@ def test_lua_takes_its_memory_from_the_cache_and_refuses_no_write():
         config.set("cache-memory", "256mb", "the test")
         host = HostMemory(lambda: 256 * MIB, lua_bytes=lambda: lua_bytes[0])
         limit, sizes = MemoryLimit(config, host, node.runtime), []
+        limit.replicas = node.replicas
         for lua_bytes[0] in (0, 40 * MIB, 400 * MIB):
-            limit.fit(node.replicas, node.memory)
+            limit.fit(node.memory)
             sizes.append(limit.cache_bytes_max)
         assert sizes[0] - 40 * MIB == sizes[1] > sizes[2] > 0
         assert server.nodes[0].call("SET", "key", "value") == b"OK"

@@ -31,15 +31,15 @@ class Login:
 
     def __init__(self, node: Node) -> None:
         self._node = node
-        self._was_admitted = not node.config["sentinel-password"]
+        self._was_logged_in = not node.config["sentinel-password"]
         self._password_hash = b""
         self._user: bytes | None = None  # of the last AUTH
         self.certificate_names: list[bytes] = []
 
     @property
-    def is_admitted(self) -> bool:
+    def is_logged_in(self) -> bool:
         """Whether the client may run commands. As in Redis, a new password ends no login."""
-        return self._was_admitted or not self._node.config["sentinel-password"]
+        return self._was_logged_in or not self._node.config["sentinel-password"]
 
     def authenticate(self, user: bytes, password: bytes, client: str) -> None:
         """Log in. Without `sentinel-password` this never fails: many clients send the data's.
@@ -53,7 +53,7 @@ class Login:
         if self._node.config["sentinel-password"] and not self._is_sentinel_password(hashed):
             self._node.users.log_sentinel_denial(PASSWORD, b"AUTH", user, client)
             raise WrongPassword()
-        self._was_admitted, self._user, self._password_hash = True, user, hashed
+        self._was_logged_in, self._user, self._password_hash = True, user, hashed
 
     def check_failover(self, has_tls: bool, client: str) -> None:
         """Check the credentials against the current passwords and permissions.

@@ -101,7 +101,7 @@ class SentinelSession:
             return PROTECTED_MODE_ERROR
         if (
             len(self._sessions) >= node.config["maxclients"]
-            or not node.descriptors.admits_session()
+            or not node.descriptors.has_room_for_session()
         ):
             return TOO_MANY_CLIENTS
         return b""
@@ -171,7 +171,7 @@ class SentinelSession:
         _check_arity(name, _ARITIES[name], argv)
         if name == b"SENTINEL":
             subcommand_of(argv)
-        if not (self._login.is_admitted or name in _BEFORE_LOGIN):
+        if not (self._login.is_logged_in or name in _BEFORE_LOGIN):
             raise CommandError(b"NOAUTH Authentication required.")
         if name in (b"SUBSCRIBE", b"PSUBSCRIBE"):
             if not self._subscriptions:
@@ -240,7 +240,7 @@ class SentinelSession:
                 at += 2
             else:
                 raise CommandError(b"ERR Syntax error in HELLO option '%b'" % quoted(argv[at]))
-        if not self._login.is_admitted:
+        if not self._login.is_logged_in:
             raise HelloWithoutLogin()
         self._resp = version
         return {

@@ -1,13 +1,12 @@
-"""The gates that a segment passes before it is dispatched, in their order.
+"""The gates that a stretch passes before it is dispatched, in their order.
 
-A gate returns None, or begins a `Wait` and returns that. The segment then goes back to the inbox as
-a whole, so no gate can divide a pipeline by accident. A gate may instead cut the segment short.
+A gate returns None, or begins a `Wait` and returns that. The stretch then goes back to the inbox as
+a whole, so no gate can divide a pipeline by accident. A gate may instead cut the stretch short.
 
 Preparations happen once for each chunk of input. Conditions are tested again after every wait, so
 that all of them hold at dispatch.
 """
 
-from functools import partial
 from typing import Final
 
 from respkv.acl.prepared import PreparedPermissions
@@ -25,13 +24,13 @@ from respkv.commands.table import (
     resolve,
 )
 from respkv.frontend import once
-from respkv.frontend.admission import await_admission
-from respkv.frontend.buffers.pacing import LARGE_REPLY_BYTES, Pacer
 from respkv.frontend.checks import NEVER_FAST, needs_acl, principal_suits, will_run
 from respkv.frontend.client_session import ClientSession
-from respkv.frontend.prefetch import probe_requests
-from respkv.frontend.room import await_room, may_lack_room
-from respkv.frontend.segment import Request, Segment
+from respkv.frontend.gates.overload import await_admission
+from respkv.frontend.gates.prefetch import probe_requests
+from respkv.frontend.gates.replies import Pacer
+from respkv.frontend.gates.writes import await_room, may_lack_room
+from respkv.frontend.stretch import Request, Stretch
 from respkv.node.acl.conditional import is_checked_by_replica
 from respkv.node.clients.login import CURRENT, UNKNOWN
 from respkv.node.routing.router import ClusterRouter
@@ -54,10 +53,7 @@ class Gates:
         self._session = session
         self._node = session.node
         self._stage = PREPARED
-        self._may_pile_up = False  # earlier replies may still be on their way
-        self._pacer = Pacer()
-        self._is_new_pipeline = False  # no request of it has passed yet
-        self._has_more_input = False  # behind the last chunk
+        self._pacer = Pacer(session)
 
     def prepare(self) -> Wait | None:
         """Prepare all parsed requests."""
@@ -72,49 +68,41 @@ class Gates:
                 return self._await_records()
         return None
 
-    def check(self, segment: Segment) -> Wait | None:
-        """Test the conditions for a segment. The first part of each test is cheap, and rarely true."""
-        session, node, flags = self._session, self._node, segment.flags
+    def check(self, stretch: Stretch) -> Wait | None:
+        """Test the conditions for a stretch. The first part of each test is cheap, and rarely true."""
+        session, node, flags = self._session, self._node, stretch.flags
         if session.output.streamed.is_pending:  # more replies would pile up behind that one
             return session.inbox.begin_wait(reasons.STREAMING)
-        if self._needs_replies(segment):
+        if self._needs_replies(stretch):
             return session.await_replies(reasons.REPLIES)
         wait: Wait | None = None
         if node.pauses.is_active or node.throttles_indexed:
-            wait = self._await_pauses(segment) or self._await_indexing(segment)
+            wait = self._await_pauses(stretch) or self._await_indexing(stretch)
         if wait is None and not (self._must_log_in() or node.loading):
-            if segment.pipeline is not None and (
+            if stretch.pipeline is not None and (
                 session.permissions is not None or flags & CONNECTION
             ):
-                wait = self._await_acl(segment) or self._await_conditional(segment)
+                wait = self._await_acl(stretch) or self._await_conditional(stretch)
             if wait is None and flags & (SCRIPT | CONNECTION) and node.cluster is not None:
-                wait = self._await_peers(segment)
-            if wait is None and flags & WRITE and may_lack_room(session, segment):
-                wait = self._await_next_part(segment) or await_room(session, segment)
-            if wait is None and node.undo_pause.patterns and (flags & SCRIPT or segment.has_exec):
-                wait = self._await_undo_pause(segment)
+                wait = self._await_peers(stretch)
+            if wait is None and flags & WRITE and may_lack_room(session, stretch):
+                wait = self._pacer.await_next_part(stretch) or await_room(session, stretch)
+            if wait is None and node.undo_pause.patterns and (flags & SCRIPT or stretch.has_exec):
+                wait = self._await_undo_pause(stretch)
             if flags & EXPANDS and node.client_memory.limit_bytes:  # as RENAME before pops
-                self._pacer.await_values()
-            if wait is None and self._may_have_large_replies(segment):
-                wait = self._await_reader(segment)
+                self._pacer.expect_new_values()
+            if wait is None and self._pacer.may_have_large_replies(stretch):
+                wait = self._pacer.await_reader(stretch)
             if wait is None and flags & WRITE:
                 session.output.note_write(session)
-        self._may_pile_up = True
+        self._pacer.may_pile_up = True
         return wait
 
     def begin_input(self, is_idle: bool) -> None:
         """Start anew, for a chunk of input that has just been parsed."""
-        session = self._session
         self._stage = PREPARED if self._must_log_in() else PARSED
-        self._may_pile_up = not is_idle
-        inbox, output = session.inbox, session.output
-        self._is_new_pipeline = is_idle and not self._has_more_input
-        if self._is_new_pipeline:
-            self._pacer.begin_pipeline()
-        self._has_more_input = inbox.unparsed_bytes() > 0
-        if is_idle and not (session.replies or output.streamed.is_pending):
-            self._pacer.note_answered(output.produced_bytes)
-        inbox.peer_replies = None
+        self._pacer.begin_input(is_idle)
+        self._session.inbox.peer_replies = None
 
     def _must_log_in(self) -> bool:
         return not self._session.login.authenticated and self._node.users.requires_password
@@ -128,11 +116,11 @@ class Gates:
         self._node.runtime.prefetch(probe, wait.end)
         return wait
 
-    def _needs_replies(self, segment: Segment) -> bool:
+    def _needs_replies(self, stretch: Stretch) -> bool:
         session, router = self._session, self._node.router
-        if segment.has_exec and session.multi.has_watched and router.has_watch_in_flight(session):
+        if stretch.has_exec and session.multi.has_watched and router.has_watch_in_flight(session):
             return True
-        if self._node.runtime.may_be_busy and self._is_behind_script(segment):
+        if self._node.runtime.may_be_busy and self._is_behind_script(stretch):
             return True
         if session.multi.assumed is None and not session.has_held_message:
             return False
@@ -141,10 +129,10 @@ class Gates:
             session.has_held_message = False
             return False
         # An earlier EXEC decides the database, or a script's messages could overtake a held one.
-        may_publish = segment.flags & (SCRIPT | WRITE) == SCRIPT | WRITE
+        may_publish = stretch.flags & (SCRIPT | WRITE) == SCRIPT | WRITE
         return session.multi.assumed is not None or may_publish
 
-    def _is_behind_script(self, segment: Segment) -> bool:
+    def _is_behind_script(self, stretch: Stretch) -> bool:
         """Return whether BUSY would leave a hole: the client has commands that may still run.
 
         One of them may be the long script itself. SCRIPT KILL and other connection commands pass.
@@ -155,39 +143,39 @@ class Gates:
         return any(
             [
                 not each.command.flags & CONNECTION or each.command.name in READ_BY_REPLICA
-                for each in segment.requests()
+                for each in stretch.requests()
             ]
         )
 
-    def _await_pauses(self, segment: Segment) -> Wait | None:
+    def _await_pauses(self, stretch: Stretch) -> Wait | None:
         session = self._session
         for pause in self._node.pauses.all:
-            for request in segment.requests() if pause.active else ():
+            for request in stretch.requests() if pause.active else ():
                 if self._must_log_in() and not request.command.flags & NO_AUTH:
                     continue
                 if pause.applies(session, request.command, self._writes(request)):
-                    if not request.position or (segment.is_short and not pause.reason.divides):
+                    if not request.position or (stretch.is_short and not pause.reason.divides):
                         session.last_command = request.command.display_name
                         return pause.hold(session)
-                    segment.cut(request.position)
+                    stretch.cut(request.position)
                     break
         return None
 
-    def _await_indexing(self, segment: Segment) -> Wait | None:
+    def _await_indexing(self, stretch: Stretch) -> Wait | None:
         node = self._node
-        for request in segment.requests() if node.throttles_indexed else ():
+        for request in stretch.requests() if node.throttles_indexed else ():
             if self._writes(request):
                 wait = node.search.hold_write(self._session, request.command, request.argv)
                 if wait is not None:
                     return wait
         return None
 
-    def _await_undo_pause(self, segment: Segment) -> Wait | None:
+    def _await_undo_pause(self, stretch: Stretch) -> Wait | None:
         """Let one call or transaction that resembles an undone one pass in each turn."""
         session = self._session
         transaction, similar = session.transaction, list[tuple[int, Argv]]()
         calls = [] if transaction is None else [argv for _, argv, _ in transaction.commands]
-        for request in segment.requests():
+        for request in stretch.requests():
             if request.command.name != b"DISCARD":
                 calls.append(request.argv)
                 if request.is_queued:
@@ -196,7 +184,7 @@ class Gates:
                     similar.append((request.position, call))
             calls = []
             if len(similar) > 1:
-                segment.cut(similar[0][0] + 1)
+                stretch.cut(similar[0][0] + 1)
                 break
         return self._node.undo_pause.hold(session, similar[0][1]) if similar else None
 
@@ -214,41 +202,41 @@ class Gates:
             return False
         return any([self._may_write(resolve(each), each) for _, each, _ in transaction.commands])
 
-    def _await_acl(self, segment: Segment) -> Wait | None:
-        """Confirm the ACL now, if a command in the middle of the segment would have to."""
+    def _await_acl(self, stretch: Stretch) -> Wait | None:
+        """Confirm the ACL now, if a command in the middle of the stretch would have to."""
         session, node, prepared = self._session, self._node, self._session.login.prepared
-        if session.login.acl_state != UNKNOWN or not segment.is_short:
+        if session.login.acl_state != UNKNOWN or not stretch.is_short:
             return None
         if prepared is None:  # its ordinary commands need no ACL
-            is_needed = (segment.has_subcommands or node.users.acl_unverified) and any(
-                [needs_acl(session, node, each.command, each.argv) for each in segment.requests()]
+            is_needed = (stretch.has_subcommands or node.users.acl_unverified) and any(
+                [needs_acl(session, node, each.command, each.argv) for each in stretch.requests()]
             )
         elif node.has_current_acl():
             session.login.acl_state, is_needed = CURRENT, False
         else:
-            is_needed = _needs_confirmed_acl(session, prepared, segment.runs)
+            is_needed = _needs_confirmed_acl(session, prepared, stretch.runs)
         return node.users.await_confirmation(session) if is_needed else None
 
-    def _await_conditional(self, segment: Segment) -> Wait | None:
+    def _await_conditional(self, stretch: Stretch) -> Wait | None:
         """Await the client's conditional commands now, if one in the middle would have to."""
         session, node = self._session, self._node
         if not session.principal.is_conditional or session.login.acl_state == UNKNOWN:
             return None
-        for request in segment.requests() if segment.is_short else ():
+        for request in stretch.requests() if stretch.is_short else ():
             if not principal_suits(session, node, request.command, [request.argv]):
                 return session.await_replies(reasons.REPLIES)
         return None
 
-    def _await_peers(self, segment: Segment) -> Wait | None:
+    def _await_peers(self, stretch: Stretch) -> Wait | None:
         """Fetch unknown scripts. In a short pipeline, also get the peers' replies to broadcasts."""
         session, node = self._session, self._node
-        may_ask = segment.has_subcommands or segment.flags & SCRIPT != 0
+        may_ask = stretch.has_subcommands or stretch.flags & SCRIPT != 0
         if isinstance(node.router, ClusterRouter) or not may_ask:
             return None
-        is_whole = segment.pipeline is not None and segment.is_short and segment.has_subcommands
+        is_whole = stretch.pipeline is not None and stretch.is_short and stretch.has_subcommands
         asked = session.inbox.peer_replies
         calls: list[tuple[Command, Argv, Argv]] = []
-        for request in segment.requests():
+        for request in stretch.requests():
             command, argv = request.command, request.argv
             if command.flags & SCRIPT:
                 is_due = is_evalsha(command) and not node.scripts.knows(argv[1])
@@ -269,58 +257,6 @@ class Gates:
             if is_due and (asked is None or id(request.sent) not in asked):
                 calls.append((command, argv, request.sent))
         return node.mode.ask_peers(session, calls) if calls else None
-
-    def _await_next_part(self, segment: Segment) -> Wait | None:
-        """Leave out what the next part will hardly reach, or each part would estimate all the rest."""
-        if not self._pacer.is_dividing:
-            return None
-        if not self._node.router.is_idle(self._session):
-            return self._await_part()
-        calls_max = 2 * self._pacer.part_calls + 2
-        if sum([len(run[0]) for run in segment.runs]) > calls_max:
-            segment.cut(calls_max)
-        return None
-
-    def _may_have_large_replies(self, segment: Segment) -> bool:
-        session, is_long = self._session, not segment.is_short
-        if session.output.reads_slowly:
-            return True
-        if not (self._may_pile_up or segment.size >= LARGE_REPLY_BYTES or is_long):
-            return False
-        router, budget_bytes = self._node.router, self._node.client_memory.limit_bytes
-        if budget_bytes and is_long and self._is_new_pipeline:
-            self._is_new_pipeline = False
-            self._pacer.forget_measured(budget_bytes)
-            if not (isinstance(router, ClusterRouter) or router.serving):  # it may lag
-                self._pacer.await_values()
-        return self._pacer.sample(router, session.db, segment.runs, budget_bytes)
-
-    def _await_reader(self, segment: Segment) -> Wait | None:
-        """Let only those requests pass for whose replies there is room; see `buffers/pacing.py`."""
-        session, router, output = self._session, self._node.router, self._session.output
-        if router.is_idle(session) and not session.replies:
-            self._pacer.note_answered(output.produced_bytes)
-        is_full = output.is_full(session)
-        position = self._pacer.first_excess(router, session.db, segment.runs, is_full)
-        if position > 0:
-            session.activity.last_input = self._node.turn_time
-            segment.cut(position)
-        if position:
-            return None
-        return session.inbox.begin_wait(reasons.READER) if is_full else self._await_part()
-
-    def _await_part(self) -> Wait:
-        session = self._session
-        wait = session.inbox.begin_wait(reasons.REPLIES)
-        session.when_answered(partial(self._send_part, wait))
-        return wait
-
-    def _send_part(self, wait: Wait) -> None:
-        output = self._session.output
-        self._session.send_replies()
-        if not output.streamed.is_pending:  # otherwise `_await_reader` measures it later
-            self._pacer.note_answered(output.produced_bytes)
-        wait.end()
 
 
 def _needs_confirmed_acl(

@@ -5,7 +5,7 @@ from typing import Final
 from respkv.commands.table import SCRIPT, lookup
 from respkv.frontend.client_session import ClientSession
 from respkv.frontend.once import ONCE, wrapped_calls
-from respkv.frontend.segment import first_write, written_slots
+from respkv.frontend.stretch import first_write, written_slots
 from respkv.node.node import Node
 from respkv.node.routing.router import UNROUTED, ClusterRouter
 from respkv.node.waiting.inbox import Wait

@@ -1,8 +1,8 @@
-"""A segment: the requests that pass the gates together, and are then dispatched without a pause.
+"""A stretch: the requests that pass the gates together, and are then dispatched without a pause.
 
-A segment has all parsed requests up to the first command that is declared to divide a pipeline,
+A stretch has all parsed requests up to the first command that is declared to divide a pipeline,
 including that command. One pass describes it for the gates and for the replicas. A gate may cut a
-long segment anywhere, but a short one only where its reason says so.
+long stretch anywhere, but a short one only where its reason says so.
 """
 
 from collections.abc import Iterator
@@ -45,10 +45,10 @@ _ONCE: Final = once.ONCE
 
 
 class Request:
-    """One valid call of a segment. RESPKV.ONCE stands for the call that it wraps."""
+    """One valid call of a stretch. RESPKV.ONCE stands for the call that it wraps."""
 
     def __init__(self, position: int, command: Command, argv: Argv, sent: Argv) -> None:
-        self.position = position  # among all calls of the segment
+        self.position = position  # among all calls of the stretch
         self.command = command
         self.argv = argv
         self.sent = sent  # `argv` with any ticket
@@ -57,8 +57,8 @@ class Request:
         self.is_queued = False  # by MULTI
 
 
-class Segment:
-    """A connection's current segment. The object is used again, which saves an allocation."""
+class Stretch:
+    """A connection's current stretch. The object is used again, which saves an allocation."""
 
     def __init__(self, session: ClientSession) -> None:
         self.runs = NO_RUNS
@@ -77,7 +77,7 @@ class Segment:
         return self.pipeline is None or self.pipeline.is_short
 
     def take(self) -> None:
-        """Take the next segment from the inbox."""
+        """Take the next stretch from the inbox."""
         inbox = self._session.inbox
         runs = inbox.runs
         argvs, raw = runs[0]
@@ -108,7 +108,7 @@ class Segment:
         self.runs, self.pipeline = NO_RUNS, None
 
     def _describe(self, runs: list[Run]) -> int:
-        """Describe the segment at the start of these runs, and return the number of its runs."""
+        """Describe the stretch at the start of these runs, and return the number of its runs."""
         pipeline, transaction = Pipeline(False, 0), self._session.transaction
         pipeline.is_plain, self.has_exec, self.has_subcommands = True, False, False
         count = commands = size = flags = 0

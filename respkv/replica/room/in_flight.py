@@ -58,7 +58,7 @@ class ResultsInFlight:
         return need
 
     def record(self, need: Need, serial: int) -> None:
-        """Note that the calls were admitted to this batch."""
+        """Note that the calls have joined this batch."""
         self.serial = serial
         for key, size in need.sizes.expected.items():
             self._expect(

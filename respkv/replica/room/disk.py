@@ -7,7 +7,7 @@ from respkv.commands.estimates import Need
 from respkv.commands.sizes.values import Sizes
 from respkv.commands.table import FREES, READONLY
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.admission.in_flight import Call, add_calls
+from respkv.replica.room.in_flight import Call, add_calls
 
 NO_ROOM: Final = (
     b"MISCONF No disk space is left for this write. It needs about %d KiB, because changed values are "

@@ -1,7 +1,7 @@
 """Decides whether writes fit beside those that a replica has in flight.
 
 A replica accepts a write or refuses it, and never keeps it for later. So a connection first makes a
-`Claim` for the writes of its next segment, and waits if they do not fit. A write that is alone
+`Claim` for the writes of its next stretch, and waits if they do not fit. A write that is alone
 always passes: if it can never fit, the replica then refuses it.
 """
 
@@ -13,12 +13,12 @@ from respkv.commands.estimates import ALWAYS_FITS_BYTES, Need
 from respkv.commands.table import EXPANDS, resolve_logged
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.admission.disk import disk_bytes
-from respkv.replica.admission.in_flight import RECORDED_WRITE_BYTES, Call, add_calls, written_by
 from respkv.replica.batch import database_number, select_in_transaction
 from respkv.replica.execution.transaction import Transaction
 from respkv.replica.node_storage import AMPLE, NodeStorage
 from respkv.replica.prefetch import refusal_for_read_error
+from respkv.replica.room.disk import disk_bytes
+from respkv.replica.room.in_flight import RECORDED_WRITE_BYTES, Call, add_calls, written_by
 
 FITS: Final = 0
 FULL: Final = 1  # because of the writes in flight
@@ -53,7 +53,7 @@ class Claim:
         """Add one write, or all calls of a transaction. Return FITS, FULL or TOO_MUCH."""
         need, verdict = self._need, FITS
         _, command, argv = calls[0]
-        is_limited = self._keyspace.node.memory_room is not None
+        is_limited = self._keyspace.node.memory_budget is not None
         expands = len(calls) == 1 and command.flags & EXPANDS != 0
         earlier_bytes, earlier_cost = need.total_bytes(), need.cost_bytes
         if is_limited or expands:
@@ -103,13 +103,13 @@ class Claim:
         self._disk_bytes += size
         if self._disk_bytes > storage.room_bytes:
             return TOO_MUCH
-        return FULL if storage.claimed_bytes + self._disk_bytes > storage.room_bytes else FITS
+        return FULL if storage.charged_bytes + self._disk_bytes > storage.room_bytes else FITS
 
 
 def memory_room(keyspace: Keyspace, size: int) -> int:
     """Return the memory that a write of this size may take."""
-    room_for = keyspace.node.memory_room
-    return size if room_for is None else max(room_for(size), ALWAYS_FITS_BYTES)
+    budget = keyspace.node.memory_budget
+    return size if budget is None else max(budget.command_room_bytes(size), ALWAYS_FITS_BYTES)
 
 
 def loss_in(keyspace: Keyspace, storage: NodeStorage, calls: list[Call]) -> CommandError | None:

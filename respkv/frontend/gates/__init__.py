@@ -1,0 +1,1 @@
+"""What requests wait for before they are dispatched. `gates.py` has the order."""

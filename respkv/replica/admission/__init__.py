@@ -1,1 +1,0 @@
-"""Admission control: which writes wait or are refused before they are logged."""
