@@ -6,7 +6,7 @@
 -- and the next window begins after it. Where a window would gain too little, pattern_matcher.lua searches.
 --
 -- `.-` fails only at the end of the text, so an attempt within the limit never backtracks across one. The
--- work of the segments between them then adds up instead of multiplying. The limit of such a pattern is
+-- work of the sections between them then adds up instead of multiplying. The limit of such a pattern is
 -- a start at which it matches, so that no search gets beyond it.
 --
 -- `charge(steps)` counts native work towards the next checkpoint. `items` and `matcher` are the results
@@ -172,7 +172,7 @@ end
 
 local function steps_of(entry)
   local steps = {}
-  local rest = "" -- the later items of the segment without captures, while they are only classes
+  local rest = "" -- the later items of the section without captures, while they are only classes
   for position = #entry.items, 1, -1 do
     local item = entry.items[position]
     if item.kind == "again" then -- reaches no further than the items of its capture would
@@ -195,7 +195,7 @@ local function steps_of(entry)
       rest = rest and source and source .. rest
     end
   end
-  if entry.segments and not entry.anchored then
+  if entry.sections and not entry.anchored then
     steps[#steps + 1] = before_lazy_run(".", rest)
   end
   return steps
@@ -204,31 +204,31 @@ end
 -- --- windows -----------------------------------------------------------------------------------------
 
 -- Splits a pattern at each `.-`, if it has one and consists only of classes and captures.
-local function segments_of(entry)
-  local segments = {{items = {}, anchored = entry.anchored}}
+local function sections_of(entry)
+  local sections = {{items = {}, anchored = entry.anchored}}
   for _, item in ipairs(entry.items) do
     if is_wildcard(item) then
-      segments[#segments + 1] = {items = {}}
+      sections[#sections + 1] = {items = {}}
     elseif items.source_of(item) or item.kind == "open" or item.kind == "close" then
-      insert(segments[#segments].items, item)
+      insert(sections[#sections].items, item)
     else
       return nil
     end
   end
-  for _, segment in ipairs(segments) do
-    items.measure(segment)
+  for _, section in ipairs(sections) do
+    items.measure(section)
   end
-  return segments[2] and segments
+  return sections[2] and sections
 end
 
 -- Returns the work in a window, by `work_of` and its size, or by `work_in` and its bytes.
 local function window_work(entry, bound, extent)
-  local segments, work = entry.segments, 0
-  if not segments then
+  local sections, work = entry.sections, 0
+  if not sections then
     return bound(entry, extent)
   end
-  for position = 1, #segments do
-    work = work + bound(segments[position], extent)
+  for position = 1, #sections do
+    work = work + bound(sections[position], extent)
   end
   return work
 end
@@ -236,7 +236,7 @@ end
 -- Adds to an entry what its windows need. `window_max` comes last, because a script may be aborted here.
 local function prepare(entry)
   local size = not entry.unit and 0 or entry.anchored and CHARGED_BYTES_MAX or WINDOW_MAX
-  entry.segments = entry.unit and not entry.linear and segments_of(entry)
+  entry.sections = entry.unit and not entry.linear and sections_of(entry)
   while size >= WINDOW_MIN and window_work(entry, work_of, size) > WINDOW_WORK_MAX do
     size = floor(size * 0.8)
   end
@@ -279,7 +279,7 @@ local function native_window(entry, text, from, size)
     cost = min(cost / 16, CHECKPOINT_COST)
   end
   charge(cost)
-  if offset + size < #text or entry.segments then
+  if offset + size < #text or entry.sections then
     local steps = entry.steps or steps_of(entry)
     entry.steps, limit, reversed = steps, #piece, reverse(piece)
     for position = 1, #steps do
@@ -288,7 +288,7 @@ local function native_window(entry, text, from, size)
         charge(cost)
       end
     end
-    local is_excess_cheap = entry.linear or entry.segments or size - limit <= EXCESS_MAX + #steps
+    local is_excess_cheap = entry.linear or entry.sections or size - limit <= EXCESS_MAX + #steps
     if limit <= 1 + #piece / 4 or not is_excess_cheap then
       return nil
     end
@@ -313,7 +313,7 @@ local function window_at(entry, text, from, previous)
     prepare(entry)
   end
   local size = previous and min(previous.size * 2, entry.window_max) or WINDOW_MIN
-  local is_costly = entry.is_inspected or entry.segments -- to set up, which one search does not repay
+  local is_costly = entry.is_inspected or entry.sections -- to set up, which one search does not repay
   local window = entry.unit and (previous or not is_costly) and native_window(entry, text, from, size)
   if not window then
     window = {

@@ -392,7 +392,7 @@ end
 -- the cut is removed again.
 local function replace_natively(window, most, replacement)
   local piece, source, limit = window.piece, window.entry.source, window.limit
-  if window.entry.segments then -- no attempt may start after the limit; no match is empty
+  if window.entry.sections then -- no attempt may start after the limit; no match is empty
     local count, at = 0, 1
     while at <= limit and count < most do
       local _, last = find(piece, source, at)
@@ -436,7 +436,7 @@ local function replace(entry, text, replacement, kind, most, cost)
   local out, bytes, from, count, window = {}, 0, 1, 0, nil
   repeat
     local left, offset, replaced, result, at = most - count, from - 1, 0, nil, nil
-    local is_slow = window and (not window.is_native or entry.degree > 1 and not entry.segments)
+    local is_slow = window and (not window.is_native or entry.degree > 1 and not entry.sections)
     if is_slow and entry.counter ~= false and COUNTED_BYTES <= piece_max then
       local piece = sub(text, from, offset + COUNTED_BYTES)
       replaced, at = searching.count_simple(entry, piece, left)
