@@ -6,7 +6,7 @@ from bench.harness.bench import Bench
 from bench.harness.client import Client
 from bench.harness.processes import Build, running
 from bench.report import Figure
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
 
 POLICY = "everysec"
 TOTAL = 1_000_000

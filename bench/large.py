@@ -9,7 +9,7 @@ from bench.harness.bench import Bench
 from bench.harness.client import Client, probe
 from bench.harness.processes import START_SECONDS, Build, running
 from bench.report import Figure
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
 
 POLICY = "everysec"
 ELEMENTS = 1_000_000

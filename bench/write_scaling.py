@@ -23,9 +23,9 @@ from bench.harness.client import Client
 from bench.harness.processes import Build
 from bench.harness.three_nodes import ReplicatedNodes, RespkvNodes, cluster_directory, running_nodes
 from bench.report import Figure
-from respkv.keyspace.slots import slot_of
-from respkv.system import system
-from respkv.wire.run import encode_command
+from respkv.base.system import system
+from respkv.data.keyspace.slots import slot_of
+from respkv.data.wire.run import encode_command
 
 REPLICATED, THREE, NINE = "3 replicated nodes", "3 cluster nodes", "9 cluster nodes"
 RATIOS = ((THREE, REPLICATED), (NINE, THREE))

@@ -9,7 +9,7 @@ PYTEST_DONT_REWRITE: without this, pytest warns if respkv was imported before it
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from respkv.compiled import has_compiled_modules, use_compiled_modules
+from respkv.base.compiled import has_compiled_modules, use_compiled_modules
 
 __all__ = ["Cluster", "Error", "Node", "Server", "__version__", "connect", "connect_async"]
 __version__ = "0.9.0"

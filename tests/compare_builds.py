@@ -12,12 +12,12 @@ PROGRAM = r"""
 import gc, os, tracemalloc
 import respkv
 assert respkv.is_compiled == (os.environ["RESPKV_COMPILED"] == "yes"), "nothing is compiled here"
-from respkv.clock import SeededRng
-from respkv.entry import Entry
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
-from respkv.replica.execution.replay import apply_entry
-from respkv.wire.run import encode_command
+from respkv.base.clock import SeededRng
+from respkv.base.entry import Entry
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.snapshots.state import dump_state, load_state, state_digest
+from respkv.replication.replica.execution.replay import apply_entry
+from respkv.data.wire.run import encode_command
 
 def commands(rng):
     key = b"key:%d" % rng.below(200)

@@ -21,9 +21,9 @@ from typing import Final
 
 import hiredis
 
-import respkv.server.commands  # noqa: F401  (declares the commands of connections as well)
-from respkv.commands.table import INTERNAL, TABLE, resolve
-from respkv.errors import CommandError
+import respkv.server.daemon.commands  # noqa: F401  (declares the commands of connections as well)
+from respkv.base.errors import CommandError
+from respkv.data.commands.table import INTERNAL, TABLE, resolve
 from tests.commands.cases import command_cases, session_scripts
 from tests.commands.comparison import comparable
 from tests.commands.reference import Argv, Server, split

@@ -20,11 +20,11 @@ from pathlib import Path
 from struct import Struct
 from typing import Final
 
-from respkv.entry import NOOP, Entry
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshots.chunk_format import Digest
-from respkv.keyspace.snapshots.state import dump_state, state_digest
-from respkv.replica.execution.replay import apply_entry
+from respkv.base.entry import NOOP, Entry
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.snapshots.chunk_format import Digest
+from respkv.data.keyspace.snapshots.state import dump_state, state_digest
+from respkv.replication.replica.execution.replay import apply_entry
 from tests.commands.reference import Argv, Ours
 from tests.fuzz.commands_search import LARGE_BYTES, Search
 from tests.harness.releases import semantics_of, unpack
@@ -32,13 +32,20 @@ from tests.harness.releases import semantics_of, unpack
 HEAD: Final = Struct("<QQBHI")  # entry header for REPLAY: index, time, kind, semantics, size
 REPLAY: Final = r"""
 import logging, os, struct, sys
-from respkv.entry import Entry
-from respkv.keyspace.keyspace import Keyspace
+if os.path.exists("respkv/base"):  # since 0.9.0
+    from respkv.base.entry import Entry
+    from respkv.data.keyspace.keyspace import Keyspace
+    from respkv.data.keyspace.snapshots.chunk_format import Digest
+    from respkv.data.keyspace.snapshots.state import dump_state
+    from respkv.replication.replica.execution.replay import apply_entry
+else:
+    from respkv.entry import Entry
+    from respkv.keyspace.keyspace import Keyspace
 if os.path.exists("respkv/replica/replay.py"):  # before 0.3.0
     from respkv.keyspace.dump import Digest
     from respkv.replica.replay import apply_entry
     dump_state = Keyspace.dump
-else:
+elif os.path.exists("respkv/replica"):
     from respkv.keyspace.snapshots.chunk_format import Digest
     from respkv.keyspace.snapshots.state import dump_state
     from respkv.replica.apply.replay import apply_entry

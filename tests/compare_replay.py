@@ -12,9 +12,9 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from respkv.clock import SeededRng
-from respkv.keyspace.rdb.payload import seal
-from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_2, REDIS_8_8, REDIS_8_10, VALKEY_9
+from respkv.base.clock import SeededRng
+from respkv.data.keyspace.rdb.payload import seal
+from respkv.data.keyspace.rdb.versions import REDIS_7_0, REDIS_7_2, REDIS_8_8, REDIS_8_10, VALKEY_9
 from tests.commands.generated_calls import COMMANDS, JSON_COMMANDS, CallGenerator
 from tests.commands.reference import Argv
 from tests.commands.test_every_command import is_deterministic

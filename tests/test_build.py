@@ -16,7 +16,7 @@ from bench.training.hot_functions import COMPILED
 from bench.training.line_counter import LineCounter
 from respkv._build.library_cache import build_cached
 from respkv._build.optimization import COSTS, PRELUDE, read_functions
-from respkv.commands.table import TABLE
+from respkv.data.commands.table import TABLE
 from tests.harness.client import Client
 from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedReplicatedCluster

@@ -16,7 +16,7 @@ from bench.harness.compiler import compiled_program
 from bench.harness.driver import Run
 from bench.harness.processes import die_with_parent
 from bench.harness.three_nodes import RespNodes
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
 
 SOURCE = Path(__file__).with_name("replay.c")
 WARM_UP_SHARE = 0.2  # of the measured time

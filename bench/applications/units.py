@@ -6,12 +6,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 
-import respkv.commands  # noqa: F401  (fills the command table)
+import respkv.data.commands  # noqa: F401  (fills the command table)
 from bench.applications.recording.cycle import PREFIX, Recording
 from bench.applications.workloads import Unit, Workload
-from respkv.commands.table import WRITE, lookup
-from respkv.keyspace.slots import slot_of
-from respkv.wire.run import encode_command
+from respkv.data.commands.table import WRITE, lookup
+from respkv.data.keyspace.slots import slot_of
+from respkv.data.wire.run import encode_command
 
 UNITS = 100_000  # of a synthetic workload, for all clients together; each repeats its own
 _SCRIPT_CALLS = (b"EVAL", b"EVALSHA")

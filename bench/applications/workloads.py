@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from hashlib import sha1
 from random import Random
 
-from respkv.wire.run import Argv
+from respkv.data.wire.run import Argv
 
 Unit = list[Argv]
 

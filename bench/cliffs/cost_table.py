@@ -15,7 +15,7 @@ from bench.cliffs.scenario import POLICY, TICK_SECONDS, Session, connected, no_c
 from bench.harness.bench import Bench
 from bench.harness.processes import Build
 from bench.report import Figure
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
 
 PIPELINES = 4  # of a row; the second cheapest counts
 PIPELINE_SECONDS = 0.01

@@ -20,7 +20,7 @@ from bench.harness.bench import Bench
 from bench.harness.client import FILL_COMMANDS, REPLY_TIMEOUT_SECONDS
 from bench.harness.processes import Build, Server, running
 from bench.report import BASELINE, Figure
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
 
 CASES = [*COMMANDS, *LIBRARIES]
 POLICY = "no"

@@ -18,7 +18,7 @@ from bench.harness.client import REPLY_TIMEOUT_SECONDS, Client
 from bench.harness.one_node import OneNode
 from bench.harness.processes import Build
 from bench.harness.three_nodes import cluster_directory, running_nodes
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
 
 SNAPSHOT_THRESHOLD_FACTOR = 64  # more log than a run writes
 UNTIMED_SHARE = 0.1  # of a burst: refills the CPU caches after another server's burst

@@ -10,7 +10,7 @@ from bench.applications.recording.recorder import PROGRAMS, recording_of
 from bench.applications.units import client_tag
 from bench.applications.workloads import WORKLOADS, Unit, Workload
 from bench.cpu.script_workloads import SCRIPT_WORKLOADS
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
 
 WARM_UP_CLIENTS = 20
 

@@ -4,7 +4,7 @@ import socket
 import time
 from collections.abc import Callable
 
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
 from tests.harness.client import Client as BaseClient
 
 REPLY_TIMEOUT_SECONDS = 120

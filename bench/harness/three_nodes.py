@@ -16,7 +16,7 @@ from typing import Any
 from bench.harness.client import Client
 from bench.harness.delays import LOCAL, disk_environment, peer_host, server_options
 from bench.harness.processes import Build, MeasuredProcess
-from respkv.keyspace.slots import slot_of
+from respkv.data.keyspace.slots import slot_of
 from tests.harness.certificates import Authority
 from tests.harness.ports import listening_port
 

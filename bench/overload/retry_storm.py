@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from bench.harness.compiler import compiled_program
 from bench.harness.processes import die_with_parent
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
 
 SOURCE = Path(__file__).with_name("storm.c")
 # It costs the server so much more than the client, that one client process can overload a server.

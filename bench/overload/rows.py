@@ -18,7 +18,7 @@ from bench.harness.client import Client as CheckedClient
 from bench.harness.three_nodes import RespNodes
 from bench.overload.retry_storm import Clients, Generator
 from bench.storage.meters import MB, peak_of
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
 from tests.harness.client import Client
 
 LOADERS = 10

@@ -12,7 +12,7 @@ from bench.harness.processes import Server, running
 from bench.report import Figure
 from bench.storage.meters import MB, Figures, peak_of
 from bench.storage.page_cache import evict_files, load_records
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
 
 SIZES = (200_000, 2_000_000)
 PER_BATCH = 500

@@ -7,7 +7,7 @@ from itertools import cycle, islice
 from threading import Lock
 
 from bench.harness.client import Client
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
 
 KEY = b"key:%012d"
 VALUE = b"x" * 64

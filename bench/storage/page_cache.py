@@ -4,7 +4,7 @@ import contextlib
 import os
 from pathlib import Path
 
-from respkv.storage.volume import RECORDS
+from respkv.data.storage.volume import RECORDS
 
 READ_BYTES = 1 << 20
 

@@ -11,9 +11,9 @@ from bench.harness.processes import START_SECONDS, Build, MeasuredProcess
 from bench.harness.three_nodes import RespkvNodes, cluster_directory
 from bench.report import Figure
 from bench.tools.common import KEYS, deployment, run_tool
-from respkv.backup.generation import find_generations, read_head
-from respkv.backup.store import open_store
-from respkv.backup.times import now_ms
+from respkv.tools.backup.generation import find_generations, read_head
+from respkv.tools.backup.store import open_store
+from respkv.tools.backup.times import now_ms
 
 # Only SAVE takes a snapshot: the log then has a known length, and CPU time varies less.
 NO_AUTO_SNAPSHOT = ("--snapshot-log-bytes", "4gb", "--log-bytes-max", "16gb")

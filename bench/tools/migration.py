@@ -14,7 +14,7 @@ from bench.harness.processes import START_SECONDS, Build, MeasuredProcess
 from bench.harness.three_nodes import cluster_directory
 from bench.report import Figure
 from bench.tools.common import KEYS, deployment, run_tool
-from respkv.migration.live.cutover import CAUGHT_UP_SECONDS
+from respkv.tools.migration.live.cutover import CAUGHT_UP_SECONDS
 from tests.harness.ports import listening_port
 from tests.harness.reference_programs import peer_server
 from tests.harness.wait import wait_until

@@ -60,5 +60,5 @@ if __name__ == "sitecustomize":
     _output = _folder / f"{os.getpid()}.json"
     atexit.register(lambda: _output.write_text(json.dumps(_counter.runs())))
     # Some functions have a second algorithm for compiled code; that is the one to count.
-    vars(import_module("respkv.buffers"))["COMPILED"] = True
+    vars(import_module("respkv.base.buffers"))["COMPILED"] = True
     sys.settrace(_counter.trace)

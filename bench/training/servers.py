@@ -14,7 +14,7 @@ from pathlib import Path
 import respkv
 from bench.training import load
 from respkv.cli.dev_certificates import DevCertificates
-from respkv.keyspace.slots import slot_of
+from respkv.data.keyspace.slots import slot_of
 from tests.harness.client import Client
 from tests.harness.ports import listening_port
 

@@ -1,6 +1,6 @@
 """Compiles the hot modules into one shared library, building several C files in parallel.
 
-mypyc would also build a shim library for each module; `respkv/compiled.py` needs only the shared
+mypyc would also build a shim library for each module; `respkv/base/compiled.py` needs only the shared
 one. A single library loads faster, and takes a third of the time to build. The accelerator of scripts
 is a second library, from one C file.
 """
@@ -55,8 +55,8 @@ USE_PROFILE = (
 
 
 ACCELERATOR = setuptools.Extension(
-    "respkv.scripts._accelerator",
-    sources=["respkv/scripts/_accelerator.c"],
+    "respkv.data.scripts._accelerator",
+    sources=["respkv/data/scripts/_accelerator.c"],
     extra_compile_args=["-std=gnu23", "-O2", "-g0", "-fno-plt"],
     libraries=["dl"] if sys.platform == "linux" else [],  # glibc has needed that before 2.34
 )
@@ -111,7 +111,9 @@ class BuildWithProfile(BuildLibrary):
                 shutil.copytree(package, Path(copy, package))
             Path(copy, "tests/__init__.py").touch()
             if HAS_ACCELERATOR:
-                shutil.copy(self.get_ext_fullpath(ACCELERATOR.name), Path(copy, "respkv/scripts"))
+                shutil.copy(
+                    self.get_ext_fullpath(ACCELERATOR.name), Path(copy, "respkv/data/scripts")
+                )
             self._compile(extension, Path(copy, "respkv", target.name), *GENERATE_PROFILE)
             subprocess.run([sys.executable, "-m", "bench.training"], cwd=copy, check=True)
         self._compile(extension, target, *USE_PROFILE)

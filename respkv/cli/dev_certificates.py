@@ -7,10 +7,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from respkv.admin.dev_state import DevError
+from respkv.base.system import system
 from respkv.cli.init.certificates import create_authority, issue
-from respkv.network.tls.certificates import parse_expiries
-from respkv.system import system
+from respkv.server.network.tls.certificates import parse_expiries
+from respkv.tools.admin.dev_state import DevError
 
 MIN_REMAINING_SECONDS: Final = 86_400  # validity that a certificate must have left to be reused
 _NAMES: Final = "subjectAltName=DNS:localhost,IP:127.0.0.1,IP:::1"

@@ -16,14 +16,21 @@ import sys
 import time
 from typing import Any
 
-from respkv.admin.dev_state import HOST, DevError, connect, control_path, send_request, write_state
-from respkv.admin.formatting import plural
+from respkv.base.own_modules import run_module
+from respkv.base.system import system
 from respkv.cli.cluster import nodes_up_if_ready
 from respkv.cli.dev_certificates import DevCertificates
-from respkv.cluster.view import BUS_PORT_OFFSET
-from respkv.own_modules import run_module
-from respkv.remote.client import Refused, Unreachable
-from respkv.system import system
+from respkv.replication.cluster.view import BUS_PORT_OFFSET
+from respkv.tools.admin.dev_state import (
+    HOST,
+    DevError,
+    connect,
+    control_path,
+    send_request,
+    write_state,
+)
+from respkv.tools.admin.formatting import plural
+from respkv.tools.remote.client import Refused, Unreachable
 
 STOP_SECONDS = 10.0
 _HINT_SECONDS = 10.0

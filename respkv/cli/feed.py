@@ -7,13 +7,13 @@ import sys
 import time
 from contextlib import closing
 
-from respkv.admin.feed import NOW, OLDEST, Cursor, StreamStatus
-from respkv.admin.formatting import megabytes, shown
 from respkv.cli.backup import common
-from respkv.http.codec.values import text_or_base64
-from respkv.keyspace.feed import DEFAULT_KEEP
-from respkv.migration.errors import MigrationError
-from respkv.migration.feed.client import POLL_SECONDS, FeedClient
+from respkv.data.keyspace.feed import DEFAULT_KEEP
+from respkv.tools.admin.feed import NOW, OLDEST, Cursor, StreamStatus
+from respkv.tools.admin.formatting import megabytes, shown
+from respkv.tools.http.codec.values import text_or_base64
+from respkv.tools.migration.errors import MigrationError
+from respkv.tools.migration.feed.client import POLL_SECONDS, FeedClient
 
 
 def feed(arguments: list[str]) -> int:

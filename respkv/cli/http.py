@@ -11,6 +11,11 @@ import sys
 import threading
 import time
 
+from respkv.base.config import ConfigError
+from respkv.base.config.extras import install_command
+from respkv.base.config.secrets import read_secret
+from respkv.base.config.tokenizer import to_bytes
+from respkv.base.system import system
 from respkv.cli.connection_options import (
     add_tls_options,
     password_file,
@@ -19,12 +24,7 @@ from respkv.cli.connection_options import (
 )
 from respkv.cli.http_certificates import HttpCertificates
 from respkv.cli.suggestions import parse_options
-from respkv.config import ConfigError
-from respkv.config.extras import install_command
-from respkv.config.secrets import read_secret
-from respkv.config.tokenizer import to_bytes
-from respkv.http.credentials import Credentials
-from respkv.system import system
+from respkv.tools.http.credentials import Credentials
 
 OPEN_FILES_LIMIT = 1 << 20  # each connection uses a file descriptor
 KEEP_ALIVE_SECONDS = 75  # above load balancers' idle timeouts, so that they close first
@@ -73,8 +73,8 @@ def http(arguments: list[str]) -> int:
     try:
         import uvicorn
 
-        from respkv.http.app import create_app
-        from respkv.http.middleware.protocol import BoundedProtocol
+        from respkv.tools.http.app import create_app
+        from respkv.tools.http.middleware.protocol import BoundedProtocol
     except ImportError as error:
         print(
             f"respkv http requires extra packages ({error}): {install_command('http')}",

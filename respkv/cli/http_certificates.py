@@ -5,11 +5,11 @@ import signal
 import ssl
 import sys
 
+from respkv.base.system import system
 from respkv.cli.connection_options import tls_context
-from respkv.network.tls.client import key_pair_from_options
-from respkv.network.tls.contexts import load_key_pair
-from respkv.remote.reloading_tls import ReplaceableContext
-from respkv.system import system
+from respkv.server.network.tls.client import key_pair_from_options
+from respkv.server.network.tls.contexts import load_key_pair
+from respkv.tools.remote.reloading_tls import ReplaceableContext
 
 
 def _https_context(options: argparse.Namespace) -> ssl.SSLContext | None:

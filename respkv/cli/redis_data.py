@@ -4,10 +4,10 @@ import os
 import shlex
 from typing import Final
 
-from respkv.config import Config
-from respkv.log.damage import ForeignDirectory
-from respkv.log.filesystem import RealFileSystem
-from respkv.log.segment import segment_names
+from respkv.base.config import Config
+from respkv.data.log.damage import ForeignDirectory
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.data.log.segment import segment_names
 
 # An AOF comes first: if the server kept one, it is more recent than the RDB file.
 _DATA_FILE_DIRECTIVES: Final = ("appenddirname", "appendfilename", "dbfilename")

@@ -5,14 +5,14 @@ import time
 from collections.abc import Callable
 from typing import Any, Final
 
-from respkv.admin.takeover import plan_takeover, take_over
-from respkv.backup.times import format_duration, format_time, now_ms
+from respkv.base.config.parsers import shown_address
 from respkv.cli.confirmation import confirm_explicitly
-from respkv.cluster.addresses import is_loopback_host
-from respkv.cluster.join import rejoin_steps
-from respkv.config.parsers import shown_address
-from respkv.remote.client import Refused
-from respkv.remote.target import Target
+from respkv.replication.cluster.addresses import is_loopback_host
+from respkv.replication.cluster.join import rejoin_steps
+from respkv.tools.admin.takeover import plan_takeover, take_over
+from respkv.tools.backup.times import format_duration, format_time, now_ms
+from respkv.tools.remote.client import Refused
+from respkv.tools.remote.target import Target
 
 NOTHING_LOST: Final = "no acknowledged write is lost, unless the other site has taken over"
 MAY_BE_LOST: Final = (

@@ -18,19 +18,19 @@ from rich.filesize import decimal
 from rich.live import Live
 from rich.text import Text
 
-from respkv.admin.health import AT_MAXCLIENTS
 from respkv.cli.connection_options import add_options, tls_context, with_next_step
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.suggestions import parse_options
-from respkv.cluster.client_ids import TOP_CLIENT_NAME
-from respkv.http.backend.connection import DEFAULT_USER, Login, Pool
-from respkv.http.backend.monitor import Monitor
-from respkv.http.backend.topology import Topology
-from respkv.http.credentials import Credentials
-from respkv.http.overview.collector import Collector
-from respkv.http.problems import Unauthorized
-from respkv.http.top.tables import Report, Table, printable
-from respkv.http.top.view import View
+from respkv.replication.cluster.client_ids import TOP_CLIENT_NAME
+from respkv.tools.admin.health import AT_MAXCLIENTS
+from respkv.tools.http.backend.connection import DEFAULT_USER, Login, Pool
+from respkv.tools.http.backend.monitor import Monitor
+from respkv.tools.http.backend.topology import Topology
+from respkv.tools.http.credentials import Credentials
+from respkv.tools.http.overview.collector import Collector
+from respkv.tools.http.problems import Unauthorized
+from respkv.tools.http.top.tables import Report, Table, printable
+from respkv.tools.http.top.view import View
 
 PERIOD_SECONDS: Final = 1.0
 PRINTED_ROWS: Final = 10

@@ -7,30 +7,30 @@ import sys
 from contextlib import ExitStack
 from typing import Final
 
-from respkv.backup.errors import BackupError
-from respkv.backup.history.directory import (
+from respkv.base.errors import LOST_QUORUM_ADVICE
+from respkv.base.groups import group_name
+from respkv.cli.suggestions import parse_options
+from respkv.data.keyspace.slots import PARTITIONS_MAX
+from respkv.data.log.damage import ForeignDirectory, LogDamaged, UnknownFormat
+from respkv.data.log.directory import holds_data
+from respkv.data.log.files import DirectoryLocked, FileSystem
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.data.log.salvage import describe_segment, needed_states, plan_salvage, salvage
+from respkv.data.log.segment import segment_names
+from respkv.data.storage.volume import RECORDS
+from respkv.replication.cluster.join import rejoin_steps
+from respkv.replication.replica.legacy.script_salvage import ScriptLoss, drop_script, find_script
+from respkv.server.member.membership.rollback_guard import is_marked_rolled_back
+from respkv.server.member.multiraft.cluster_file import is_member, stored_membership
+from respkv.server.node.host.foreign_files import is_foreign, refuse_irregular_segments
+from respkv.tools.backup.errors import BackupError
+from respkv.tools.backup.history.directory import (
     ReadOnlyFileSystem,
     SavedState,
     node_directories,
 )
-from respkv.backup.history.survivors import history_of_directories
-from respkv.backup.store.ownership import OwnerPreservingFileSystem
-from respkv.cli.suggestions import parse_options
-from respkv.cluster.join import rejoin_steps
-from respkv.errors import LOST_QUORUM_ADVICE
-from respkv.groups import group_name
-from respkv.keyspace.slots import PARTITIONS_MAX
-from respkv.log.damage import ForeignDirectory, LogDamaged, UnknownFormat
-from respkv.log.directory import holds_data
-from respkv.log.files import DirectoryLocked, FileSystem
-from respkv.log.filesystem import RealFileSystem
-from respkv.log.salvage import describe_segment, needed_states, plan_salvage, salvage
-from respkv.log.segment import segment_names
-from respkv.member.membership.rollback_guard import is_marked_rolled_back
-from respkv.member.multiraft.cluster_file import is_member, stored_membership
-from respkv.node.host.foreign_files import is_foreign, refuse_irregular_segments
-from respkv.replica.legacy.script_salvage import ScriptLoss, drop_script, find_script
-from respkv.storage.volume import RECORDS
+from respkv.tools.backup.history.survivors import history_of_directories
+from respkv.tools.backup.store.ownership import OwnerPreservingFileSystem
 
 _UNCHANGED: Final = (
     "Nothing was changed. To apply this repair, run: respkv wal salvage %s --accept-loss"

@@ -7,9 +7,9 @@ import threading
 from collections.abc import Sequence
 from pathlib import Path
 
+from respkv.base.own_modules import interpreter
 from respkv.embedded.child import Child
 from respkv.embedded.resources import HOST, kill_child, start_child
-from respkv.own_modules import interpreter
 
 
 def usable_nodes(children: Sequence[Child], leader: Child | None) -> list[Child]:

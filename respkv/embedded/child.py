@@ -10,11 +10,11 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
+from respkv.base.keywords import directives
+from respkv.base.own_modules import run_module
 from respkv.client.real_time import real_seconds
 from respkv.embedded.resources import HOST, kill_child, start_child
 from respkv.embedded.time_shift import TimeShift
-from respkv.keywords import directives
-from respkv.own_modules import run_module
 
 LOG_BYTES_SHOWN: Final = 1 << 20
 EXIT_POLL_SECONDS: Final = 0.004

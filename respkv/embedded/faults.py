@@ -5,10 +5,10 @@ from collections import defaultdict, deque
 from collections.abc import Callable
 from typing import Any
 
+from respkv.data.log.spares import SPARES_TARGET
 from respkv.embedded.node_time import WallClock
-from respkv.log.spares import SPARES_TARGET
-from respkv.network.peer.transport import AcceptedProtocol
-from respkv.node.node import Node
+from respkv.server.network.peer.transport import AcceptedProtocol
+from respkv.server.node.node import Node
 
 
 class Faults:

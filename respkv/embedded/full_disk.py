@@ -7,7 +7,7 @@ import errno
 import os
 from collections.abc import Callable
 
-from respkv.log.files import File, FileSystem
+from respkv.data.log.files import File, FileSystem
 
 
 class FullDiskFile:

@@ -23,24 +23,24 @@ from concurrent.futures import CancelledError
 from functools import partial
 from typing import IO, Any, Final
 
+from respkv.base.compiled import BUILD_VARIABLES
+from respkv.base.config.options import OPTIONS
 from respkv.cli.server import server
-from respkv.cluster.health import INDEXING, SERVE, VOTE, condition_of
-from respkv.commands.table import resolve_logged
-from respkv.compiled import BUILD_VARIABLES
-from respkv.config.options import OPTIONS
+from respkv.data.commands.table import resolve_logged
+from respkv.data.keyspace.positions.forgotten import TIMESTAMP_MIN
+from respkv.data.keyspace.slots import slot_of
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.data.wire.reply import OK
+from respkv.data.wire.run import encode_command
 from respkv.embedded.faults import Faults
 from respkv.embedded.full_disk import FullDisk
 from respkv.embedded.node_time import NodeTime, WallClock
 from respkv.embedded.time_shift import TimeShift
-from respkv.keyspace.positions.forgotten import TIMESTAMP_MIN
-from respkv.keyspace.slots import slot_of
-from respkv.log.filesystem import RealFileSystem
-from respkv.node.clients.internal_client import InternalClient
-from respkv.node.node import Node
-from respkv.replica.replica import Replica
-from respkv.server.serve import serve
-from respkv.wire.reply import OK
-from respkv.wire.run import encode_command
+from respkv.replication.cluster.health import INDEXING, SERVE, VOTE, condition_of
+from respkv.replication.replica.replica import Replica
+from respkv.server.daemon.serve import serve
+from respkv.server.node.clients.internal_client import InternalClient
+from respkv.server.node.node import Node
 
 logger = logging.getLogger("respkv")
 

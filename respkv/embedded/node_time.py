@@ -9,15 +9,15 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, cast
 
-from respkv.commands.streams.idle_claims import claimable_keys
+from respkv.data.commands.streams.idle_claims import claimable_keys
 from respkv.embedded.time_shift import TimeShift
-from respkv.node.clients.session import Session
-from respkv.node.node import Node
-from respkv.replica.core.base import internal_command
-from respkv.replica.core.blocked_call import BlockedClientCall
-from respkv.replica.replica import Replica
-from respkv.runtime.loop import Timer
-from respkv.server.life_cycle import LifeCycle
+from respkv.replication.replica.core.base import internal_command
+from respkv.replication.replica.core.blocked_call import BlockedClientCall
+from respkv.replication.replica.replica import Replica
+from respkv.server.daemon.life_cycle import LifeCycle
+from respkv.server.node.clients.session import Session
+from respkv.server.node.node import Node
+from respkv.server.runtime.loop import Timer
 
 CACHED_SECONDS: Final = 0.002  # the runtime reuses a reading of the wall clock for 1 ms
 IN_FLIGHT_SECONDS: Final = 1.0  # without a quorum, commands in flight never finish

@@ -12,7 +12,7 @@ from itertools import takewhile
 from pathlib import Path
 from typing import IO, Final
 
-from respkv.own_modules import interpreter
+from respkv.base.own_modules import interpreter
 
 HOST: Final = "127.0.0.1"
 # Below the ephemeral range, so that no outgoing connection takes a port while its node is down.

@@ -1,1 +1,1 @@
-"""The server: assembles a node, runs its process, and has the commands about both."""
+"""One node: its sockets, its clients, its peers and its process."""

@@ -3,7 +3,7 @@
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from respkv.compiled import use_source
+from respkv.base.compiled import use_source
 
 __all__ = ["Simulation", "SimulationFailed", "simulate"]
 

@@ -14,9 +14,9 @@ from pathlib import Path
 from random import Random
 from typing import Final
 
-from respkv.keyspace.snapshots.state import state_digest_chunks
-from respkv.scripts.accelerator import Accelerator
-from respkv.scripts.engine import Engine
+from respkv.data.keyspace.snapshots.state import state_digest_chunks
+from respkv.data.scripts.accelerator import Accelerator
+from respkv.data.scripts.engine import Engine
 from tests.accelerator.library import build, load, using
 from tests.commands.reference import Argv, Ours
 from tests.fuzz.json_decoders import generate

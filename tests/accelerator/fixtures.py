@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from respkv.scripts.accelerator import Accelerator
+from respkv.data.scripts.accelerator import Accelerator
 from tests.accelerator.library import build, load
 
 

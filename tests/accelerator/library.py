@@ -8,12 +8,11 @@ from importlib.machinery import EXTENSION_SUFFIXES
 from importlib.util import module_from_spec, spec_from_file_location
 from pathlib import Path
 
-import respkv
-from respkv.compiled import ACCELERATOR
-from respkv.scripts import engine
-from respkv.scripts.accelerator import Accelerator
+from respkv.base.compiled import ACCELERATOR
+from respkv.data.scripts import engine
+from respkv.data.scripts.accelerator import Accelerator
 
-SOURCE = Path(respkv.__file__).with_name("scripts") / "_accelerator.c"
+SOURCE = Path(engine.__file__).with_name("_accelerator.c")
 
 
 def build(folder: Path, *flags: str) -> Path:

@@ -20,8 +20,8 @@ from typing import Final
 import pytest
 from lupa.lua51 import LuaError
 
-from respkv.scripts.accelerator import Accelerator
-from respkv.scripts.engine import Engine
+from respkv.data.scripts.accelerator import Accelerator
+from respkv.data.scripts.engine import Engine
 from tests.accelerator.comparison import compare
 from tests.accelerator.library import build, load, using
 from tests.commands.reference import Argv, Ours

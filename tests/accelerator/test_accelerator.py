@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 import respkv
-from respkv.scripts.accelerator import Accelerator
+from respkv.data.scripts.accelerator import Accelerator
 from tests.accelerator.comparison import Side, compare
 from tests.accelerator.library import build
 from tests.accelerator.memory import FAILING, check_for_leaks, fail_each_allocation

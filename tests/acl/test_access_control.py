@@ -4,11 +4,11 @@ from pathlib import Path
 
 import pytest
 
-import respkv.server.commands  # noqa: F401 - importing it declares the commands
-from respkv.acl.without_quorum import needs_current_acl
-from respkv.commands.table import resolve
-from respkv.log.filesystem import RealFileSystem
-from respkv.node.acl.files import NAME, UsersFile
+import respkv.server.daemon.commands  # noqa: F401 - importing it declares the commands
+from respkv.data.acl.without_quorum import needs_current_acl
+from respkv.data.commands.table import resolve
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.server.node.acl.files import NAME, UsersFile
 
 
 @pytest.mark.parametrize(

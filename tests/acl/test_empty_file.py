@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from respkv.config import ConfigError
-from respkv.simulation.machine import Machine
-from respkv.simulation.machines import Machines
-from respkv.simulation.world import World
+from respkv.base.config import ConfigError
+from respkv.testing.simulation.machine import Machine
+from respkv.testing.simulation.machines import Machines
+from respkv.testing.simulation.world import World
 
 CLOSED = {b"default": b"off -@all", b"admin": b"on nopass ~* &* +@all"}
 

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-import respkv.server.commands  # noqa: F401 - declares all commands
+import respkv.server.daemon.commands  # noqa: F401 - declares all commands
 from respkv.cli.probe import probe
-from respkv.commands.table import ADMIN, CONNECTION, INTERNAL, TABLE
+from respkv.data.commands.table import ADMIN, CONNECTION, INTERNAL, TABLE
 from tests.harness.client import InlineClient
 from tests.harness.local_cluster import replies_of
 from tests.harness.ports import listening_port

@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 import redis
 
-from respkv.acl.user import DEFAULT
-from respkv.node.acl.files import UsersFile
-from respkv.simulation.machine import DIRECTORY
+from respkv.data.acl.user import DEFAULT
+from respkv.server.node.acl.files import UsersFile
+from respkv.testing.simulation.machine import DIRECTORY
 from tests.cluster.settings.nodes import KINDS, call, restart
 from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedServer

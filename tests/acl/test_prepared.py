@@ -4,10 +4,10 @@ import random
 
 import pytest
 
-from respkv.acl.selector import all_names
-from respkv.acl.sort_patterns import sort_denial
-from respkv.acl.user import user_of
-from respkv.commands.table import resolve
+from respkv.data.acl.selector import all_names
+from respkv.data.acl.sort_patterns import sort_denial
+from respkv.data.acl.user import user_of
+from respkv.data.commands.table import resolve
 from tests.acl.test_rules import CALLS, rule
 from tests.commands.reference import split
 

@@ -6,11 +6,11 @@ from pathlib import Path
 import hiredis
 import pytest
 
-import respkv.server.commands  # noqa: F401 - importing it declares the commands
-from respkv.acl.selector import BadRule, all_names, categories
-from respkv.acl.user import Unmatched, User, joined_selectors, user_of
-from respkv.commands.table import resolve
-from respkv.module_list import MODULES
+import respkv.server.daemon.commands  # noqa: F401 - importing it declares the commands
+from respkv.base.module_list import MODULES
+from respkv.data.acl.selector import BadRule, all_names, categories
+from respkv.data.acl.user import Unmatched, User, joined_selectors, user_of
+from respkv.data.commands.table import resolve
 from tests.commands.reference import Reference, split
 from tests.harness.client import BytesClient
 

@@ -6,8 +6,8 @@ import json
 import socket
 import struct
 
-from respkv.clock import SeededRng
-from respkv.commands.table import BLOCKING
+from respkv.base.clock import SeededRng
+from respkv.data.commands.table import BLOCKING
 from tests.ageing.site import Site
 from tests.commands.generated_calls import COMMANDS, JSON_COMMANDS, CallGenerator
 from tests.harness.client import Client

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from hiredis import ReplyError
 
-from respkv.keyspace.slots import slot_of
+from respkv.data.keyspace.slots import slot_of
 from tests.harness.client import Client
 from tests.harness.wait import wait_until
 

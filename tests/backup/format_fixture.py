@@ -11,10 +11,10 @@ import tempfile
 from dataclasses import replace
 from pathlib import Path
 
-from respkv.backup.generation import read_head, write_head
-from respkv.backup.merging import merging
-from respkv.backup.objects import VERSION
-from respkv.backup.store import open_store
+from respkv.tools.backup.generation import read_head, write_head
+from respkv.tools.backup.merging import merging
+from respkv.tools.backup.objects import VERSION
+from respkv.tools.backup.store import open_store
 from tests.backup.deployment import Deployment
 from tests.backup.tools import Follow
 from tests.backup.workload import write_sample

@@ -16,8 +16,8 @@ from collections import Counter
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from respkv.backup.times import format_time, now_ms
-from respkv.cluster.info_parser import parse_partitions
+from respkv.replication.cluster.info_parser import parse_partitions
+from respkv.tools.backup.times import format_time, now_ms
 from tests.backup.deployment import Deployment, State
 from tests.backup.tools import MARGIN_MS, Follow, run, succeed, wait_past
 from tests.backup.workload import Workload

@@ -8,8 +8,8 @@ from types import SimpleNamespace
 import pytest
 import redis
 
-from respkv.backup.times import now_ms
-from respkv.keyspace.cache.value_records import ATTACHED_BYTES
+from respkv.data.keyspace.cache.value_records import ATTACHED_BYTES
+from respkv.tools.backup.times import now_ms
 from tests.backup.deployment import Deployment
 from tests.backup.tools import (
     checksums,

@@ -6,7 +6,7 @@ import stat
 import pytest
 import redis
 
-from respkv.backup.times import format_time, now_ms
+from respkv.tools.backup.times import format_time, now_ms
 from tests.backup.deployment import Deployment
 from tests.backup.tools import (
     Follow,

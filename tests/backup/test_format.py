@@ -4,7 +4,7 @@ import tarfile
 
 import pytest
 
-from respkv.backup.objects import VERSION
+from respkv.tools.backup.objects import VERSION
 from tests.backup.format_fixture import FIXTURES, write_later
 from tests.backup.tools import logged_writes, restore_into, succeed
 from tests.backup.workload import write_sample

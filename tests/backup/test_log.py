@@ -6,7 +6,7 @@ import shutil
 import pytest
 
 import respkv
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
 from tests.backup.tools import create, fail, logged_writes, quiet_moment, restore_into, run, succeed
 from tests.backup.undoing import logged_in
 from tests.harness.wait import wait_until

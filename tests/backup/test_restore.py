@@ -6,8 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from respkv.backup.fence import MARKER
-from respkv.backup.times import now_ms
+from respkv.tools.backup.fence import MARKER
+from respkv.tools.backup.times import now_ms
 from tests.backup.deployment import Deployment
 from tests.backup.tools import (
     Follow,

@@ -1,10 +1,10 @@
 """RESPKV.RESTORE: a batch applies once, and the fence survives a restart."""
 
-from respkv.entry import Entry
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshots.state import dump_state, load_state
-from respkv.replica.execution.replay import apply_entry
-from respkv.wire.run import encode_command
+from respkv.base.entry import Entry
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.snapshots.state import dump_state, load_state
+from respkv.data.wire.run import encode_command
+from respkv.replication.replica.execution.replay import apply_entry
 
 
 def applied(*calls):

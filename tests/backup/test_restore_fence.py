@@ -7,11 +7,11 @@ from contextlib import closing, contextmanager
 
 import pytest
 
-from respkv.backup.fence import MARKER, Fence
-from respkv.remote.client import Refused, pack_command
-from respkv.remote.large_values import temporary_key
-from respkv.remote.router import Router
-from respkv.remote.target import Target
+from respkv.tools.backup.fence import MARKER, Fence
+from respkv.tools.remote.client import Refused, pack_command
+from respkv.tools.remote.large_values import temporary_key
+from respkv.tools.remote.router import Router
+from respkv.tools.remote.target import Target
 from tests.backup.tools import create, fail, refused_restore, restore_into, succeed
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 

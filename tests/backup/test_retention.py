@@ -5,9 +5,9 @@ from dataclasses import replace
 
 import pytest
 
-from respkv.backup.generation import read_head, require_generations, write_head
-from respkv.backup.retention import RECORD
-from respkv.backup.store import open_store
+from respkv.tools.backup.generation import read_head, require_generations, write_head
+from respkv.tools.backup.retention import RECORD
+from respkv.tools.backup.store import open_store
 from tests.backup.tools import Follow, create, succeed
 
 pytestmark = pytest.mark.system

@@ -4,15 +4,15 @@ import resource
 
 import pytest
 
-from respkv.backup.errors import BackupError
-from respkv.backup.history.cut import cut_at_end
-from respkv.backup.history.replay import replay
-from respkv.backup.history.source import History, PartitionHistory
-from respkv.backup.log_range import LogRange
-from respkv.backup.scratch import scratch_directory
-from respkv.entry import Entry
-from respkv.keyspace.slots import Layout
-from respkv.wire.run import encode_command
+from respkv.base.entry import Entry
+from respkv.data.keyspace.slots import Layout
+from respkv.data.wire.run import encode_command
+from respkv.tools.backup.errors import BackupError
+from respkv.tools.backup.history.cut import cut_at_end
+from respkv.tools.backup.history.replay import replay
+from respkv.tools.backup.history.source import History, PartitionHistory
+from respkv.tools.backup.log_range import LogRange
+from respkv.tools.backup.scratch import scratch_directory
 
 KEYS, WRITES, VALUE_BYTES = 100, 1_000, 40_000
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from respkv.replica.snapshots.saved_states import IN_PROCESS_BYTES
+from respkv.replication.replica.snapshots.saved_states import IN_PROCESS_BYTES
 from tests.backup.tools import create, restore_into
 from tests.harness.wait import wait_until
 

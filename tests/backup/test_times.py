@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from respkv.backup.times import format_time, now_ms, parse_duration, parse_time
+from respkv.tools.backup.times import format_time, now_ms, parse_duration, parse_time
 from tests.backup.tools import run
 
 

@@ -10,9 +10,6 @@ from contextlib import redirect_stderr, redirect_stdout
 from pathlib import Path
 from typing import NamedTuple
 
-from respkv.backup.generation import read_head, require_generations
-from respkv.backup.store import open_store
-from respkv.backup.times import format_time, now_ms
 from respkv.cli.backup.backup import backup
 from respkv.cli.backup.restore import restore
 from respkv.cli.cluster import cluster
@@ -20,6 +17,9 @@ from respkv.cli.feed import feed
 from respkv.cli.migration.compare import compare
 from respkv.cli.migration.export import export
 from respkv.cli.migration.import_ import import_
+from respkv.tools.backup.generation import read_head, require_generations
+from respkv.tools.backup.store import open_store
+from respkv.tools.backup.times import format_time, now_ms
 from tests.harness.process import Process
 from tests.harness.wait import wait_until
 

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from respkv.remote.client import REPLY_BYTES_MAX, Refused, RespClient, Unreachable
+from respkv.tools.remote.client import REPLY_BYTES_MAX, Refused, RespClient, Unreachable
 
 
 def serve_once(server: socket.socket, payload: bytes, keeps_open: bool) -> None:

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from respkv.base.config import ConfigError
 from respkv.cli.server import parse_arguments
-from respkv.config import ConfigError
 from tests.harness.dev_cluster import environment
 from tests.harness.process import ServerProcess
 

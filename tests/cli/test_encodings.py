@@ -2,9 +2,9 @@
 
 import pytest
 
-from respkv.acl.file import parse_acl_file
-from respkv.config import read_config
-from respkv.config.option import ConfigError
+from respkv.base.config import read_config
+from respkv.base.config.option import ConfigError
+from respkv.data.acl.file import parse_acl_file
 from tests.harness.dev_cluster import respkv
 
 ENCODINGS = ["utf-16", "utf-16-le", "utf-16-be", "utf-32", "latin-1"]

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 import respkv
-from respkv.admin.dev_state import DevError
 from respkv.cli.dev_certificates import DevCertificates
-from respkv.log.apply_marks import DIVERGED, ApplyMarks
-from respkv.log.filesystem import RealFileSystem
+from respkv.data.log.apply_marks import DIVERGED, ApplyMarks
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.tools.admin.dev_state import DevError
 from tests.backup.tools import create, fail, restore_into, succeed
 from tests.harness.client import Client
 from tests.harness.dev_cluster import free_ports

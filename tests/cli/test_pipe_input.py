@@ -6,8 +6,8 @@ from io import BufferedReader, BytesIO
 import pytest
 
 from respkv.cli.shell.input import PipeInput
-from respkv.remote.client import Refused
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
+from respkv.tools.remote.client import Refused
 
 SET = encode_command([b"SET", b"city", "Zürich".encode()])
 INLINE = "SET city Zürich\n".encode()

@@ -15,13 +15,13 @@ import pytest
 from redis import Redis, RedisError, ResponseError
 from redis.cluster import RedisCluster
 
+from respkv.base.config import Config, ConfigError
 from respkv.cli.processes.directories import NodeDirectories
 from respkv.cli.processes.node_options import configure_node
 from respkv.cli.server import parse_arguments
-from respkv.config import Config, ConfigError
-from respkv.log.damage import ForeignDirectory
-from respkv.log.filesystem import RealFileSystem
-from respkv.member.multiraft.cluster_file import Membership
+from respkv.data.log.damage import ForeignDirectory
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.server.member.multiraft.cluster_file import Membership
 from tests.cluster.membership.topologies import topology_of
 from tests.harness.dev_cluster import environment, free_ports, is_alive, respkv
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until

@@ -13,8 +13,8 @@ import redis
 from respkv.cli.shell.prompt import Commands, PrivateHistory
 from respkv.cli.shell.replies import Reply, format_raw
 from respkv.cli.shell.session import Session
-from respkv.remote.client import Unreachable
-from respkv.remote.target import Target
+from respkv.tools.remote.client import Unreachable
+from respkv.tools.remote.target import Target
 from tests.harness.dev_cluster import environment, respkv
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.local_replicated import LocalReplicated

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from respkv.cluster.topology import METADATA
+from respkv.replication.cluster.topology import METADATA
 from tests.cluster.membership.admin import wait_for_save
 from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.wait import wait_until

@@ -4,7 +4,7 @@ from hashlib import sha1
 
 import pytest
 
-from respkv.log.wal import CACHE_BYTES
+from respkv.data.log.wal import CACHE_BYTES
 from tests.harness.simulated import SimulatedNode, SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
 

@@ -3,7 +3,7 @@
 import hiredis
 import pytest
 
-from respkv.member.multiraft.read_reports import REPORT_BYTES_MAX
+from respkv.server.member.multiraft.read_reports import REPORT_BYTES_MAX
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
 

@@ -11,12 +11,12 @@ import sys
 from pathlib import Path
 
 from respkv.cli.server import parse_arguments
-from respkv.cluster.view import ClusterView, NodeInfo
-from respkv.keyspace.keyspace import Keyspace
-from respkv.network.peer.protocol import PeerCounters
-from respkv.node.cluster_service import Follower, Link, PublishCounters
-from respkv.node.node import Node
-from respkv.server.serve import serve
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.replication.cluster.view import ClusterView, NodeInfo
+from respkv.server.daemon.serve import serve
+from respkv.server.network.peer.protocol import PeerCounters
+from respkv.server.node.cluster_service import Follower, Link, PublishCounters
+from respkv.server.node.node import Node
 
 
 def read_view(path: Path) -> ClusterView:

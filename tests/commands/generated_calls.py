@@ -6,11 +6,11 @@ The same rng state generates the same calls.
 from functools import cache
 from typing import Final
 
-import respkv.server.commands  # noqa: F401  (declares all commands)
-from respkv.clock import Rng
-from respkv.commands.introspection.describe import commands, text_of
-from respkv.commands.introspection.syntax import Argument, parse_syntax
-from respkv.commands.table import CONNECTION, INTERNAL, SCRIPT, TABLE, Command
+import respkv.server.daemon.commands  # noqa: F401  (declares all commands)
+from respkv.base.clock import Rng
+from respkv.data.commands.introspection.describe import commands, text_of
+from respkv.data.commands.introspection.syntax import Argument, parse_syntax
+from respkv.data.commands.table import CONNECTION, INTERNAL, SCRIPT, TABLE, Command
 from tests.commands.reference import Argv, split
 
 # Commands whose replies differ from Redis by design or depend on time; they have their own tests.

@@ -10,7 +10,7 @@ from typing import Final
 
 import hiredis
 
-from respkv.wire.reply import Reply, encode
+from respkv.data.wire.reply import Reply, encode
 
 _BULK: Final = rb"\$\d+\r\n[^\r]*\r\n"
 _MASK: Final = b"$5\r\nPROSE\r\n"

@@ -9,18 +9,18 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from respkv.commands.table import READONLY, SPECULATIVE, WRITE, Command, resolve
-from respkv.entry import Entry
-from respkv.errors import CommandError, NeedsUpgrade, ScriptTooSlow
-from respkv.keyspace.context import IN_TRANSACTION, READING, WRITING, Effects
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.lru_lfu import AccessTracker
-from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest_chunks
-from respkv.replica.execution.replay import apply_entry
-from respkv.scripts.preemption import Task
-from respkv.semantics import SEMANTICS
-from respkv.wire.reply import Reply, encode
-from respkv.wire.run import encode_command
+from respkv.base.entry import Entry
+from respkv.base.errors import CommandError, NeedsUpgrade, ScriptTooSlow
+from respkv.base.semantics import SEMANTICS
+from respkv.data.commands.table import READONLY, SPECULATIVE, WRITE, Command, resolve
+from respkv.data.keyspace.context import IN_TRANSACTION, READING, WRITING, Effects
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.lru_lfu import AccessTracker
+from respkv.data.keyspace.snapshots.state import dump_state, load_state, state_digest_chunks
+from respkv.data.scripts.preemption import Task
+from respkv.data.wire.reply import Reply, encode
+from respkv.data.wire.run import encode_command
+from respkv.replication.replica.execution.replay import apply_entry
 from tests.harness.client import BytesClient
 from tests.harness.ports import listening_port
 from tests.harness.process import Process, ServerProcess

@@ -2,13 +2,13 @@
 
 import pytest
 
-from respkv.commands.generic.once import recaller
-from respkv.entry import Entry
-from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.execution.replay import apply_entry
-from respkv.semantics import ANSWER_SEMANTICS
-from respkv.wire.reply import encode
-from respkv.wire.run import encode_command
+from respkv.base.entry import Entry
+from respkv.base.semantics import ANSWER_SEMANTICS
+from respkv.data.commands.generic.once import recaller
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.wire.reply import encode
+from respkv.data.wire.run import encode_command
+from respkv.replication.replica.execution.replay import apply_entry
 from tests.commands.comparison import replies_test, sessions_test
 from tests.commands.reference import VALKEY, split
 

@@ -2,10 +2,10 @@
 
 import pytest
 
-from respkv.commands.table import resolve
-from respkv.errors import CommandError
-from respkv.keyspace.context import WRITING
-from respkv.keyspace.keyspace import Keyspace
+from respkv.base.errors import CommandError
+from respkv.data.commands.table import resolve
+from respkv.data.keyspace.context import WRITING
+from respkv.data.keyspace.keyspace import Keyspace
 
 # Replies of redis-server 7.0.15 with --cluster-enabled yes, all slots assigned, and k set.
 REFUSED = {

@@ -11,10 +11,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from respkv.clock import SeededRng
-from respkv.commands.table import BLOCKING, TABLE, Command
-from respkv.keyspace.debug_digest import dataset_digest
-from respkv.steps import finish
+from respkv.base.clock import SeededRng
+from respkv.base.steps import finish
+from respkv.data.commands.table import BLOCKING, TABLE, Command
+from respkv.data.keyspace.debug_digest import dataset_digest
 from tests.commands.comparison import EXAMPLES, is_among, shared
 from tests.commands.generated_calls import COMMANDS, CallGenerator
 from tests.commands.reference import Argv, Ours, Reference, Server

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from respkv.commands.introspection.describe import text_of
-from respkv.commands.table import CONNECTION, INTERNAL, TABLE, Command
+from respkv.data.commands.introspection.describe import text_of
+from respkv.data.commands.table import CONNECTION, INTERNAL, TABLE, Command
 from tests.commands.reference import Argv, Ours
 from tests.commands.test_random_commands import shared
 

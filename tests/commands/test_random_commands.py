@@ -10,9 +10,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from respkv.commands.common import long_double
-from respkv.commands.common.glob import matcher
-from respkv.errors import NotAFloat
+from respkv.base.errors import NotAFloat
+from respkv.data.commands.common import long_double
+from respkv.data.commands.common.glob import matcher
 from tests.commands.comparison import call, shared
 from tests.commands.reference import Argv, Ours, Reference, Served
 

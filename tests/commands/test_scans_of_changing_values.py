@@ -58,7 +58,7 @@ def scan(nodes, command, between):
 
 @pytest.fixture
 def small_shares(monkeypatch):
-    monkeypatch.setattr("respkv.commands.common.scan_options.SHARE_ITEMS_MIN", 1)
+    monkeypatch.setattr("respkv.data.commands.common.scan_options.SHARE_ITEMS_MIN", 1)
 
 
 @pytest.mark.parametrize("change", [renamed, rebuilt, added_again, swapped])

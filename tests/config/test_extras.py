@@ -5,7 +5,7 @@ import shlex
 import sys
 import tomllib
 
-from respkv.config.extras import EXTRAS, install_command
+from respkv.base.config.extras import EXTRAS, install_command
 from tests.manual.generated import ROOT
 
 

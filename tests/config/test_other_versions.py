@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-import respkv.server.commands  # noqa: F401  (declares all commands)
-from respkv.acl.file import parse_acl_file
-from respkv.acl.user import hash_of
-from respkv.config import Config, ConfigError, read_config
-from respkv.node.host.certificates import Certificates
+import respkv.server.daemon.commands  # noqa: F401  (declares all commands)
+from respkv.base.config import Config, ConfigError, read_config
+from respkv.data.acl.file import parse_acl_file
+from respkv.data.acl.user import hash_of
+from respkv.server.node.host.certificates import Certificates
 from tests.commands.prose import decoded
 from tests.commands.reference import REDIS_8, VALKEY, Reference
 from tests.harness.certificates import Authority, openssl

@@ -5,8 +5,8 @@ import socket
 
 import pytest
 
-from respkv.config.options import OPTIONS
-from respkv.config.parsers import UINT64_MAX
+from respkv.base.config.options import OPTIONS
+from respkv.base.config.parsers import UINT64_MAX
 from tests.harness.client import InlineClient
 from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster, SimulatedServer

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import redis
 
-from respkv.config import read_config
+from respkv.base.config import read_config
 from tests.harness.process import ServerProcess
 
 SINCE_2_8 = """

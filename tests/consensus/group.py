@@ -1,12 +1,12 @@
 """An in-memory Raft group: the test delivers, drops or cuts messages, and syncs the disks."""
 
-from respkv.clock import Rng
-from respkv.consensus.configuration import Configuration
-from respkv.consensus.election_timer import ELECTION_TIMEOUT_TICKS
-from respkv.consensus.messages import Message
-from respkv.consensus.raft import FOLLOWER, LEADER, Raft
-from respkv.consensus.ready import Ready
-from respkv.entry import Entry
+from respkv.base.clock import Rng
+from respkv.base.entry import Entry
+from respkv.replication.consensus.configuration import Configuration
+from respkv.replication.consensus.election_timer import ELECTION_TIMEOUT_TICKS
+from respkv.replication.consensus.messages import Message
+from respkv.replication.consensus.raft import FOLLOWER, LEADER, Raft
+from respkv.replication.consensus.ready import Ready
 
 
 class LongestTimeout:

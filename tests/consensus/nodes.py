@@ -1,9 +1,9 @@
 """Several Raft groups on the same nodes, with their pair heartbeats, driven by the test."""
 
-from respkv.clock import SeededRng
-from respkv.consensus.messages import Message
-from respkv.consensus.pair_heartbeat import PairHeartbeats, PairMessage
-from respkv.consensus.raft import LEADER
+from respkv.base.clock import SeededRng
+from respkv.replication.consensus.messages import Message
+from respkv.replication.consensus.pair_heartbeat import PairHeartbeats, PairMessage
+from respkv.replication.consensus.raft import LEADER
 from tests.consensus.group import Group
 
 

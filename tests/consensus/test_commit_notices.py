@@ -2,8 +2,8 @@
 
 import pytest
 
-from respkv.consensus.configuration import Configuration
-from respkv.consensus.messages import (
+from respkv.replication.consensus.configuration import Configuration
+from respkv.replication.consensus.messages import (
     APPEND,
     APPEND_REPLY,
     COMMITTED,
@@ -11,7 +11,7 @@ from respkv.consensus.messages import (
     HEARTBEAT_REPLY,
     READ,
 )
-from respkv.consensus.progress import IN_FLIGHT_BYTES_MAX, STALLED_AFTER_TICKS
+from respkv.replication.consensus.progress import IN_FLIGHT_BYTES_MAX, STALLED_AFTER_TICKS
 from tests.consensus.group import Group
 
 

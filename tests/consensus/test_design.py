@@ -5,15 +5,15 @@ from pathlib import Path
 
 import pytest
 
-from respkv.consensus import raft
-from respkv.consensus.configuration import Configuration, ConfigurationHistory
-from respkv.consensus.election_timer import ElectionTimer
-from respkv.consensus.entry_log import EntryLog
-from respkv.consensus.followers import Followers
-from respkv.consensus.progress import Progress
-from respkv.consensus.raft import Raft
-from respkv.consensus.read_rounds import ReadRounds
-from respkv.consensus.ready import Ready
+from respkv.replication.consensus import raft
+from respkv.replication.consensus.configuration import Configuration, ConfigurationHistory
+from respkv.replication.consensus.election_timer import ElectionTimer
+from respkv.replication.consensus.entry_log import EntryLog
+from respkv.replication.consensus.followers import Followers
+from respkv.replication.consensus.progress import Progress
+from respkv.replication.consensus.raft import Raft
+from respkv.replication.consensus.read_rounds import ReadRounds
+from respkv.replication.consensus.ready import Ready
 
 OWNERS = {
     owner.__name__: owner

@@ -2,8 +2,8 @@
 
 import pytest
 
-from respkv.consensus.entry_log import EntryLog
-from respkv.entry import Entry
+from respkv.base.entry import Entry
+from respkv.replication.consensus.entry_log import EntryLog
 
 CACHE_BYTES = 10_000
 SMALL, LARGE = 100, 10 * CACHE_BYTES

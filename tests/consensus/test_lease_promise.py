@@ -2,8 +2,14 @@
 
 import pytest
 
-from respkv.consensus.election_timer import PROMISE_TICKS
-from respkv.consensus.messages import APPEND_REPLY, PRE_VOTE_REPLY, VOTE, VOTE_REPLY, Message
+from respkv.replication.consensus.election_timer import PROMISE_TICKS
+from respkv.replication.consensus.messages import (
+    APPEND_REPLY,
+    PRE_VOTE_REPLY,
+    VOTE,
+    VOTE_REPLY,
+    Message,
+)
 from tests.consensus.group import Group
 
 

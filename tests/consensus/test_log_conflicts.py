@@ -2,9 +2,9 @@
 
 import pytest
 
-from respkv.consensus.messages import APPEND, APPEND_REPLY, Message
-from respkv.consensus.raft import APPEND_BYTES_MAX, LEADER
-from respkv.entry import Entry
+from respkv.base.entry import Entry
+from respkv.replication.consensus.messages import APPEND, APPEND_REPLY, Message
+from respkv.replication.consensus.raft import APPEND_BYTES_MAX, LEADER
 from tests.consensus.group import Group, entries_of
 
 LEADER_LOG = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6]

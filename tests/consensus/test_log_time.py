@@ -1,7 +1,7 @@
 """Log time never decreases, however the leader obtained its log (DESIGN: log time)."""
 
-from respkv.clock import SeededRng
-from respkv.consensus.raft import LEADER, Raft
+from respkv.base.clock import SeededRng
+from respkv.replication.consensus.raft import LEADER, Raft
 
 
 def test_a_leader_with_a_fully_compacted_log_continues_from_the_snapshots_time() -> None:

@@ -2,11 +2,11 @@
 
 import pytest
 
-from respkv.consensus.configuration import Configuration, decode_configuration
-from respkv.consensus.election_timer import ELECTION_TIMEOUT_TICKS
-from respkv.consensus.messages import PRE_VOTE, TIMEOUT_NOW, VOTE, Message
-from respkv.consensus.raft import FOLLOWER, LEADER
-from respkv.errors import InvariantViolation, NotReady
+from respkv.base.errors import InvariantViolation, NotReady
+from respkv.replication.consensus.configuration import Configuration, decode_configuration
+from respkv.replication.consensus.election_timer import ELECTION_TIMEOUT_TICKS
+from respkv.replication.consensus.messages import PRE_VOTE, TIMEOUT_NOW, VOTE, Message
+from respkv.replication.consensus.raft import FOLLOWER, LEADER
 from tests.consensus.group import Group
 
 DEAD, NEW = 3, 4

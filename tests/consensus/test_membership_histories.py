@@ -12,9 +12,9 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize, rule
 
-from respkv.clock import SeededRng
-from respkv.consensus.configuration import Configuration
-from respkv.errors import InvariantViolation, NotLeader, NotReady
+from respkv.base.clock import SeededRng
+from respkv.base.errors import InvariantViolation, NotLeader, NotReady
+from respkv.replication.consensus.configuration import Configuration
 from tests.consensus.group import Group
 from tests.consensus.test_random_histories import Histories, picks
 

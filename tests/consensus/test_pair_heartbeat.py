@@ -4,15 +4,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from respkv.consensus.election_timer import ELECTION_TIMEOUT_TICKS
-from respkv.consensus.messages import (
+from respkv.replication.consensus.election_timer import ELECTION_TIMEOUT_TICKS
+from respkv.replication.consensus.messages import (
     APPEND,
     HEARTBEAT,
     HEARTBEAT_REPLY,
     PRE_VOTE,
     TRANSFER_REQUEST,
 )
-from respkv.consensus.pair_heartbeat import (
+from respkv.replication.consensus.pair_heartbeat import (
     ACK,
     ASK,
     BEAT,
@@ -21,8 +21,8 @@ from respkv.consensus.pair_heartbeat import (
     Row,
     digest_of,
 )
-from respkv.consensus.progress import STALLED_AFTER_TICKS
-from respkv.consensus.raft import FOLLOWER
+from respkv.replication.consensus.progress import STALLED_AFTER_TICKS
+from respkv.replication.consensus.raft import FOLLOWER
 from tests.consensus.nodes import Nodes
 
 LONGEST_TIMEOUT_TICKS = 2 * ELECTION_TIMEOUT_TICKS

@@ -11,11 +11,11 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
-from respkv.consensus.election_timer import ELECTION_TIMEOUT_TICKS
-from respkv.consensus.pair_heartbeat import BEAT
-from respkv.consensus.raft import LEADER
-from respkv.entry import Entry
-from respkv.errors import NotReady
+from respkv.base.entry import Entry
+from respkv.base.errors import NotReady
+from respkv.replication.consensus.election_timer import ELECTION_TIMEOUT_TICKS
+from respkv.replication.consensus.pair_heartbeat import BEAT
+from respkv.replication.consensus.raft import LEADER
 from tests.consensus.nodes import Nodes
 
 picks = st.integers(0, 1 << 16)

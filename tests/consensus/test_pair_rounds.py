@@ -1,8 +1,8 @@
 """Coalesced read rounds: each partition still needs its own quorum, in its own term."""
 
-from respkv.consensus.configuration import Configuration
-from respkv.consensus.pair_heartbeat import PairMessage
-from respkv.consensus.pair_rounds import PairRounds
+from respkv.replication.consensus.configuration import Configuration
+from respkv.replication.consensus.pair_heartbeat import PairMessage
+from respkv.replication.consensus.pair_rounds import PairRounds
 from tests.consensus.nodes import Nodes
 
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from respkv.consensus.entry_log import ENTRY_OVERHEAD_BYTES
-from respkv.consensus.messages import (
+from respkv.replication.consensus.entry_log import ENTRY_OVERHEAD_BYTES
+from respkv.replication.consensus.messages import (
     APPEND,
     APPEND_REPLY,
     HEARTBEAT,
@@ -11,8 +11,8 @@ from respkv.consensus.messages import (
     VOTE,
     VOTE_REPLY,
 )
-from respkv.consensus.progress import IN_FLIGHT_BYTES_MAX, STALLED_AFTER_TICKS
-from respkv.consensus.raft import APPEND_BYTES_MAX, APPEND_ENTRIES_MAX
+from respkv.replication.consensus.progress import IN_FLIGHT_BYTES_MAX, STALLED_AFTER_TICKS
+from respkv.replication.consensus.raft import APPEND_BYTES_MAX, APPEND_ENTRIES_MAX
 from tests.consensus.group import Group
 
 

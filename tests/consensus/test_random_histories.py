@@ -10,11 +10,11 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
-from respkv.clock import SeededRng
-from respkv.consensus.election_timer import ELECTION_TIMEOUT_TICKS
-from respkv.consensus.raft import LEADER
-from respkv.entry import Entry
-from respkv.errors import NotReady
+from respkv.base.clock import SeededRng
+from respkv.base.entry import Entry
+from respkv.base.errors import NotReady
+from respkv.replication.consensus.election_timer import ELECTION_TIMEOUT_TICKS
+from respkv.replication.consensus.raft import LEADER
 from tests.consensus.group import Group, Member
 
 picks = st.integers(0, 1 << 16)

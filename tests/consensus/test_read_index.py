@@ -2,10 +2,10 @@
 
 import pytest
 
-from respkv.consensus.messages import APPEND, HEARTBEAT, HEARTBEAT_REPLY, READ
-from respkv.consensus.progress import STALLED_AFTER_TICKS
-from respkv.consensus.raft import FOLLOWER
-from respkv.errors import NotLeader, NotReady
+from respkv.base.errors import NotLeader, NotReady
+from respkv.replication.consensus.messages import APPEND, HEARTBEAT, HEARTBEAT_REPLY, READ
+from respkv.replication.consensus.progress import STALLED_AFTER_TICKS
+from respkv.replication.consensus.raft import FOLLOWER
 from tests.consensus.group import Group
 
 

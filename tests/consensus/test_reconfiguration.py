@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from respkv.consensus.configuration import Configuration
-from respkv.consensus.reconfiguration import next_configuration
+from respkv.replication.consensus.configuration import Configuration
+from respkv.replication.consensus.reconfiguration import next_configuration
 
 Step = tuple[list[int], list[int], list[int]]  # voters, learners, outgoing
 

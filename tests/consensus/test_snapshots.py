@@ -2,9 +2,9 @@
 
 import pytest
 
-from respkv.consensus.messages import APPEND, APPEND_REPLY
-from respkv.consensus.progress import STALLED_AFTER_TICKS
-from respkv.errors import InvariantViolation
+from respkv.base.errors import InvariantViolation
+from respkv.replication.consensus.messages import APPEND, APPEND_REPLY
+from respkv.replication.consensus.progress import STALLED_AFTER_TICKS
 from tests.consensus.group import Group
 
 

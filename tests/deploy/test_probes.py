@@ -10,7 +10,7 @@ import pytest
 import redis
 
 from respkv.cli.probe import probe
-from respkv.node.host.container_address import recorded_options
+from respkv.server.node.host.container_address import recorded_options
 from tests.harness.certificates import Authority
 from tests.harness.dev_cluster import environment
 from tests.harness.http_server import HttpServer

@@ -5,7 +5,7 @@ import re
 import signal
 from pathlib import Path
 
-from respkv.replica.snapshots.saved_states import IN_PROCESS_BYTES
+from respkv.replication.replica.snapshots.saved_states import IN_PROCESS_BYTES
 from tests.deploy.hosts import Deployment, step
 from tests.deploy.machines import output_of
 from tests.deploy.service import Service

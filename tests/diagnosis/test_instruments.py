@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from respkv.http.top.causes import slow_requests
+from respkv.tools.http.top.causes import slow_requests
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster, SimulatedServer
 

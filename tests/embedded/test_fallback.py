@@ -12,7 +12,7 @@ import mypyc
 import pytest
 
 import respkv
-from respkv.compiled import LIBRARY, LIBRT_VERSIONS
+from respkv.base.compiled import LIBRARY, LIBRT_VERSIONS
 
 PACKAGE = Path(respkv.__file__).parent
 OWN_LIBRARY = LIBRARY + EXTENSION_SUFFIXES[0]
@@ -39,8 +39,8 @@ librt.vecs._C_API = new(("PyCapsule_New", ctypes.pythonapi))(table, name, None)
 """
 )
 PROGRAM = """
-import subprocess, sys, respkv.storage.word_array, respkv.buffers
-assert respkv.buffers.__file__.endswith(".py") and not respkv.is_compiled
+import subprocess, sys, respkv.data.storage.word_array, respkv.base.buffers
+assert respkv.base.buffers.__file__.endswith(".py") and not respkv.is_compiled
 subprocess.run([sys.executable, "-m", "respkv", "--version"])
 """
 
@@ -109,4 +109,4 @@ def test_the_check_of_librt_is_that_of_mypyc() -> None:
 def test_the_advice_installs_the_oldest_librt_that_is_allowed() -> None:
     project = tomllib.loads((PACKAGE.parent / "pyproject.toml").read_text())["project"]
     (oldest,) = re.findall(r"librt>=([\d.]+),<", " ".join(project["dependencies"]))
-    assert f"'librt=={oldest}.*'" in (PACKAGE / "compiled.py").read_text()
+    assert f"'librt=={oldest}.*'" in (PACKAGE / "base/compiled.py").read_text()

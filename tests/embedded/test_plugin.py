@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 import respkv
-from respkv.compiled import LIBRARY
+from respkv.base.compiled import LIBRARY
 from tests.harness.wait import wait_until
 from tests.manual.pages import examples
 
@@ -155,7 +155,7 @@ def test_run_that_does_not_use_the_plugin_imports_almost_nothing(run):
         import sys
         def test():
             loaded = {name for name in sys.modules if name.startswith(("respkv", "redis", "asyncio"))}
-            assert loaded == {"respkv", "respkv.compiled", "respkv.testing", "respkv.testing.plugin"}
+            assert loaded == {"respkv", "respkv.base", "respkv.base.compiled", "respkv.testing", "respkv.testing.plugin"}
     """
     run(tests, "-p", "no:debugging").assert_outcomes(passed=1)  # pdb imports asyncio
 

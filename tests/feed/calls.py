@@ -2,9 +2,9 @@
 
 from random import Random
 
-from respkv.clock import SeededRng
-from respkv.commands.table import CONNECTION, INTERNAL, SCRIPT, TABLE, WRITE, Argv
-from respkv.keyspace.type_table.table import payload_of
+from respkv.base.clock import SeededRng
+from respkv.data.commands.table import CONNECTION, INTERNAL, SCRIPT, TABLE, WRITE, Argv
+from respkv.data.keyspace.type_table.table import payload_of
 from tests.commands.generated_calls import CallGenerator
 
 WRITES = {

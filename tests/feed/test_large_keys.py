@@ -5,12 +5,12 @@ from contextlib import closing, contextmanager
 
 import pytest
 
-from respkv.migration.feed.client import FeedClient
-from respkv.migration.feed.destination import Destination
-from respkv.migration.feed.large_keys import TEMPORARY_PREFIX
-from respkv.migration.feed.mirror import Mirror
-from respkv.migration.server import Server
-from respkv.remote.target import Target
+from respkv.tools.migration.feed.client import FeedClient
+from respkv.tools.migration.feed.destination import Destination
+from respkv.tools.migration.feed.large_keys import TEMPORARY_PREFIX
+from respkv.tools.migration.feed.mirror import Mirror
+from respkv.tools.migration.server import Server
+from respkv.tools.remote.target import Target
 from tests.backup.deployment import Deployment
 from tests.backup.tools import run, succeed
 from tests.harness.local_cluster import LocalCluster

@@ -4,16 +4,16 @@ from contextlib import suppress
 
 import pytest
 
-from respkv.commands.table import resolve_logged
-from respkv.errors import CommandError
-from respkv.keyspace.context import WRITING
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.packing import unpack
-from respkv.keyspace.type_table.table import neutral_of, payload_of
-from respkv.keyspace.types.packed import Packed
-from respkv.keyspace.types.streams.stream import Stream
-from respkv.replica.execution.effects_log import EntryEffects
-from respkv.replica.execution.unblock import serve_ready
+from respkv.base.errors import CommandError
+from respkv.data.commands.table import resolve_logged
+from respkv.data.keyspace.context import WRITING
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.packing import unpack
+from respkv.data.keyspace.type_table.table import neutral_of, payload_of
+from respkv.data.keyspace.types.packed import Packed
+from respkv.data.keyspace.types.streams.stream import Stream
+from respkv.replication.replica.execution.effects_log import EntryEffects
+from respkv.replication.replica.execution.unblock import serve_ready
 from tests.feed.calls import WRITES, Calls
 
 

@@ -3,8 +3,8 @@
 import pytest
 import redis
 
-from respkv.admin.feed import NOW, OLDEST, Cursor, parse_events, parse_status
-from respkv.keyspace.feed import Feed
+from respkv.data.keyspace.feed import Feed
+from respkv.tools.admin.feed import NOW, OLDEST, Cursor, parse_events, parse_status
 from tests.cluster.split.splits import partitions_at, request_split, shard, split, wait_for_split
 from tests.cluster.split.test_split import UPPER, fill, one_partition
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster

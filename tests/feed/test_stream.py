@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
+from respkv.data.keyspace.snapshots.state import dump_state, load_state, state_digest
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 
 ON, OFF = "RESPKV.FEED ON __feed__ 10", "RESPKV.FEED OFF __feed__"

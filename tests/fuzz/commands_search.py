@@ -14,11 +14,11 @@ from contextlib import nullcontext
 from random import Random
 from typing import Final
 
-from respkv.clock import SeededRng
-from respkv.commands.table import CONNECTION, INTERNAL, SCRIPT, TABLE, Command
-from respkv.errors import NeedsUpgrade
-from respkv.keyspace.rdb.payload import body_bytes, seal
-from respkv.keyspace.rdb.primitives import pack_length
+from respkv.base.clock import SeededRng
+from respkv.base.errors import NeedsUpgrade
+from respkv.data.commands.table import CONNECTION, INTERNAL, SCRIPT, TABLE, Command
+from respkv.data.keyspace.rdb.payload import body_bytes, seal
+from respkv.data.keyspace.rdb.primitives import pack_length
 from tests.commands.generated_calls import ALL_KEYS, CallGenerator
 from tests.commands.generic.listpacks import pack_listpack
 from tests.commands.reference import Argv, Ours

@@ -15,11 +15,11 @@ import tempfile
 from pathlib import Path
 from typing import Final
 
-from respkv.config import Config, ConfigError, read_config
-from respkv.config.file import line_words
-from respkv.config.options import ALIASES, OPTIONS
-from respkv.config.tokenizer import to_bytes
-from respkv.node.host.config_file import rewrite_config
+from respkv.base.config import Config, ConfigError, read_config
+from respkv.base.config.file import line_words
+from respkv.base.config.options import ALIASES, OPTIONS
+from respkv.base.config.tokenizer import to_bytes
+from respkv.server.node.host.config_file import rewrite_config
 from tests.harness.client import BytesClient
 from tests.harness.reference_programs import peer_server
 

@@ -14,15 +14,15 @@ import warnings
 from collections.abc import Callable
 from random import Random
 
-from respkv.errors import CommandError
-from respkv.search.aggregation import functions
-from respkv.search.aggregation.cursors import Cursors
-from respkv.search.aggregation.replies import aggregated
-from respkv.search.index.index import Index
-from respkv.search.result_guard import ResultGuard
-from respkv.search.schema import parse_schema
-from respkv.steps import finish
-from respkv.wire.reply import SteppedReply, encode
+from respkv.base.errors import CommandError
+from respkv.base.steps import finish
+from respkv.data.search.aggregation import functions
+from respkv.data.search.aggregation.cursors import Cursors
+from respkv.data.search.aggregation.replies import aggregated
+from respkv.data.search.index.index import Index
+from respkv.data.search.result_guard import ResultGuard
+from respkv.data.search.schema import parse_schema
+from respkv.data.wire.reply import SteppedReply, encode
 
 DEFINITION = (
     "ON JSON PREFIX 1 k SCHEMA $.t AS t TEXT WEIGHT 2 INDEXEMPTY $.u AS u TEXT NOSTEM SORTABLE "

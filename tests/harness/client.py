@@ -12,7 +12,7 @@ from typing import Any, Self
 
 import hiredis
 
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 Word = bytes | str

@@ -6,10 +6,10 @@ import subprocess
 import sys
 from pathlib import Path
 
-from respkv.admin import dev_state
 from respkv.cli.cluster import fetch_nodes
 from respkv.cli.dev_cluster import HTTP_PORT_OFFSET
-from respkv.remote.client import Refused, Unreachable
+from respkv.tools.admin import dev_state
+from respkv.tools.remote.client import Refused, Unreachable
 from tests.harness.cluster import preferred_leaders
 from tests.harness.ports import listening_port
 from tests.harness.process import Process

@@ -12,7 +12,7 @@ import threading
 from collections.abc import Sequence
 from pathlib import Path
 
-from respkv.node.host import preloading
+from respkv.server.node.host import preloading
 
 # These import `respkv.cli.server` before they do anything else.
 PROGRAMS = (
@@ -21,7 +21,11 @@ PROGRAMS = (
 )
 # Each has its own hash seed, which must differ among three replicas, and after a restart.
 FORK_SERVERS = 4
-HTTP_MODULES = ("respkv.cli.http", "uvicorn", "respkv.http.app")  # `respkv http` has one of its own
+HTTP_MODULES = (
+    "respkv.cli.http",
+    "uvicorn",
+    "respkv.tools.http.app",
+)  # `respkv http` has one of its own
 _PR_SET_CHILD_SUBREAPER = 36
 
 _FORK_SERVER = """

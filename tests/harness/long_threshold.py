@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from functools import lru_cache
 from types import ModuleType
 
-from respkv.commands.geo import query
-from respkv.wire import streamed_reply
+from respkv.data.commands.geo import query
+from respkv.data.wire import streamed_reply
 
 _NAMES = {"LONG_ITEMS": streamed_reply.LONG_ITEMS, "LONG_CANDIDATES": query.LONG_CANDIDATES}
 

@@ -13,20 +13,20 @@ from typing import Any, Self
 
 import redis
 
-from respkv.cluster.replacements import joined_node_number
-from respkv.config import Config
-from respkv.errors import CommittedEntryConflict
-from respkv.log.damage import ForeignDirectory
-from respkv.replica.protocol.codec import PeerMessage
-from respkv.scripts import engine
-from respkv.simulation import patches
-from respkv.simulation.bandwidth import LimitedLink
-from respkv.simulation.host import PORT_BASE
-from respkv.simulation.machine import DIRECTORY, PAGE_LIMITS, Machine
-from respkv.simulation.machines import Machines, addresses_of
-from respkv.simulation.peers import Frame
-from respkv.simulation.stage import FIRST_CLIENT_PORT
-from respkv.simulation.world import MILLISECOND, World
+from respkv.base.config import Config
+from respkv.base.errors import CommittedEntryConflict
+from respkv.data.log.damage import ForeignDirectory
+from respkv.data.scripts import engine
+from respkv.replication.cluster.replacements import joined_node_number
+from respkv.replication.replica.protocol.codec import PeerMessage
+from respkv.testing.simulation import patches
+from respkv.testing.simulation.bandwidth import LimitedLink
+from respkv.testing.simulation.host import PORT_BASE
+from respkv.testing.simulation.machine import DIRECTORY, PAGE_LIMITS, Machine
+from respkv.testing.simulation.machines import Machines, addresses_of
+from respkv.testing.simulation.peers import Frame
+from respkv.testing.simulation.stage import FIRST_CLIENT_PORT
+from respkv.testing.simulation.world import MILLISECOND, World
 from tests.harness.cluster import Cluster, Node, ReplicatedCluster
 from tests.harness.sockets import Task, VirtualSocket, connection_class
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS

@@ -8,9 +8,9 @@ import redis
 from greenlet import getcurrent, greenlet
 from redis._parsers import _RESP2Parser, _RESP3Parser
 
-from respkv.simulation.machine import Machine
-from respkv.simulation.wire import Wire
-from respkv.simulation.world import SECOND, World
+from respkv.testing.simulation.machine import Machine
+from respkv.testing.simulation.wire import Wire
+from respkv.testing.simulation.world import SECOND, World
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 

@@ -8,8 +8,8 @@ import pytest
 import redis
 import upstash_redis
 
-from respkv.commands.table import BLOCKING, TABLE
-from respkv.http.backend.commands import _REFUSED
+from respkv.data.commands.table import BLOCKING, TABLE
+from respkv.tools.http.backend.commands import _REFUSED
 from tests.harness.http_server import HttpServer
 
 pytestmark = pytest.mark.system

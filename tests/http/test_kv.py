@@ -10,7 +10,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from respkv.http.codec.values import merged, stored_form, value_member
+from respkv.tools.http.codec.values import merged, stored_form, value_member
 from tests.harness.http_server import value_of
 from tests.harness.wait import wait_until
 

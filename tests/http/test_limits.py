@@ -7,8 +7,8 @@ import pytest
 from starlette.requests import Request
 from starlette.responses import Response
 
-from respkv.http.middleware.limits import Limits
-from respkv.http.problems import Problem
+from respkv.tools.http.middleware.limits import Limits
+from respkv.tools.http.problems import Problem
 
 
 async def test_requests_and_bodies_in_flight_are_bounded():

@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from respkv.admin.dev_state import control_path
+from respkv.tools.admin.dev_state import control_path
 from tests.harness.dev_cluster import DevCluster
 from tests.harness.http_server import HttpServer
 from tests.manual.pages import DOCS

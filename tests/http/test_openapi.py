@@ -7,7 +7,7 @@ import schemathesis
 from hypothesis import HealthCheck, settings
 from schemathesis.specs.openapi.checks import allow_header_conformance, positive_data_acceptance
 
-from respkv.http.app import create_app
+from respkv.tools.http.app import create_app
 from tests.harness.http_server import HttpServer
 
 pytestmark = pytest.mark.system

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from respkv.keyspace.slots import slot_of
+from respkv.data.keyspace.slots import slot_of
 from tests.harness.client import Client
 from tests.harness.http_server import HttpServer
 from tests.harness.local_cluster import LocalCluster

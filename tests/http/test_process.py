@@ -20,8 +20,8 @@ def test_a_server_without_http_imports_no_http_modules(tmp_path, monkeypatch):
     monkeypatch.setenv("PYTHONPROFILEIMPORTTIME", "1")  # logs the name of each imported module
     with ServerProcess(tmp_path / "data") as server:
         loaded = {line.rpartition("|")[2].strip() for line in server.log.read_text().splitlines()}
-    assert "respkv.server.process" in loaded
-    packages = ("respkv.http", "fastapi", "starlette", "pydantic", "uvicorn", "redis")
+    assert "respkv.server.daemon.process" in loaded
+    packages = ("respkv.tools.http", "fastapi", "starlette", "pydantic", "uvicorn", "redis")
     assert not {name for name in loaded if name.startswith(packages)}
 
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from respkv.keyspace.slots import slot_of
+from respkv.data.keyspace.slots import slot_of
 from tests.cluster.membership.admin import node_id, wait_for_log, wipe
 from tests.harness.http_server import HttpServer
 from tests.harness.local_cluster import LocalCluster

@@ -8,7 +8,7 @@ from typing import Any
 
 import hiredis
 
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
 
 Command = Sequence[object]
 ENCODING = "latin-1"  # any bytes survive it, so all replies can be strings

@@ -8,7 +8,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
 from bench.overload.retry_storm import SCRIPT
-from respkv.cluster.info_parser import parse_info
+from respkv.replication.cluster.info_parser import parse_info
 from tests.harness.client import Client
 
 CLIENTS = 12  # for each node

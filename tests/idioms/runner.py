@@ -9,7 +9,7 @@ from typing import Any
 
 import hiredis
 
-from respkv.keyspace.slots import slot_of
+from respkv.data.keyspace.slots import slot_of
 from tests.harness.client import NOT_RUN
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, TimedOut
 from tests.idioms.application import PROCESSES, Application, Idiom, meanwhile, unique

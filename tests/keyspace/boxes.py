@@ -1,12 +1,12 @@
 """A minimal container type, for testing how the keyspace handles non-string values."""
 
-from respkv.keyspace.rdb.primitives import pack_length, pack_string
-from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
-from respkv.keyspace.type_table.base import DataType
-from respkv.keyspace.type_table.table import declare
-from respkv.keyspace.types.encoding_limits import Limits
-from respkv.keyspace.types.values import Container
-from respkv.semantics import SEMANTICS
+from respkv.base.semantics import SEMANTICS
+from respkv.data.keyspace.rdb.primitives import pack_length, pack_string
+from respkv.data.keyspace.strings.packed import VERBATIM_PACKER, Packer
+from respkv.data.keyspace.type_table.base import DataType
+from respkv.data.keyspace.type_table.table import declare
+from respkv.data.keyspace.types.encoding_limits import Limits
+from respkv.data.keyspace.types.values import Container
 
 
 class Box(Container):

@@ -2,14 +2,14 @@
 
 from collections.abc import Callable
 
-from respkv.keyspace.cache.cache import Cache, CachedKey
-from respkv.keyspace.flat.columns import Columns
-from respkv.keyspace.flat.forms import columns_of, flattened
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.packing import pack, unpack
-from respkv.keyspace.types.collection import IndexedContainer
-from respkv.keyspace.types.packed import Packed
-from respkv.keyspace.types.values import Container
+from respkv.data.keyspace.cache.cache import Cache, CachedKey
+from respkv.data.keyspace.flat.columns import Columns
+from respkv.data.keyspace.flat.forms import columns_of, flattened
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.packing import pack, unpack
+from respkv.data.keyspace.types.collection import IndexedContainer
+from respkv.data.keyspace.types.packed import Packed
+from respkv.data.keyspace.types.values import Container
 
 
 def change_forms(keyspace: Keyspace, wants_packed: Callable[[], bool]) -> tuple[int, int]:

@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from respkv.keyspace.counters import SHORT_MAX, crc_of, crcs_of
+from respkv.data.keyspace.counters import SHORT_MAX, crc_of, crcs_of
 
 
 @pytest.mark.parametrize("db", [0, 15])

@@ -4,10 +4,10 @@ import random
 
 import pytest
 
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshots.chunk_format import in_parts
-from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
-from respkv.semantics import SEMANTICS
+from respkv.base.semantics import SEMANTICS
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.snapshots.chunk_format import in_parts
+from respkv.data.keyspace.snapshots.state import dump_state, load_state, state_digest
 from tests.keyspace.test_shared_strings import MIB, run
 
 SIZES = {0: 5, 10: 200, 64: 50, 512: 50, 513: 1, 70_000: 0.3, MIB: 0.1, MIB + 1: 0.1}  # weights

@@ -4,10 +4,10 @@ from random import Random
 
 import pytest
 
-from respkv.keyspace.context import WRITING
-from respkv.keyspace.expires import WINDOW_BITS
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
+from respkv.data.keyspace.context import WRITING
+from respkv.data.keyspace.expires import WINDOW_BITS
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.snapshots.state import dump_state, load_state, state_digest
 
 
 def in_bucket_order(model: dict[bytes, int]) -> list[bytes]:

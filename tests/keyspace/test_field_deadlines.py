@@ -6,13 +6,13 @@ from typing import Any
 import hiredis
 import pytest
 
-import respkv.commands  # noqa: F401  (declares the commands)
-from respkv.commands.table import WRITE, resolve_logged
-from respkv.errors import LogTimeBehind
-from respkv.keyspace.context import READING, WRITING
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
-from respkv.wire.reply import encode
+import respkv.data.commands  # noqa: F401  (declares the commands)
+from respkv.base.errors import LogTimeBehind
+from respkv.data.commands.table import WRITE, resolve_logged
+from respkv.data.keyspace.context import READING, WRITING
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.snapshots.state import dump_state, load_state, state_digest
+from respkv.data.wire.reply import encode
 from tests.harness.long_threshold import lowered_threshold
 
 FOREVER = 1 << 62

@@ -7,29 +7,29 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from respkv.keyspace.debug_digest import value_digest
-from respkv.keyspace.flat.columns import SCANS_MAX
-from respkv.keyspace.flat.forms import columns_of, flattened
-from respkv.keyspace.paged.forms import reloaded
-from respkv.keyspace.paged.pending import ID_BYTES, PagedIds
-from respkv.keyspace.paged.stream import PagedNodes
-from respkv.keyspace.paged.tree import Tree
-from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_7_4, VALKEY_9
-from respkv.keyspace.strings.digests import StringHasher
-from respkv.keyspace.type_table.table import dump_value, neutral_of, shift_times
-from respkv.keyspace.types.collection import Collection
-from respkv.keyspace.types.encoding_limits import Limits
-from respkv.keyspace.types.field_deadlines import NEVER, FieldDeadlines
-from respkv.keyspace.types.hash import Hash, MemoryHash
-from respkv.keyspace.types.list import List, MemoryList
-from respkv.keyspace.types.packed import ADDED_SINGLY, packed_if_small
-from respkv.keyspace.types.set import MemorySet, Set, all_integers, is_integer
-from respkv.keyspace.types.streams.node import MemoryNodes, Node, Nodes
-from respkv.keyspace.types.streams.sorted_ids import MemoryIds, SortedIds
-from respkv.keyspace.types.streams.stream import Stream
-from respkv.keyspace.types.values import SMALL_ELEMENTS
-from respkv.keyspace.types.zset import MemoryZSet, ZSet
-from respkv.keyspace.types.zset_index import ScoreOrder
+from respkv.data.keyspace.debug_digest import value_digest
+from respkv.data.keyspace.flat.columns import SCANS_MAX
+from respkv.data.keyspace.flat.forms import columns_of, flattened
+from respkv.data.keyspace.paged.forms import reloaded
+from respkv.data.keyspace.paged.pending import ID_BYTES, PagedIds
+from respkv.data.keyspace.paged.stream import PagedNodes
+from respkv.data.keyspace.paged.tree import Tree
+from respkv.data.keyspace.rdb.versions import REDIS_7_0, REDIS_7_4, VALKEY_9
+from respkv.data.keyspace.strings.digests import StringHasher
+from respkv.data.keyspace.type_table.table import dump_value, neutral_of, shift_times
+from respkv.data.keyspace.types.collection import Collection
+from respkv.data.keyspace.types.encoding_limits import Limits
+from respkv.data.keyspace.types.field_deadlines import NEVER, FieldDeadlines
+from respkv.data.keyspace.types.hash import Hash, MemoryHash
+from respkv.data.keyspace.types.list import List, MemoryList
+from respkv.data.keyspace.types.packed import ADDED_SINGLY, packed_if_small
+from respkv.data.keyspace.types.set import MemorySet, Set, all_integers, is_integer
+from respkv.data.keyspace.types.streams.node import MemoryNodes, Node, Nodes
+from respkv.data.keyspace.types.streams.sorted_ids import MemoryIds, SortedIds
+from respkv.data.keyspace.types.streams.stream import Stream
+from respkv.data.keyspace.types.values import SMALL_ELEMENTS
+from respkv.data.keyspace.types.zset import MemoryZSet, ZSet
+from respkv.data.keyspace.types.zset_index import ScoreOrder
 from tests.storage.stored_keyspace import StoredKeyspace
 
 LIMITS = Limits()

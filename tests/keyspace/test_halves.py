@@ -5,20 +5,20 @@ from random import Random
 
 import pytest
 
-from respkv.entry import Entry
-from respkv.keyspace.cache.backing import Backing
-from respkv.keyspace.key_walk import KeyWalk
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.local import NoNode
-from respkv.keyspace.paged.forms import reloaded
-from respkv.keyspace.slots import SLOTS, Layout, slot_of
-from respkv.keyspace.snapshots.checkpoints import KeyspaceCheckpoint, opening_checkpoint
-from respkv.keyspace.snapshots.state import state_digest
-from respkv.keyspace.types.values import Container
-from respkv.replica.execution.replay import apply_entry
-from respkv.steps import complete, finish
-from respkv.storage.volume import FileSet
-from respkv.wire.run import encode_command
+from respkv.base.entry import Entry
+from respkv.base.steps import complete, finish
+from respkv.data.keyspace.cache.backing import Backing
+from respkv.data.keyspace.key_walk import KeyWalk
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.local import NoNode
+from respkv.data.keyspace.paged.forms import reloaded
+from respkv.data.keyspace.slots import SLOTS, Layout, slot_of
+from respkv.data.keyspace.snapshots.checkpoints import KeyspaceCheckpoint, opening_checkpoint
+from respkv.data.keyspace.snapshots.state import state_digest
+from respkv.data.keyspace.types.values import Container
+from respkv.data.storage.volume import FileSet
+from respkv.data.wire.run import encode_command
+from respkv.replication.replica.execution.replay import apply_entry
 from tests.commands.reference import split
 from tests.feed.calls import Calls
 from tests.storage.pair import NOW_MS

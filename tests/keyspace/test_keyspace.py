@@ -4,14 +4,14 @@ from collections.abc import Callable
 
 import pytest
 
-from respkv.commands.strings import incr
-from respkv.errors import InvariantViolation, LogTimeBehind
-from respkv.keyspace.context import READING, WRITING
-from respkv.keyspace.iteration import all_keys, random_key, scan_keys
-from respkv.keyspace.keyspace import COUNTED_SINGLY, Keyspace
-from respkv.keyspace.lru_lfu import AccessTracker
-from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
-from respkv.keyspace.types.values import type_name
+from respkv.base.errors import InvariantViolation, LogTimeBehind
+from respkv.data.commands.strings import incr
+from respkv.data.keyspace.context import READING, WRITING
+from respkv.data.keyspace.iteration import all_keys, random_key, scan_keys
+from respkv.data.keyspace.keyspace import COUNTED_SINGLY, Keyspace
+from respkv.data.keyspace.lru_lfu import AccessTracker
+from respkv.data.keyspace.snapshots.state import dump_state, load_state, state_digest
+from respkv.data.keyspace.types.values import type_name
 from tests.keyspace.boxes import Box
 
 

@@ -5,15 +5,15 @@ from random import Random
 
 import pytest
 
-from respkv.commands.lists import lrange
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.strings.digests import StringHasher
-from respkv.keyspace.strings.dump_reader import DumpReader
-from respkv.keyspace.strings.packed import VERBATIM_PACKER
-from respkv.keyspace.strings.shared import SharedStrings
-from respkv.keyspace.types.list import List, MemoryList, loading_list
-from respkv.steps import finish
-from respkv.wire.streamed_reply import StreamedReply
+from respkv.base.steps import finish
+from respkv.data.commands.lists import lrange
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.strings.digests import StringHasher
+from respkv.data.keyspace.strings.dump_reader import DumpReader
+from respkv.data.keyspace.strings.packed import VERBATIM_PACKER
+from respkv.data.keyspace.strings.shared import SharedStrings
+from respkv.data.keyspace.types.list import List, MemoryList, loading_list
+from respkv.data.wire.streamed_reply import StreamedReply
 
 
 def load(dumped, shared=()):

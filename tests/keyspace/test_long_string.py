@@ -5,11 +5,11 @@ import tracemalloc
 from hypothesis import given
 from hypothesis import strategies as st
 
-from respkv.commands.strings import set_
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.lazyfree import HUGE_BYTES
-from respkv.keyspace.snapshots.state import state_digest
-from respkv.keyspace.strings.long_string import BLOCK_BYTES, LONG_BYTES, LongString, growing
+from respkv.data.commands.strings import set_
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.lazyfree import HUGE_BYTES
+from respkv.data.keyspace.snapshots.state import state_digest
+from respkv.data.keyspace.strings.long_string import BLOCK_BYTES, LONG_BYTES, LongString, growing
 
 BLOCK = 4
 offsets = st.integers(0, 40)

@@ -4,10 +4,10 @@ from random import Random
 
 import pytest
 
-from respkv.keyspace import packing
-from respkv.keyspace.packing import IDLE_MS, KEYS_AT_ONCE, UNPACKED_MAX, pack_some
-from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
-from respkv.keyspace.types.encoding_limits import Limits
+from respkv.data.keyspace import packing
+from respkv.data.keyspace.packing import IDLE_MS, KEYS_AT_ONCE, UNPACKED_MAX, pack_some
+from respkv.data.keyspace.snapshots.state import dump_state, load_state, state_digest
+from respkv.data.keyspace.types.encoding_limits import Limits
 from tests.commands.recorded import COMMANDS
 from tests.commands.reference import Argv, Ours, split
 from tests.keyspace.forms import change_forms, flatten_some

@@ -4,10 +4,10 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from respkv.keyspace.context import WRITING
-from respkv.keyspace.iteration import scan_keys
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
+from respkv.data.keyspace.context import WRITING
+from respkv.data.keyspace.iteration import scan_keys
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.snapshots.state import dump_state, load_state, state_digest
 from tests.keyspace.boxes import Box
 from tests.keyspace.forms import cached_keys
 

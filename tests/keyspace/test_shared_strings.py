@@ -5,14 +5,14 @@ from collections.abc import Callable
 
 import pytest
 
-from respkv import commands  # noqa: F401 - importing it declares the commands
-from respkv.commands.table import resolve
-from respkv.keyspace.context import READING, WRITING
-from respkv.keyspace.counters import COUNTERS
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshots import chunk_format
-from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
-from respkv.keyspace.strings.long_string import LongString
+from respkv.data import commands  # noqa: F401 - importing it declares the commands
+from respkv.data.commands.table import resolve
+from respkv.data.keyspace.context import READING, WRITING
+from respkv.data.keyspace.counters import COUNTERS
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.snapshots import chunk_format
+from respkv.data.keyspace.snapshots.state import dump_state, load_state, state_digest
+from respkv.data.keyspace.strings.long_string import LongString
 
 MIB = 1 << 20
 VALUE = bytes(range(256)) * 4096  # 1 MiB

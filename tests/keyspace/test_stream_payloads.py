@@ -4,11 +4,11 @@ from random import Random
 
 import pytest
 
-from respkv.errors import BadDataFormat
-from respkv.keyspace.rdb.listpack import listpack_items
-from respkv.keyspace.rdb.stream_entries import pack_entries, read_entries
-from respkv.keyspace.rdb.stream_transcoder import transcode
-from respkv.keyspace.types.streams.stream import MAX_ID, Stream
+from respkv.base.errors import BadDataFormat
+from respkv.data.keyspace.rdb.listpack import listpack_items
+from respkv.data.keyspace.rdb.stream_entries import pack_entries, read_entries
+from respkv.data.keyspace.rdb.stream_transcoder import transcode
+from respkv.data.keyspace.types.streams.stream import MAX_ID, Stream
 from tests.commands.generic.listpacks import pack_listpack
 
 FIELDS = ([b"job", b"12"], [b"job", b"13"], [b"f" * 300], [b""])

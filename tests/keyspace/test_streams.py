@@ -4,11 +4,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from respkv.keyspace.strings.dump_reader import DumpReader
-from respkv.keyspace.type_table.table import LOADERS
-from respkv.keyspace.types.streams.sorted_ids import BLOCK_MAX, MemoryIds
-from respkv.keyspace.types.streams.stream import Stream
-from respkv.steps import finish
+from respkv.base.steps import finish
+from respkv.data.keyspace.strings.dump_reader import DumpReader
+from respkv.data.keyspace.type_table.table import LOADERS
+from respkv.data.keyspace.types.streams.sorted_ids import BLOCK_MAX, MemoryIds
+from respkv.data.keyspace.types.streams.stream import Stream
 
 LARGEST = 4 * BLOCK_MAX
 runs = st.tuples(st.integers(0, LARGEST), st.integers(1, LARGEST), st.integers(1, 7))

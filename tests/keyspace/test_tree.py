@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
-from respkv.keyspace.paged.tree import Tree
-from respkv.keyspace.strings.dump_reader import DumpReader
+from respkv.data.keyspace.paged.tree import Tree
+from respkv.data.keyspace.strings.dump_reader import DumpReader
 from tests.storage.stored_keyspace import StoredKeyspace
 
 

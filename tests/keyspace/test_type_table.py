@@ -2,19 +2,19 @@
 
 import pytest
 
-from respkv.commands.sizes.rules import LITTLE
-from respkv.commands.table import READONLY, command, lookup, resolve
-from respkv.errors import BadDataFormat
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.type_table.module import ModuleType
-from respkv.keyspace.type_table.table import MODULE_TYPES, declare, payload_of
-from respkv.keyspace.types.values import Container
-from respkv.migration.unsupported import unsupported_kind
-from respkv.module_list import load
-from respkv.modules.bloom.commands import reserve
-from respkv.modules.bloom.declaration import BloomType
-from respkv.modules.bloom.value import Bloom
-from respkv.semantics import SEMANTICS
+from respkv.base.errors import BadDataFormat
+from respkv.base.module_list import load
+from respkv.base.semantics import SEMANTICS
+from respkv.data.commands.sizes.rules import LITTLE
+from respkv.data.commands.table import READONLY, command, lookup, resolve
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.type_table.module import ModuleType
+from respkv.data.keyspace.type_table.table import MODULE_TYPES, declare, payload_of
+from respkv.data.keyspace.types.values import Container
+from respkv.data.modules.bloom.commands import reserve
+from respkv.data.modules.bloom.declaration import BloomType
+from respkv.data.modules.bloom.value import Bloom
+from respkv.tools.migration.unsupported import unsupported_kind
 from tests.keyspace.boxes import Box, BoxType, loading_box
 
 PAYLOAD = payload_of((BoxType.name, b"a,b"))

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 from sortedcontainers import SortedList
 
-from respkv.keyspace.types.zset_index import BLOCK_MAX, GROUP_SHIFT, Entry, ScoreIndex
+from respkv.data.keyspace.types.zset_index import BLOCK_MAX, GROUP_SHIFT, Entry, ScoreIndex
 
 HIGHEST = b"\xff" * 20  # sorts after every member
 

@@ -4,10 +4,10 @@ from functools import partial
 
 import pytest
 
-from respkv.log.segment import segment_names, segment_number
-from respkv.simulation.host import DIRECTORY
-from respkv.simulation.machine import SEGMENT_BYTES, Machine
-from respkv.simulation.world import MILLISECOND
+from respkv.data.log.segment import segment_names, segment_number
+from respkv.testing.simulation.host import DIRECTORY
+from respkv.testing.simulation.machine import SEGMENT_BYTES, Machine
+from respkv.testing.simulation.world import MILLISECOND
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedReplicatedCluster
 

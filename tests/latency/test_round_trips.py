@@ -4,8 +4,8 @@ from statistics import median
 
 import pytest
 
-from respkv.simulation import machine
-from respkv.simulation.world import MILLISECOND
+from respkv.testing.simulation import machine
+from respkv.testing.simulation.world import MILLISECOND
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedCluster
 from tests.latency.zones import LIMIT_MS, ROUND_TRIP_MS, SCRIPT, SYNC_MS, Zones, add_delays

@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.replica.log_writer import ADDED_BYTES_MAX
+from respkv.replication.replica.log_writer import ADDED_BYTES_MAX
 from tests.harness.client import InlineClient
 from tests.latency.zones import LIMIT_MS, SCRIPT, Zones
 

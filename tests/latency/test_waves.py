@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.simulation.world import MILLISECOND
+from respkv.testing.simulation.world import MILLISECOND
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedReplicatedCluster
 from tests.latency.waves import wave_cluster

@@ -9,8 +9,8 @@ unique and must grow in real time. Each reply is followed at once by a read at a
 
 import sys
 
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import MILLISECOND, SECOND
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import MILLISECOND, SECOND
 from tests.simulation.gray.probe import Probe
 from tests.simulation.model.cluster import Cluster
 from tests.simulation.model.faults import share_of

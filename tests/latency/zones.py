@@ -4,7 +4,7 @@ import random
 from collections.abc import Callable, Sequence
 from typing import Self
 
-from respkv.simulation.world import MILLISECOND
+from respkv.testing.simulation.world import MILLISECOND
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 

@@ -8,12 +8,12 @@ import tarfile
 from collections import deque
 from pathlib import Path
 
-from respkv.clock import SeededRng
-from respkv.keyspace.cache.value_records import ATTACHED_BYTES, ATTACHED_ELEMENTS
-from respkv.keyspace.snapshots.state import state_digest
-from respkv.replica.snapshots.manager import SnapshotManager
-from respkv.simulation.faulty_disk import FaultyDisk
-from respkv.steps import failure_of, finish
+from respkv.base.clock import SeededRng
+from respkv.base.steps import failure_of, finish
+from respkv.data.keyspace.cache.value_records import ATTACHED_BYTES, ATTACHED_ELEMENTS
+from respkv.data.keyspace.snapshots.state import state_digest
+from respkv.replication.replica.snapshots.manager import SnapshotManager
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import OneVoter, RecordingClient
 
 ARCHIVE = Path(__file__).parent / "fixtures" / "format-2.tar.xz"

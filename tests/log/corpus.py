@@ -1,22 +1,22 @@
 """Corruption corpus: any bit flip or truncation of a sealed WAL is either harmless or refused.
 
 `python -m tests corrupt-wal` truncates every file at every byte, flips every bit, and salvages each
-log that is refused; the tests run samples. Rule 4 in respkv/log/DESIGN.md defines the outcomes.
+log that is refused; the tests run samples. Rule 4 in respkv/data/log/DESIGN.md defines the outcomes.
 """
 
 import time
 from collections import Counter
 from collections.abc import Iterable
 
-from respkv.clock import SeededRng
-from respkv.entry import Entry
-from respkv.log.damage import LogDamaged, UnknownFormat
-from respkv.log.durable_end import STORED
-from respkv.log.files import join
-from respkv.log.salvage import plan_salvage, salvage
-from respkv.log.snapshot import snapshot_name
-from respkv.log.wal import Wal
-from respkv.simulation.faulty_disk import FaultyDisk
+from respkv.base.clock import SeededRng
+from respkv.base.entry import Entry
+from respkv.data.log.damage import LogDamaged, UnknownFormat
+from respkv.data.log.durable_end import STORED
+from respkv.data.log.files import join
+from respkv.data.log.salvage import plan_salvage, salvage
+from respkv.data.log.snapshot import snapshot_name
+from respkv.data.log.wal import Wal
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.log.snapshot_file import write_snapshot
 from tests.log.spares import fill_spares
 

@@ -2,15 +2,15 @@
 
 import sys
 
-from respkv.entry import NOOP, Entry
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
-from respkv.log.files import FileSystem
-from respkv.log.filesystem import RealFileSystem
-from respkv.log.snapshot import read_snapshot, snapshot_name
-from respkv.log.wal import Wal
-from respkv.replica.execution.replay import apply_entry
-from respkv.wire.run import encode_command
+from respkv.base.entry import NOOP, Entry
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.snapshots.state import dump_state, load_state, state_digest
+from respkv.data.log.files import FileSystem
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.data.log.snapshot import read_snapshot, snapshot_name
+from respkv.data.log.wal import Wal
+from respkv.data.wire.run import encode_command
+from respkv.replication.replica.execution.replay import apply_entry
 from tests.log.snapshot_file import write_snapshot
 
 SEGMENT_BYTES = 2048

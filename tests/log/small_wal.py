@@ -1,8 +1,8 @@
 """Opens a WAL, and makes entries for it."""
 
-from respkv.entry import Entry
-from respkv.log.wal import Wal
-from respkv.simulation.faulty_disk import FaultyDisk
+from respkv.base.entry import Entry
+from respkv.data.log.wal import Wal
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 
 SEGMENT_BYTES = 4096
 DIRECTORY = "data"

@@ -1,8 +1,8 @@
 """Writes a snapshot file with any chunks."""
 
-from respkv.log.chunks import frame_chunks
-from respkv.log.files import FileSystem, replace_file
-from respkv.log.snapshot import SnapshotName, snapshot_head
+from respkv.data.log.chunks import frame_chunks
+from respkv.data.log.files import FileSystem, replace_file
+from respkv.data.log.snapshot import SnapshotName, snapshot_head
 
 
 def write_snapshot(fs: FileSystem, directory: str, name: str, chunks: list[bytes]) -> None:

@@ -1,6 +1,6 @@
 """Creates spare segments synchronously, which a node does in the background."""
 
-from respkv.log.wal import Wal
+from respkv.data.log.wal import Wal
 
 
 def fill_spares(wal: Wal) -> None:

@@ -2,9 +2,9 @@
 
 import pytest
 
-from respkv.clock import SeededRng
-from respkv.entry import Entry
-from respkv.log.apply_marks import (
+from respkv.base.clock import SeededRng
+from respkv.base.entry import Entry
+from respkv.data.log.apply_marks import (
     APPLIED,
     APPLYING,
     CRASHES,
@@ -13,7 +13,7 @@ from respkv.log.apply_marks import (
     UNBOUNDED,
     ApplyMarks,
 )
-from respkv.simulation.faulty_disk import FaultyDisk
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import OneVoter
 
 

@@ -2,11 +2,11 @@
 
 from pathlib import Path
 
-from respkv.entry import CONFIGURATION, Entry
-from respkv.log.filesystem import RealFileSystem
-from respkv.log.salvage import describe_segment
-from respkv.log.segment import segment_names
-from respkv.log.wal import Wal
+from respkv.base.entry import CONFIGURATION, Entry
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.data.log.salvage import describe_segment
+from respkv.data.log.segment import segment_names
+from respkv.data.log.wal import Wal
 
 SEGMENT_BYTES = 2048
 

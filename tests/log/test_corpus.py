@@ -2,14 +2,14 @@
 
 import pytest
 
-from respkv.clock import SeededRng
-from respkv.entry import Entry
-from respkv.log.damage import LogDamaged
-from respkv.log.files import join
-from respkv.log.records import FIRST_BATCH_AT, unpack_batch, unpack_segment_header
-from respkv.log.segment import segment_names
-from respkv.log.snapshot import read_snapshot, snapshot_name
-from respkv.simulation.faulty_disk import FaultyDisk
+from respkv.base.clock import SeededRng
+from respkv.base.entry import Entry
+from respkv.data.log.damage import LogDamaged
+from respkv.data.log.files import join
+from respkv.data.log.records import FIRST_BATCH_AT, unpack_batch, unpack_segment_header
+from respkv.data.log.segment import segment_names
+from respkv.data.log.snapshot import read_snapshot, snapshot_name
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.log.corpus import BIT, CUT, DIRECTORY, SealedLog, check_recovery, open_wal, state_of
 from tests.log.snapshot_file import write_snapshot
 

@@ -2,14 +2,14 @@
 
 import pytest
 
-from respkv.clock import SeededRng
-from respkv.entry import Entry
-from respkv.log.files import join
-from respkv.log.records import FIRST_BATCH_AT, unpack_batch, unpack_segment_header
-from respkv.log.segment import segment_names
-from respkv.log.wal import Wal
-from respkv.simulation.faulty_disk import FaultyDisk, SimulatedCrash
-from respkv.steps import failure_of
+from respkv.base.clock import SeededRng
+from respkv.base.entry import Entry
+from respkv.base.steps import failure_of
+from respkv.data.log.files import join
+from respkv.data.log.records import FIRST_BATCH_AT, unpack_batch, unpack_segment_header
+from respkv.data.log.segment import segment_names
+from respkv.data.log.wal import Wal
+from respkv.testing.simulation.faulty_disk import FaultyDisk, SimulatedCrash
 from tests.log.corpus import DIRECTORY, state_of
 from tests.log.spares import fill_spares
 

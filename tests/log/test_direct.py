@@ -7,8 +7,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from respkv.log.file_io import BLOCK, NO_DIRECT_WRITES, STAGED_BYTES_MAX, DirectFile, write_blocks
-from respkv.log.filesystem import RealFileSystem
+from respkv.data.log.file_io import (
+    BLOCK,
+    NO_DIRECT_WRITES,
+    STAGED_BYTES_MAX,
+    DirectFile,
+    write_blocks,
+)
+from respkv.data.log.filesystem import RealFileSystem
 
 FILE_BYTES = 1 << 20
 SIZES = st.one_of(

@@ -2,8 +2,8 @@
 
 import pytest
 
-from respkv.entry import NOOP, Entry
-from respkv.log.entry_block import is_intact, pack_block, unpack_block
+from respkv.base.entry import NOOP, Entry
+from respkv.data.log.entry_block import is_intact, pack_block, unpack_block
 
 ENTRIES = [Entry(1, 7, 100, b"anchor"), Entry(2, 8, 101, b"", NOOP), Entry(2, 9, 102, b"payload")]
 

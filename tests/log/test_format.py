@@ -6,12 +6,12 @@ from zlib import crc32
 
 import pytest
 
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshots.state import state_digest
-from respkv.log.damage import LogDamaged, UnknownFormat
-from respkv.log.filesystem import RealFileSystem
-from respkv.log.salvage import describe_segment
-from respkv.log.segment import segment_names
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.snapshots.state import state_digest
+from respkv.data.log.damage import LogDamaged, UnknownFormat
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.data.log.salvage import describe_segment
+from respkv.data.log.segment import segment_names
 from tests.log import checkpoint_fixture, format_fixture
 
 FIXTURES = Path(__file__).parent / "fixtures"

@@ -4,13 +4,13 @@ import random
 
 import pytest
 
-from respkv.clock import SeededRng
-from respkv.consensus.entry_log import EntryLog
-from respkv.entry import COMMANDS, VOID, Entry
-from respkv.log.damage import LogDamaged
-from respkv.log.segment import segment_name
-from respkv.log.wal import Wal
-from respkv.simulation.faulty_disk import FaultyDisk
+from respkv.base.clock import SeededRng
+from respkv.base.entry import COMMANDS, VOID, Entry
+from respkv.data.log.damage import LogDamaged
+from respkv.data.log.segment import segment_name
+from respkv.data.log.wal import Wal
+from respkv.replication.consensus.entry_log import EntryLog
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 
 SEGMENT_BYTES = 4096
 

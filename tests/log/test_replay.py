@@ -4,11 +4,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from respkv.entry import Entry
-from respkv.errors import InvariantViolation
-from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.execution.replay import apply_entry
-from respkv.wire.run import encode_command
+from respkv.base.entry import Entry
+from respkv.base.errors import InvariantViolation
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.wire.run import encode_command
+from respkv.replication.replica.execution.replay import apply_entry
 
 # Arguments that look like RESP framing could mislead an optimised parser.
 TRICKY = st.lists(

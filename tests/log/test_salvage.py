@@ -4,12 +4,12 @@ from pathlib import Path
 
 import pytest
 
+from respkv.base.entry import Entry
 from respkv.cli.wal import wal as run
-from respkv.entry import Entry
-from respkv.log.damage import LogDamaged
-from respkv.log.filesystem import RealFileSystem
-from respkv.log.wal import Wal
-from respkv.wire.run import encode_command
+from respkv.data.log.damage import LogDamaged
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.data.log.wal import Wal
+from respkv.data.wire.run import encode_command
 
 SEGMENT_BYTES = 4096
 

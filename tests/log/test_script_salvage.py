@@ -4,24 +4,28 @@ from pathlib import Path
 
 import pytest
 
-import respkv.server.commands  # noqa: F401 - that scripts may ask for
+import respkv.server.daemon.commands  # noqa: F401 - that scripts may ask for
+from respkv.base.clock import SeededRng
+from respkv.base.entry import Entry
 from respkv.cli.wal import wal as run
-from respkv.clock import SeededRng
-from respkv.cluster.initial_cluster import InitialCluster, Member
-from respkv.entry import Entry
-from respkv.keyspace.keyspace import Keyspace
-from respkv.log.files import FileSystem
-from respkv.log.filesystem import RealFileSystem
-from respkv.log.recovery import recover
-from respkv.log.script_mark import IN_SERVER, ScriptMark, read_mark
-from respkv.log.wal import Wal
-from respkv.member.multiraft.cluster_file import Membership
-from respkv.replica.execution.replay import apply_entry
-from respkv.replica.legacy.script_marks import ScriptMarks
-from respkv.replica.legacy.script_salvage import drop_script, find_script, harmless_command
-from respkv.simulation.faulty_disk import FaultyDisk, SimulatedCrash
-from respkv.wire.request import RequestParser
-from respkv.wire.run import encode_command
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.log.files import FileSystem
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.data.log.recovery import recover
+from respkv.data.log.script_mark import IN_SERVER, ScriptMark, read_mark
+from respkv.data.log.wal import Wal
+from respkv.data.wire.request import RequestParser
+from respkv.data.wire.run import encode_command
+from respkv.replication.cluster.initial_cluster import InitialCluster, Member
+from respkv.replication.replica.execution.replay import apply_entry
+from respkv.replication.replica.legacy.script_marks import ScriptMarks
+from respkv.replication.replica.legacy.script_salvage import (
+    drop_script,
+    find_script,
+    harmless_command,
+)
+from respkv.server.member.multiraft.cluster_file import Membership
+from respkv.testing.simulation.faulty_disk import FaultyDisk, SimulatedCrash
 
 DIRECTORY = "data"
 SEGMENT_BYTES = 4096

@@ -5,13 +5,13 @@ import errno
 
 import pytest
 
-from respkv.clock import SeededRng
-from respkv.entry import Entry
-from respkv.errors import InvariantViolation
-from respkv.log.damage import LogDamaged
-from respkv.log.files import DirectoryLocked, join
-from respkv.log.spares import DiskFull, Spares
-from respkv.simulation.faulty_disk import FaultyDisk
+from respkv.base.clock import SeededRng
+from respkv.base.entry import Entry
+from respkv.base.errors import InvariantViolation
+from respkv.data.log.damage import LogDamaged
+from respkv.data.log.files import DirectoryLocked, join
+from respkv.data.log.spares import DiskFull, Spares
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.log.small_wal import DIRECTORY, SEGMENT_BYTES, entry, open_wal
 from tests.log.spares import fill_spares
 

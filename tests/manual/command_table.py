@@ -14,8 +14,8 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Final
 
-import respkv.server.commands  # noqa: F401  (declares the commands of connections as well)
-from respkv.commands.table import lookup
+import respkv.server.daemon.commands  # noqa: F401  (declares the commands of connections as well)
+from respkv.data.commands.table import lookup
 from tests.commands.comparison import parse
 from tests.commands.reference import REDIS_8, VALKEY, Reference
 from tests.manual.generated import ROOT, print_or_write

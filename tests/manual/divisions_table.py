@@ -2,9 +2,9 @@
 
 import sys
 
-import respkv.server.commands  # noqa: F401 - declares the node's commands
-from respkv.commands.table import AFTER_REPLIES, BLOCKING, DIVIDES, INDEXED, INTERNAL, TABLE
-from respkv.node.waiting.reasons import REASONS
+import respkv.server.daemon.commands  # noqa: F401 - declares the node's commands
+from respkv.data.commands.table import AFTER_REPLIES, BLOCKING, DIVIDES, INDEXED, INTERNAL, TABLE
+from respkv.server.node.waiting.reasons import REASONS
 from tests.manual.generated import ROOT, print_or_write
 
 PAGE = ROOT / "docs/limits.md"

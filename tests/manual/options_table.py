@@ -7,10 +7,10 @@ python -m tests.manual.options_table --write   writes them into docs/configurati
 import sys
 from typing import Final
 
-from respkv.config.option import Option
-from respkv.config.options import ALIASES, OPTIONS
-from respkv.config.parsers import INT32_MAX
-from respkv.config.unsupported_directives import REFUSED
+from respkv.base.config.option import Option
+from respkv.base.config.options import ALIASES, OPTIONS
+from respkv.base.config.parsers import INT32_MAX
+from respkv.base.config.unsupported_directives import REFUSED
 from tests.manual.generated import ROOT, print_or_write
 
 PAGE: Final = ROOT / "docs" / "configuration.md"

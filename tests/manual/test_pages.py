@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from respkv.config.options import OPTIONS
+from respkv.base.config.options import OPTIONS
 from tests.manual import divisions_table, figures_table, options_table, python_api, site
 from tests.manual.generated import ROOT, between
 from tests.manual.links import broken_links, links, resolves, target_of

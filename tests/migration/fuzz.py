@@ -12,11 +12,11 @@ from collections import Counter
 from pathlib import Path
 from random import Random
 
-from respkv.migration.errors import MigrationError
-from respkv.migration.files.aof import read_commands
-from respkv.migration.files.rdb import RdbFile
-from respkv.migration.inventory import Inventory
-from respkv.migration.target.deployment import Request
+from respkv.tools.migration.errors import MigrationError
+from respkv.tools.migration.files.aof import read_commands
+from respkv.tools.migration.files.rdb import RdbFile
+from respkv.tools.migration.inventory import Inventory
+from respkv.tools.migration.target.deployment import Request
 from tests.harness.reference_programs import unpack_reference
 from tests.migration.data import fill
 from tests.migration.sources import KINDS, REDIS_8, Source

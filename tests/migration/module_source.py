@@ -11,9 +11,9 @@ from string import ascii_lowercase, ascii_uppercase, digits
 
 import hiredis
 
-from respkv.keyspace.rdb.payload import seal
-from respkv.keyspace.rdb.primitives import pack_length, pack_string
-from respkv.wire.reply import encode
+from respkv.data.keyspace.rdb.payload import seal
+from respkv.data.keyspace.rdb.primitives import pack_length, pack_string
+from respkv.data.wire.reply import encode
 from tests.backup.workload import FAR_DEADLINE_MS
 
 DOCUMENT = b'{"t": "\\u00e9", "n": 1.0E+16}'

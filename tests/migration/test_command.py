@@ -2,15 +2,15 @@
 
 import pytest
 
-import respkv.server.commands  # noqa: F401 - ACL rules name them
-from respkv.acl.user import user_of
-from respkv.commands.table import resolve
-from respkv.entry import Entry
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.rdb.payload import seal
-from respkv.keyspace.snapshots.state import dump_state, load_state
-from respkv.replica.execution.replay import apply_entry
-from respkv.wire.run import encode_command
+import respkv.server.daemon.commands  # noqa: F401 - ACL rules name them
+from respkv.base.entry import Entry
+from respkv.data.acl.user import user_of
+from respkv.data.commands.table import resolve
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.rdb.payload import seal
+from respkv.data.keyspace.snapshots.state import dump_state, load_state
+from respkv.data.wire.run import encode_command
+from respkv.replication.replica.execution.replay import apply_entry
 
 
 def batch(old, new, *lines):

@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from respkv.backup.times import now_ms
+from respkv.tools.backup.times import now_ms
 from tests.backup.tools import create, fail, run, succeed, wait_past
 from tests.harness.wait import wait_until
 from tests.migration import fuzz

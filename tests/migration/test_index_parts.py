@@ -5,9 +5,9 @@ import struct
 
 import pytest
 
-from respkv.keyspace.rdb.primitives import pack_length, pack_string
-from respkv.migration.files.search_state import parts_of_indexes
-from respkv.remote.index_info import definition_from_info
+from respkv.data.keyspace.rdb.primitives import pack_length, pack_string
+from respkv.tools.migration.files.search_state import parts_of_indexes
+from respkv.tools.remote.index_info import definition_from_info
 from tests.backup.tools import fail, run, succeed
 from tests.migration.module_source import commands, index_info, module_source, module_value
 from tests.migration.test_rdb_versions import rdb

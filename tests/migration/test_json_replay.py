@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.rdb.payload import seal
-from respkv.keyspace.rdb.primitives import pack_string
-from respkv.migration.target.json_numbers import as_redis_stores
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.rdb.payload import seal
+from respkv.data.keyspace.rdb.primitives import pack_string
+from respkv.tools.migration.target.json_numbers import as_redis_stores
 from tests.backup.tools import fail, succeed
 from tests.backup.workload import FAR_DEADLINE_MS
 from tests.migration.module_source import commands, module_source, module_value

@@ -6,13 +6,13 @@ from random import Random
 
 import pytest
 
-from respkv.backup.times import now_ms
-from respkv.keyspace.positions.imports import Imports
-from respkv.migration.errors import ImportEnded
-from respkv.migration.live.follower import Follower
-from respkv.migration.server import server_at
-from respkv.migration.target import deployment
-from respkv.remote.target import Target
+from respkv.data.keyspace.positions.imports import Imports
+from respkv.tools.backup.times import now_ms
+from respkv.tools.migration.errors import ImportEnded
+from respkv.tools.migration.live.follower import Follower
+from respkv.tools.migration.server import server_at
+from respkv.tools.migration.target import deployment
+from respkv.tools.remote.target import Target
 from tests.backup.deployment import Deployment
 from tests.backup.tools import fail, run, succeed, wait_past
 from tests.harness.certificates import Authority

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from respkv.keyspace.rdb.primitives import pack_string
-from respkv.remote.index_info import definition_from_info
-from respkv.remote.indexes import is_same_index
+from respkv.data.keyspace.rdb.primitives import pack_string
+from respkv.tools.remote.index_info import definition_from_info
+from respkv.tools.remote.indexes import is_same_index
 from tests.backup.tools import fail, run, succeed
 from tests.backup.workload import FAR_DEADLINE_MS
 from tests.migration.module_source import DOCUMENT, commands, index_info, module_source, snapshot

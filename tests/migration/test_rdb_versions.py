@@ -4,13 +4,13 @@ import io
 
 import pytest
 
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.rdb.payload import crc64, seal
-from respkv.keyspace.rdb.primitives import pack_string, pack_strings
-from respkv.keyspace.type_table.table import neutral_of
-from respkv.migration.errors import BadFile
-from respkv.migration.files.rdb import RdbFile
-from respkv.migration.unsupported import Unsupported
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.rdb.payload import crc64, seal
+from respkv.data.keyspace.rdb.primitives import pack_string, pack_strings
+from respkv.data.keyspace.type_table.table import neutral_of
+from respkv.tools.migration.errors import BadFile
+from respkv.tools.migration.files.rdb import RdbFile
+from respkv.tools.migration.unsupported import Unsupported
 from tests.backup.tools import fail, succeed
 from tests.commands.generic.listpacks import pack_listpack
 from tests.commands.reference import Ours

@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
 from tests.backup.deployment import Deployment
 from tests.backup.tools import fail, succeed
 from tests.harness.local_replicated import LocalReplicated

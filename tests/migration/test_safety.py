@@ -8,14 +8,14 @@ from random import Random
 
 import pytest
 
-from respkv.migration.errors import ImportEnded, MigrationError
-from respkv.migration.export import new_file
-from respkv.migration.feed.destination import Destination
-from respkv.migration.live.follower import Follower
-from respkv.migration.live.pause import paused_writes
-from respkv.migration.server import server_at
-from respkv.migration.target.deployment import Deployment, Request
-from respkv.remote.target import Target
+from respkv.tools.migration.errors import ImportEnded, MigrationError
+from respkv.tools.migration.export import new_file
+from respkv.tools.migration.feed.destination import Destination
+from respkv.tools.migration.live.follower import Follower
+from respkv.tools.migration.live.pause import paused_writes
+from respkv.tools.migration.server import server_at
+from respkv.tools.migration.target.deployment import Deployment, Request
+from respkv.tools.remote.target import Target
 from tests.backup.tools import fail, succeed
 from tests.harness.ports import listening_port
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until

@@ -6,9 +6,9 @@ from contextlib import closing
 from functools import partial
 from pathlib import Path
 
-from respkv.cluster.info_parser import parse_info
-from respkv.migration.target import deployment
-from respkv.remote.target import Target
+from respkv.replication.cluster.info_parser import parse_info
+from respkv.tools.migration.target import deployment
+from respkv.tools.remote.target import Target
 from tests.backup.deployment import Deployment
 from tests.harness.process import Process
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until

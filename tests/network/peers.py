@@ -1,7 +1,7 @@
 """Builds a `PeerNetwork` for a test that looks at few of its events."""
 
-from respkv.network.peer.fault_hook import FaultHook
-from respkv.network.peer.transport import PeerNetwork
+from respkv.server.network.peer.fault_hook import FaultHook
+from respkv.server.network.peer.transport import PeerNetwork
 
 EVENTS = ("on_removal", "on_introduction", "on_announcement", "on_publication")
 

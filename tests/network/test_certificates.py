@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from respkv.network.tls.certificates import parse_expiries
+from respkv.server.network.tls.certificates import parse_expiries
 from tests.harness.certificates import Authority
 
 pytestmark = pytest.mark.system

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from respkv.network.dialing import RETRY_SECONDS, dial, dialing
+from respkv.server.network.dialing import RETRY_SECONDS, dial, dialing
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="other systems round the backlog")
 

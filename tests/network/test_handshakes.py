@@ -3,7 +3,7 @@
 import asyncio
 import time
 
-from respkv.network.tls.handshake_queue import TURN_SECONDS, HandshakeQueue
+from respkv.server.network.tls.handshake_queue import TURN_SECONDS, HandshakeQueue
 
 STEPS = 40
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from respkv.network.peer.transport import PeerNetwork
+from respkv.server.network.peer.transport import PeerNetwork
 from tests.harness.wait import until
 from tests.network.peers import peer_network
 

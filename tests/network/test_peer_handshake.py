@@ -4,7 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from respkv.network.peer.handshake import (
+from respkv.base.semantics import DEFAULT_SEMANTICS, SEMANTICS
+from respkv.server.network.peer.handshake import (
     NONCE_BYTES,
     REASONS,
     Acceptor,
@@ -17,7 +18,6 @@ from respkv.network.peer.handshake import (
     WrongSecret,
     WrongVersion,
 )
-from respkv.semantics import DEFAULT_SEMANTICS, SEMANTICS
 
 SECRET = b"correct horse"
 

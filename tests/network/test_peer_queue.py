@@ -4,10 +4,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from respkv.consensus.messages import APPEND, HEARTBEAT, Message
-from respkv.entry import Entry
-from respkv.errors import FrameError
-from respkv.network.peer.send_queue import (
+from respkv.base.entry import Entry
+from respkv.base.errors import FrameError
+from respkv.data.wire.frames import BODY_BYTES_MAX, ChunkJoiner, FrameSplitter
+from respkv.replication.consensus.messages import APPEND, HEARTBEAT, Message
+from respkv.replication.replica.protocol.codec import decode_message
+from respkv.replication.replica.protocol.forward import Forward
+from respkv.replication.replica.protocol.snapshot_transfer import SnapshotChunk
+from respkv.server.network.peer.send_queue import (
     CHUNK,
     CONTROL_BYTES_RESERVED,
     EXPRESS_BYTES_MAX,
@@ -15,10 +19,6 @@ from respkv.network.peer.send_queue import (
     PeerQueue,
     message_bounds,
 )
-from respkv.replica.protocol.codec import decode_message
-from respkv.replica.protocol.forward import Forward
-from respkv.replica.protocol.snapshot_transfer import SnapshotChunk
-from respkv.wire.frames import BODY_BYTES_MAX, ChunkJoiner, FrameSplitter
 
 
 def append(number: int, size: int) -> Message:

@@ -6,7 +6,7 @@ from typing import Any
 import hiredis
 import pytest
 
-from respkv.network.reply_reader import UNFINISHED, ReplyReader
+from respkv.server.network.reply_reader import UNFINISHED, ReplyReader
 
 STREAM = b"+OK\r\n-ERR no\r\n:7\r\n$-1\r\n$4\r\n\r\n*9\r\n*2\r\n$1\r\na\r\n*1\r\n:1\r\n$0\r\n\r\n"
 REPLIES = [b"OK", "ERR no", 7, None, b"\r\n*9", [b"a", [1]], b""]

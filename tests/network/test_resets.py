@@ -10,15 +10,15 @@ from pathlib import Path
 import pytest
 import uvloop
 
-from respkv.cluster.bootstrap import Bootstrapper
-from respkv.config import Config
-from respkv.log.filesystem import RealFileSystem
-from respkv.member.membership.bootstrap import run_bootstrap
-from respkv.member.multiraft.cluster_file import Membership
-from respkv.network.peer.tls import PeerTls
-from respkv.network.socket_state import is_broken
-from respkv.node.stats.readiness import Readiness
-from respkv.runtime.alarms import Alarms
+from respkv.base.config import Config
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.replication.cluster.bootstrap import Bootstrapper
+from respkv.server.member.membership.bootstrap import run_bootstrap
+from respkv.server.member.multiraft.cluster_file import Membership
+from respkv.server.network.peer.tls import PeerTls
+from respkv.server.network.socket_state import is_broken
+from respkv.server.node.stats.readiness import Readiness
+from respkv.server.runtime.alarms import Alarms
 from tests.harness.http_server import HttpServer
 from tests.harness.local_cluster import reset
 from tests.harness.ports import listening_port

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from respkv.network.resolver import CONCURRENT_LOOKUPS_MAX, NameResolver
+from respkv.server.network.resolver import CONCURRENT_LOOKUPS_MAX, NameResolver
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, until
 
 
@@ -64,7 +64,7 @@ async def test_concurrent_lookups_are_bounded_including_cancelled_ones() -> None
 
 PROGRAM = """
 import asyncio, threading
-from respkv.network.resolver import NameResolver
+from respkv.server.network.resolver import NameResolver
 
 async def main():
     asked = threading.Event()

@@ -4,8 +4,8 @@ import random
 
 import pytest
 
-from respkv.errors import FrameError
-from respkv.network.peer.word_table import COMPRESSED_BODY_BYTES_MAX, WordTable
+from respkv.base.errors import FrameError
+from respkv.server.network.peer.word_table import COMPRESSED_BODY_BYTES_MAX, WordTable
 
 PIECES = [b"\r\n$", b"\r\n$", b"\r", b"\0", bytes(5), b"\xfd", b"\xfe", b"1", b"2", b"x" * 95]
 

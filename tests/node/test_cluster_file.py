@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from respkv.cluster.initial_cluster import InitialCluster, Member
-from respkv.cluster.replacements import Replacement
-from respkv.log.damage import LogDamaged
-from respkv.log.filesystem import RealFileSystem
-from respkv.member.multiraft.cluster_file import Membership, is_member
+from respkv.data.log.damage import LogDamaged
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.replication.cluster.initial_cluster import InitialCluster, Member
+from respkv.replication.cluster.replacements import Replacement
+from respkv.server.member.multiraft.cluster_file import Membership, is_member
 from tests.harness.process import ServerProcess
 
 INITIAL_CLUSTER = InitialCluster(

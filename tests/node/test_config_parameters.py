@@ -8,13 +8,13 @@ from pathlib import Path
 import pytest
 import redis
 
-from respkv.config import Config, ConfigError, read_config
-from respkv.config.ignored_directives import IGNORED
-from respkv.config.options import ALIASES, OPTIONS
-from respkv.config.rewrite import rewritten
-from respkv.config.secrets import SECRETS
-from respkv.config.tokenizer import to_text
-from respkv.wire.reply import encode
+from respkv.base.config import Config, ConfigError, read_config
+from respkv.base.config.ignored_directives import IGNORED
+from respkv.base.config.options import ALIASES, OPTIONS
+from respkv.base.config.rewrite import rewritten
+from respkv.base.config.secrets import SECRETS
+from respkv.base.config.tokenizer import to_text
+from respkv.data.wire.reply import encode
 from tests.commands.reference import REDIS_8, VALKEY, Reference
 from tests.harness.client import BytesClient
 from tests.harness.process import ServerProcess

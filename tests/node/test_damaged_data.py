@@ -10,7 +10,7 @@ from random import Random
 import pytest
 import redis
 
-from respkv.keyspace.cache.value_records import ATTACHED_BYTES
+from respkv.data.keyspace.cache.value_records import ATTACHED_BYTES
 from tests.harness.client import Client
 from tests.harness.http_server import HttpServer
 from tests.harness.process import ServerProcess

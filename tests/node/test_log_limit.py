@@ -5,7 +5,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from respkv.simulation.machine import SEGMENT_BYTES
+from respkv.testing.simulation.machine import SEGMENT_BYTES
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster, SimulatedServer
 from tests.harness.wait import wait_until
 

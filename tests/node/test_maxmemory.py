@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 import redis
 
-from respkv.commands.table import TABLE
+from respkv.data.commands.table import TABLE
 from tests.commands.reference import REDIS_8, Reference, split
 from tests.harness.client import BytesClient
 from tests.harness.process import ServerProcess

@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 import redis
 
-import respkv.server.commands  # noqa: F401 - declares MIGRATE
-from respkv.commands.introspection import describe
-from respkv.errors import CommandError
-from respkv.wire.reply import encode
+import respkv.server.daemon.commands  # noqa: F401 - declares MIGRATE
+from respkv.base.errors import CommandError
+from respkv.data.commands.introspection import describe
+from respkv.data.wire.reply import encode
 from tests.commands.reference import Reference, split
 from tests.harness.ports import listening_port
 from tests.harness.process import ServerProcess

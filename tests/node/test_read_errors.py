@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from respkv.keyspace.cache.value_records import ATTACHED_BYTES
+from respkv.data.keyspace.cache.value_records import ATTACHED_BYTES
 from tests.harness.client import Client
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until

@@ -4,7 +4,7 @@ from itertools import count
 
 import pytest
 
-from respkv.cluster.info_parser import parse_info_value
+from respkv.replication.cluster.info_parser import parse_info_value
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster, SimulatedServer
 
 OOM = "OOM command not allowed when used memory > 'maxmemory'."

@@ -11,7 +11,7 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
 from tests.harness.client import Client
 
 Command = Sequence[bytes | str | int]

@@ -5,7 +5,7 @@ from tests.planted_bugs.bug import PlantedBug
 BUGS = [
     PlantedBug(
         "admission: the newest writers go first",
-        "node/admission/queue.py",
+        "server/node/admission/queue.py",
         [
             (
                 "client, writer in self._waiting.items():",
@@ -16,7 +16,7 @@ BUGS = [
     ),
     PlantedBug(
         "admission: a closed client is dropped",
-        "node/admission/queue.py",
+        "server/node/admission/queue.py",
         [("writer.wait.end()", "client.abort() if client.has_closed else writer.wait.end()")],
         simulation="tests overload",
     ),

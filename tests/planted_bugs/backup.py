@@ -8,25 +8,25 @@ UNDO = "tests/backup/test_undo.py::"
 BUGS = [
     PlantedBug(
         "undo writes keys that have changed since the tool's last read",
-        "commands/generic/restores.py",
+        "data/commands/generic/restores.py",
         [("    if not unchanged(keyspace, argv):", "    if False:")],
         test=UNDO + "test_without_the_latest_log_the_nodes_still_refuse_changed_keys",
     ),
     PlantedBug(
         "undo divides a transaction",
-        "backup/undo/trace.py",
+        "tools/backup/undo/trace.py",
         [("            if not self._is_divisible:", "            if False:")],
         test=UNDO + "test_a_transfer_is_undone_whole_or_not_at_all",
     ),
     PlantedBug(
         "backup joins the logs of two histories",
-        "backup/capture/recorder.py",
+        "tools/backup/capture/recorder.py",
         [("if position_of(entries[known]) != log_range.last:", "if False:")],
         test=FOLLOW + "test_a_rolled_back_directory_begins_a_new_generation",
     ),
     PlantedBug(
         "backup moves its hold before the head is stored",
-        "backup/capture/recorder.py",
+        "tools/backup/capture/recorder.py",
         [
             (
                 "        generation.write_head(self._store, self.head)\n",
@@ -38,13 +38,13 @@ BUGS = [
     ),
     PlantedBug(
         "snapshot replaces entries that a backup needs",
-        "node/backup/service.py",
+        "server/node/backup/service.py",
         [("yield from self._kept.adding(partition, entries)", "return")],
         test=FOLLOW + "test_a_store_that_fails_loses_no_write",
     ),
     PlantedBug(
         "backup is cut without the clock offset",
-        "backup/history/replay.py",
+        "tools/backup/history/replay.py",
         [("cut.time_ms - partition.log_range.offset_ms", "cut.time_ms")],
         test=FOLLOW + "test_after_a_clock_correction_times_and_deadlines_follow_the_new_clock",
     ),

@@ -5,56 +5,56 @@ from tests.planted_bugs.bug import PlantedBug
 BUGS = [
     PlantedBug(
         "blocked calls of a dead node are kept",
-        "member/multiraft/partitions.py",
+        "server/member/multiraft/partitions.py",
         [("            replica.node_changed(number, up)\n", "            pass\n")],
         scenario="crashed-consumer",
     ),
     PlantedBug(
         "in-flight blocking call is not cancelled",
-        "replica/core/blocking.py",
+        "replication/replica/core/blocking.py",
         [("replica.log_internal(self._cancel_command, call.token, reason)", "pass")],
         test="tests/cluster/failover/test_gone_consumers.py::"
         "test_a_client_that_closes_before_its_call_commits",
     ),
     PlantedBug(
         "blocked call served after its timeout",
-        "replica/execution/unblock.py",
+        "replication/replica/execution/unblock.py",
         [("0 < call.deadline_ms < keyspace.now_ms", "False")],
         scenario="timed-out-consumer",
     ),
     PlantedBug(
         "blocked calls of a frozen follower are served",
-        "replica/core/blocking.py",
+        "replication/replica/core/blocking.py",
         [("self._drop_calls_of_unresponsive(replica)", "pass")],
         scenario="silent-consumer",
     ),
     PlantedBug(
         "cancellation lost while there is no leader",
-        "replica/core/blocking.py",
+        "replication/replica/core/blocking.py",
         [("self._unlogged_unblocks.append((command, argvs[0]))", "pass")],
         scenario="leaderless-consumer",
     ),
     PlantedBug(
         "push overtakes a saved cancellation",
-        "replica/core/writes.py",
+        "replication/replica/core/writes.py",
         [("self._blocked.before_write(self)", "pass")],
         scenario="push-after-disconnect",
     ),
     PlantedBug(
         "retransmission backs off without a limit",
-        "replica/protocol/forward.py",
+        "replication/replica/protocol/forward.py",
         [("min(2 * self.timeout_ticks, RESENT_AFTER_TICKS_MAX)", "2 * self.timeout_ticks")],
         scenario="reconnected-follower",
     ),
     PlantedBug(
         "CLIENT KILL replies before the cancellation",
-        "server/commands/client_list.py",
+        "server/daemon/commands/client_list.py",
         [("node.replica.answer_after_batch(caller)", "pass")],
         scenario="killed-consumer",
     ),
     PlantedBug(
         "blocked call served once per key",
-        "keyspace/blocked.py",
+        "data/keyspace/blocked.py",
         [
             (
                 "        for key in call.keys:\n            _remove_from(",
@@ -63,7 +63,7 @@ BUGS = [
         ],
         # Otherwise the leftover call would time out again and again, in an endless loop.
         elsewhere=(
-            "replica/execution/unblock.py",
+            "replication/replica/execution/unblock.py",
             "0 < call.deadline_ms < keyspace.now_ms",
             "False",
         ),
@@ -71,7 +71,7 @@ BUGS = [
     ),
     PlantedBug(
         "newest blocked call served first",
-        "keyspace/blocked.py",
+        "data/keyspace/blocked.py",
         [
             (
                 "list(islice(waiting.values(), skip, skip + count))",
@@ -82,7 +82,7 @@ BUGS = [
     ),
     PlantedBug(
         "blocking timeout decided at proposal",
-        "replica/core/blocking.py",
+        "replication/replica/core/blocking.py",
         [
             (
                 "            self._closed_calls.append(call.call_id)\n",
@@ -99,13 +99,13 @@ BUGS = [
     ),
     PlantedBug(
         "held blocking call counts as answered",
-        "frontend/dispatch.py",
+        "server/frontend/dispatch.py",
         [("if not (session.is_waiting or session.closing):", "if True:")],
         share="waiting",
     ),
     PlantedBug(
         "blocked XREADGROUP does not advance the group",
-        "commands/streams/reads.py",
+        "data/commands/streams/reads.py",
         [
             (
                 "    _read_new(keyspace, key, stream, options, delivered)\n    return PairMap(",
@@ -120,7 +120,7 @@ BUGS = [
     ),
     PlantedBug(
         "unblocked client is still served",
-        "commands/common/blocking.py",
+        "data/commands/common/blocking.py",
         [
             (
                 """\
@@ -139,7 +139,7 @@ BUGS = [
     ),
     PlantedBug(
         "acknowledged stream entry is claimed",
-        "commands/streams/pending.py",
+        "data/commands/streams/pending.py",
         [
             (
                 """\

@@ -5,7 +5,7 @@ from tests.planted_bugs.bug import PlantedBug
 BUGS = [
     PlantedBug(
         "acknowledgement before fsync",
-        "replica/log_writer.py",
+        "replication/replica/log_writer.py",
         [
             (
                 """\
@@ -23,7 +23,7 @@ BUGS = [
     ),
     PlantedBug(
         "fsync process without the directory lock",
-        "runtime/fsync_process.py",
+        "server/runtime/fsync_process.py",
         [
             (
                 "fds = [file.fd] if self.lock_descriptor < 0 else [file.fd, self.lock_descriptor]",
@@ -35,7 +35,7 @@ BUGS = [
     ),
     PlantedBug(
         "stale record read from a recycled segment",
-        "log/segment.py",
+        "data/log/segment.py",
         [
             (
                 """\
@@ -61,7 +61,7 @@ BUGS = [
     ),
     PlantedBug(
         "vote lost by segment recycling",
-        "log/partition.py",
+        "data/log/partition.py",
         [
             (
                 "            self.partition,\n"
@@ -82,7 +82,7 @@ BUGS = [
     ),
     PlantedBug(
         "voter restarts without its log",
-        "log/directory.py",
+        "data/log/directory.py",
         [
             (
                 "    has_snapshots = _has_states(",
@@ -93,7 +93,7 @@ BUGS = [
     ),
     PlantedBug(
         "recovery from the page cache",
-        "log/segment.py",
+        "data/log/segment.py",
         [
             (
                 "        return fs.read_disk(path)\n",
@@ -104,20 +104,20 @@ BUGS = [
     ),
     PlantedBug(
         "segment with a zeroed first block taken for a spare",
-        "log/segment.py",
+        "data/log/segment.py",
         [("segment.stray_lsn = _newest_batch(data, path)[0]", "segment.stray_lsn = 0")],
         test="tests/log/recovery/test_lost_blocks.py::"
         "test_intact_batches_show_that_a_file_without_a_header_is_no_spare",
     ),
     PlantedBug(
         "zeroed last block taken for a torn tail",
-        "log/recovery.py",
+        "data/log/recovery.py",
         [("        self._verify_end(end_lsn, end_segment)\n", "")],
         test="tests/log/recovery/test_lost_blocks.py::test_lost_blocks_are_harmless_or_refused",
     ),
     PlantedBug(
         "stale fsync completion after truncation",
-        "consensus/raft.py",
+        "replication/consensus/raft.py",
         [
             (
                 "if self.log.term_at(index) != term or index <= self._persisted_index:",
@@ -125,7 +125,7 @@ BUGS = [
             )
         ],
         elsewhere=(
-            "replica/log_writer.py",
+            "replication/replica/log_writer.py",
             "if written is not None and written.index >= ready.entries[0].index:",
             "if False:",
         ),
@@ -134,7 +134,7 @@ BUGS = [
     ),
     PlantedBug(
         "small batch acknowledged before fsync",
-        "replica/log_writer.py",
+        "replication/replica/log_writer.py",
         [
             (
                 """\
@@ -154,25 +154,25 @@ BUGS = [
     ),
     PlantedBug(
         "appendfsync everysec without a warning",
-        "node/host/option_warnings.py",
+        "server/node/host/option_warnings.py",
         [('if policy != "always":', 'if policy == "no":')],
         test="tests/cluster/membership/test_option_warnings.py::"
         "test_config_set_appendfsync_logs_what_is_lost",
     ),
     PlantedBug(
         "overwritten entry is read back from disk",
-        "log/entry_index.py",
+        "data/log/entry_index.py",
         [(" and self._offset_of(index) == offset:", ":")],
         test="tests/log/test_reading_back.py",
     ),
     PlantedBug(
         "a start does not sync a copied directory",
-        "server/life_cycle.py",
+        "server/daemon/life_cycle.py",
         [("yield from syncing_files(self._fs, self._directory)", "pass")],
     ),
     PlantedBug(
         "entry evicted before it is durable",
-        "consensus/raft.py",
+        "replication/consensus/raft.py",
         [("evict(min(self._persisted_index, self.commit_index),", "evict(self.last_index,")],
     ),
 ]

@@ -5,31 +5,31 @@ from tests.planted_bugs.bug import PlantedBug
 BUGS = [
     PlantedBug(
         "packing forgets a set's high-water mark",
-        "keyspace/types/set.py",
+        "data/keyspace/types/set.py",
         [("_packed(items, self.peak_entries, ", "_packed(items, len(items), ")],
         simulation="tests data",
     ),
     PlantedBug(
         "packed value is changed after it was unpacked",
-        "commands/lists.py",
+        "data/commands/lists.py",
         [("source if key == source_key else _lookup_any(", "_lookup_any(")],
         test="tests/keyspace/test_packing.py::test_a_list_that_gets_hot_while_it_rotates_stays_whole",
     ),
     PlantedBug(
         "log cache is never evicted",
-        "replica/replica.py",
+        "replication/replica/replica.py",
         [("if self.raft.log.cached_bytes > share:", "if False:")],
         scenario="lagging-follower",
     ),
     PlantedBug(
         "EVAL scripts are never evicted",
-        "scripts/cache.py",
+        "data/scripts/cache.py",
         [("if len(self._evictable) > EVAL_SCRIPTS_MAX:", "if False:")],
         test="tests/cluster/test_caches.py",
     ),
     PlantedBug(
         "closed blocked client is never freed",
-        "node/node.py",
+        "server/node/node.py",
         [
             (
                 "        self._closing_when_answered.pop(client.id, None)\n        if self.clients.pop(",

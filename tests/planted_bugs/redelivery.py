@@ -1,10 +1,10 @@
-"""Bugs in the redelivery of jobs, in the order of the rules in respkv/replica/DESIGN.md."""
+"""Bugs in the redelivery of jobs, in the order of the rules in respkv/replication/replica/DESIGN.md."""
 
 from tests.planted_bugs.bug import PlantedBug
 
 _SEEDS = "tests redelivery"
 _TESTS = "tests/replica/test_redelivery.py::"
-_CONFIRMATIONS = "replica/core/confirmations.py"
+_CONFIRMATIONS = "replication/replica/core/confirmations.py"
 
 
 def _bug(name: str, old: str, new: str, file: str = _CONFIRMATIONS, test: str = "") -> PlantedBug:
@@ -21,7 +21,9 @@ BUGS = [
         ":",
         test="test_other_pops_are_never_redelivered",
     ),
-    _bug("input confirms nothing", "session.confirm_pops()", "pass", "frontend/connection.py"),
+    _bug(
+        "input confirms nothing", "session.confirm_pops()", "pass", "server/frontend/connection.py"
+    ),
     _bug("input before the reply ends the hold", "_has_ended(replica, pops[0])", "True"),
     _bug("no tick confirms", "if self._unlogged and not self._is_carried:", "if False:"),
     _bug(
@@ -62,7 +64,7 @@ BUGS = [
         "a half-close returns the job",
         "and not is_broken(self.socket.transport)",
         "and False",
-        "frontend/client_session.py",
+        "server/frontend/client_session.py",
     ),
     _bug(
         "silence never confirms",
@@ -80,35 +82,35 @@ BUGS = [
         "a stop does not confirm",
         "yield from _waiting(node, CONFIRM_MS_MAX, confirm)",
         "yield 0",
-        "node/delivery_hold.py",
+        "server/node/delivery_hold.py",
     ),
     _bug("a peer's stop is a failure", "elif peer not in self._stopped:", "else:"),
     _bug(
         "a stop does not wait for copies",
         "lambda: not _has_new_delivery(replica)",
         "lambda: True",
-        "node/delivery_hold.py",
+        "server/node/delivery_hold.py",
         test="test_a_stop_lets_every_job_be_copied_that_was_handed_out",
     ),
     _bug(
         "a removed node confirms nothing",
         "tokens = replica.confirmations.prove_before_stop(replica)",
         "tokens = []",
-        "node/delivery_hold.py",
+        "server/node/delivery_hold.py",
         test="test_the_removal_of_a_node_doubles_nothing",
     ),
     _bug(
         "a job returns to the other end",
         "delivery.is_left)",
         "not delivery.is_left)",
-        "commands/deliveries.py",
+        "data/commands/deliveries.py",
         test="test_a_lost_node_returns_its_jobs_to_their_ends_in_order",
     ),
     _bug(
         "a flush keeps deliveries",
         "if each.db == db]",
         "if False]",
-        "keyspace/deliveries.py",
+        "data/keyspace/deliveries.py",
         test="test_a_return_after_a_change",
     ),
 ]

@@ -2,14 +2,14 @@
 
 from tests.planted_bugs.bug import PlantedBug
 
-POISON = "replica/execution/poison_entries.py"
+POISON = "replication/replica/execution/poison_entries.py"
 
 _EXACT = "tests/watch/test_exact.py::"
 
 BUGS = [
     PlantedBug(
         "forwarded batch accepted twice",
-        "replica/core/forwarding.py",
+        "replication/replica/core/forwarding.py",
         [
             ("message.number != sender.number", "message.number > sender.number"),
             ("sender.number += 1", "sender.number = message.number + 1"),
@@ -17,7 +17,7 @@ BUGS = [
     ),
     PlantedBug(
         "forwarded batch accepted in a later term",
-        "replica/core/forwarding.py",
+        "replication/replica/core/forwarding.py",
         [
             (
                 """\
@@ -35,7 +35,7 @@ BUGS = [
     ),
     PlantedBug(
         "WATCH evaluated at proposal",
-        "replica/core/writes.py",
+        "replication/replica/core/writes.py",
         [
             (
                 "        for watched in transaction.watches:\n            batch.log(",
@@ -48,39 +48,39 @@ BUGS = [
     ),
     PlantedBug(
         "WATCH aborts for another key of its counter",
-        "keyspace/watch/recent_changes.py",
+        "data/keyspace/watch/recent_changes.py",
         [("if entry & _CRC_MASK == crc or", "if entry & COUNTER_MASK == counter or")],
     ),
     PlantedBug(
         "WATCH misses a write in flight",
-        "keyspace/watch/recent_changes.py",
+        "data/keyspace/watch/recent_changes.py",
         [("if entry & _CRC_MASK == crc or", "if False or")],
     ),
     PlantedBug(
         "changed key stays in the table of WATCH",
-        "keyspace/keyspace.py",
+        "data/keyspace/keyspace.py",
         [("del self._watched_keys[key]", "pass")],
     ),
     PlantedBug(
         "recent changes are lost in a snapshot",
-        "keyspace/snapshots/state.py",
+        "data/keyspace/snapshots/state.py",
         [("keyspace.recent_changes.load(chunk)", "None")],
     ),
     PlantedBug(
         "long WATCH aborts for another key",
-        "replica/core/writes.py",
+        "replication/replica/core/writes.py",
         [("self.keyspace.renew(transaction.watches, self.is_ahead)", "pass")],
         test=_EXACT + "test_a_long_watch_notices_only_its_own_key",
     ),
     PlantedBug(
         "WATCH takes a counter from a wave",
-        "keyspace/watch/table.py",
+        "data/keyspace/watch/table.py",
         [("if not is_ahead:", "if True:")],
         test=_EXACT + "test_no_counter_is_taken_from_a_wave_that_is_discarded",
     ),
     PlantedBug(
         "expiry by the wall clock",
-        "replica/replica.py",
+        "replication/replica/replica.py",
         [
             (
                 "            self._executor.run_items(self, batch.items)\n",
@@ -95,7 +95,7 @@ BUGS = [
     ),
     PlantedBug(
         "active expiry logs DEL instead of SWEEP",
-        "commands/internal.py",
+        "data/commands/internal.py",
         [
             (
                 "keyspace.contains_in(db, key)",
@@ -106,12 +106,12 @@ BUGS = [
     ),
     PlantedBug(
         "one rng seed for a whole entry",
-        "keyspace/keyspace.py",
+        "data/keyspace/keyspace.py",
         [("context.index, context.position))", "context.index, 0))")],
     ),
     PlantedBug(
         "appended batch is proposed again",
-        "replica/replica.py",
+        "replication/replica/replica.py",
         [
             (
                 "            self.proposals.begin_leading()\n",
@@ -127,7 +127,7 @@ BUGS = [
     ),
     PlantedBug(
         "pipelined write overtakes a read",
-        "replica/core/reads.py",
+        "replication/replica/core/reads.py",
         [("is not None:\n            self._move_reads(client)", "is not None:\n            pass")],
     ),
     PlantedBug(
@@ -143,19 +143,19 @@ BUGS = [
     ),
     PlantedBug(
         "recovery: replay does not pause",
-        "replica/replica.py",
+        "replication/replica/replica.py",
         [("APPLY_MS: Final = 10 ", "APPLY_MS: Final = 1 << 60 ")],
-        elsewhere=("clock.py", "return self.used_ms() >= self._length_ms", "return False"),
+        elsewhere=("base/clock.py", "return self.used_ms() >= self._length_ms", "return False"),
     ),
     PlantedBug(
         "recovery: a script's effects are replayed without a pause",
-        "replica/execution/replay.py",
+        "replication/replica/execution/replay.py",
         [("transaction.time_slice = self._time_slice", "pass")],
         test="tests/node/recovery/test_replay.py::test_a_replay_pauses_between_slow_commands",
     ),
     PlantedBug(
         "recovery: a paused entry is readable",
-        "replica/core/base.py",
+        "replication/replica/core/base.py",
         [
             (
                 "return self.state.value != COMMITTED",
@@ -186,7 +186,7 @@ BUGS = [
             )
         ],
         elsewhere=(
-            "replica/replica.py",
+            "replication/replica/replica.py",
             "        self.log_clock.marks, self._persist_divergence =",
             "        self.poison.needs_bound and self.poison.find_bound(False)\n"
             "        self.log_clock.marks, self._persist_divergence =",
@@ -208,7 +208,7 @@ BUGS = [
     ),
     PlantedBug(
         "recovery: a failed import is a command's result",
-        "replica/execution/call.py",
+        "replication/replica/execution/call.py",
         [
             (
                 "OSError, ImportError, SystemError, InvariantViolation),",
@@ -218,21 +218,21 @@ BUGS = [
     ),
     PlantedBug(
         "recovery: a failed node sends its replies",
-        "frontend/output.py",
+        "server/frontend/output.py",
         [(" or self._node.runtime.has_failed", "")],
         test="tests/node/recovery/test_poison_entries.py::"
         "test_a_new_entry_that_ends_every_node_is_unanswered_and_skipped",
     ),
     PlantedBug(
         "recovery: a failed node goes on applying",
-        "runtime/node_runtime.py",
+        "server/runtime/node_runtime.py",
         [("self.has_failed = self.is_closed = True", "self.has_failed = True")],
         test="tests/node/recovery/test_poison_entries.py::"
         "test_a_failed_node_applies_nothing_while_it_winds_down",
     ),
     PlantedBug(
         "recovery: a reboot forgets a divergence",
-        "replica/replica.py",
+        "replication/replica/replica.py",
         [
             (
                 "        try:\n            self._persist_divergence()",
@@ -243,7 +243,7 @@ BUGS = [
     ),
     PlantedBug(
         "recovery: lazy free empties a value that is in use",
-        "keyspace/paging.py",
+        "data/keyspace/paging.py",
         [
             (
                 "if not value.is_paged():\n            lazy_free.add_value(value)",

@@ -11,7 +11,7 @@ _paused = partial(PlantedBug, test="tests/search/test_long_searches.py")
 BUGS = [
     _simulated(
         "search: the backlog is not indexed first",
-        "search/indexer.py",
+        "data/search/indexer.py",
         [
             (
                 "while local.is_building or local.backlog_size():",
@@ -21,7 +21,7 @@ BUGS = [
     ),
     _simulated(
         "search: an unfinished index answers",
-        "search/indexer.py",
+        "data/search/indexer.py",
         [
             (
                 "is_in_long_build():\n            return False",
@@ -31,7 +31,7 @@ BUGS = [
     ),
     _simulated(
         "search: an aggregation does not wait for the index",
-        "search/commands.py",
+        "data/search/commands.py",
         [
             (
                 "_complete(keyspace, argv), Sources(keyspace)\n    begin",
@@ -41,22 +41,22 @@ BUGS = [
     ),
     _simulated(
         "search: expired documents stay until the sweep",
-        "search/indexer.py",
+        "data/search/indexer.py",
         [("set(key, database.next_expiry_ms(key, now_ms))", "set(key, -1)")],
     ),
     _simulated(
         "search: expired fields are indexed",
-        "search/documents.py",
+        "data/search/documents.py",
         [("value.get(field, now_ms)", "value.get(field)")],
     ),
     _simulated(
         "search: a swapped database keeps its index",
-        "search/indexer.py",
+        "data/search/indexer.py",
         [(" and keyspace.databases[0] is self._database", "")],
     ),
     _simulated(
         "search: a key that changes its type stays indexed",
-        "search/indexer.py",
+        "data/search/indexer.py",
         [
             (
                 "if source is None:\n",
@@ -66,7 +66,7 @@ BUGS = [
     ),
     _simulated(
         "search: a new key is not marked as changed",
-        "keyspace/keyspace.py",
+        "data/keyspace/keyspace.py",
         [
             (
                 "            self.touched.add(key)\n        if self.watches_writes",
@@ -76,23 +76,23 @@ BUGS = [
     ),
     _simulated(
         "search: snapshots lack the definitions",
-        "keyspace/snapshots/state.py",
+        "data/keyspace/snapshots/state.py",
         [('    _versioned(b"X", lambda keyspace: keyspace.indexes),\n', "")],
     ),
     PlantedBug(
         "search: the leader's clock expires no document",
-        "search/indexer.py",
+        "data/search/indexer.py",
         [("            raise LogTimeBehind", "            pass")],
         test="tests/search/test_consistency.py::test_expired_keys_and_fields_are_not_found_before_the_sweep",
     ),
     _paused(
         "search: the index changes under a paused search",
-        "search/indexer.py",
+        "data/search/indexer.py",
         [("if self.searches.advance():\n            return 0", "if False:\n            return 0")],
     ),
     _paused(
         "search: a paused search loads the present documents",
-        "search/documents.py",
+        "data/search/documents.py",
         [
             (
                 "    return load.view\n",
@@ -102,29 +102,29 @@ BUGS = [
     ),
     PlantedBug(
         "search: a saved index keeps deleted documents",
-        "search/index/index.py",
+        "data/search/index/index.py",
         [("in unconfirmed & self._documents.ids:", "in unconfirmed & BitMap():")],
         test="tests/search/test_saved.py::test_a_saved_index_of_other_documents_answers_like_a_new_one",
     ),
     PlantedBug(
         "search: a forwarded search has all permissions",
-        "replica/execution/forwarded_results.py",
+        "replication/replica/execution/forwarded_results.py",
         [("user and flags & AS_USER", "user and flags & SCRIPT")],
         test="tests/search/test_permissions.py::test_a_search_needs_all_prefixes",
     ),
     _simulated(
         "search: a JSON write with a query is not logged",
-        "modules/json/decorators.py",
+        "data/modules/json/decorators.py",
         [("return run_logged(keyspace, logged)", "return self._handler(keyspace, logged)")],
     ),
     _simulated(
         "search: a redefined index keeps its schema",
-        "search/indexer.py",
+        "data/search/indexer.py",
         [("by_name.get(name) is not local.arguments", "by_name.get(name) is None")],
     ),
     _simulated(
         "search: a discarded keyspace keeps its index",
-        "search/indexer.py",
+        "data/search/indexer.py",
         [
             (
                 "return keyspace.touched is",
@@ -134,19 +134,19 @@ BUGS = [
     ),
     _simulated(
         "search: replicas run the searches of a transaction",
-        "search/commands.py",
+        "data/search/commands.py",
         [("READONLY | HOST_DEPENDENT | INDEXED", "READONLY | INDEXED")],
     ),
     PlantedBug(
         "search: a rejected document keeps files alive",
-        "search/index/documents.py",
+        "data/search/index/documents.py",
         [("else str(error)", "else error")],
         test="tests/search/test_engine.py::"
         "test_a_rejected_document_does_not_keep_the_objects_of_its_caller_alive",
     ),
     _modelled(
         "search: an overwritten tag keeps its postings",
-        "search/index/fields/tag.py",
+        "data/search/index/fields/tag.py",
         [
             (
                 "for term in paced(terms):\n            self.postings.remove",
@@ -156,12 +156,12 @@ BUGS = [
     ),
     _modelled(
         "search: removed text still counts in scores",
-        "search/index/fields/text.py",
+        "data/search/index/fields/text.py",
         [("self.total_length -= self.lengths.values.item(document)", "pass")],
     ),
     _modelled(
         "search: a rejected document keeps its old values",
-        "search/index/documents.py",
+        "data/search/index/documents.py",
         [
             (
                 "self.remove(key)\n            self.failures.add",
@@ -171,13 +171,13 @@ BUGS = [
     ),
     PlantedBug(
         "json: a change has no event",
-        "modules/json/decorators.py",
+        "data/modules/json/decorators.py",
         [("if editor.has_changed:", "if False:")],
         test="tests/feed/test_mirror.py",
     ),
     PlantedBug(
         "json: a change of the same size keeps the old text",
-        "modules/json/value.py",
+        "data/modules/json/value.py",
         [('version.text = b""', 'version.text = b"" if growth else version.text')],
         test="tests/modules/json/test_commands.py::test_replies_and_effects",
     ),

@@ -7,13 +7,13 @@ _TESTS = "tests/cluster/settings/"
 BUGS = [
     PlantedBug(
         "snapshot forgets the shared options",
-        "keyspace/snapshots/state.py",
+        "data/keyspace/snapshots/state.py",
         [('    _versioned(b"G", lambda keyspace: keyspace.settings),\n', "")],
         test=_TESTS + "test_restarts.py::test_snapshots_keep_the_options",
     ),
     PlantedBug(
         "uncommitted edit undoes a later CONFIG SET",
-        "node/shared_settings.py",
+        "server/node/shared_settings.py",
         [
             (
                 "for name in changed if name in self.edits}",
@@ -24,7 +24,7 @@ BUGS = [
     ),
     PlantedBug(
         "start without requirepass removes the shared password",
-        "node/shared_settings.py",
+        "server/node/shared_settings.py",
         [("self.edits.pop(PASSWORD, None)", "pass")],
         test=_TESTS + "test_password.py::test_a_restart_changes_the_password_but_never_removes_it",
     ),

@@ -3,7 +3,7 @@
 from tests.planted_bugs.bug import PlantedBug
 
 HISTORIES = "tests/simulation/sites/test_takeover.py::test_"
-PLAN, PROTOCOL = "cluster/takeover.py", "member/coordination/takeover.py"
+PLAN, PROTOCOL = "replication/cluster/takeover.py", "server/member/coordination/takeover.py"
 
 
 def _bug(name, file, old, new, history):
@@ -48,7 +48,7 @@ BUGS = [
     ),
     _bug(
         "half of the voters change the voters",
-        "consensus/reconfiguration.py",
+        "replication/consensus/reconfiguration.py",
         "len(current.voters) % 2 or",
         "True or",
         "half_of_the_voters_cannot_remove_one_of_the_other_half",
@@ -62,7 +62,7 @@ BUGS = [
     ),
     _bug(
         "a survivor with a pending takeover hears the lost nodes",
-        "member/multiraft/partitions.py",
+        "server/member/multiraft/partitions.py",
         "if self.ignored and message.sender in self.ignored:",
         "if False:",
         "a_takeover_that_all_survivors_have_stored_takes_effect_after_a_crash",
@@ -76,14 +76,14 @@ BUGS = [
     ),
     _bug(
         "a takeover stops a side that has a quorum",
-        "member/membership/gossip.py",
+        "server/member/membership/gossip.py",
         "if any([has_quorum_without(electorates, survivors) for electorates in groups]):",
         "if False:",
         "an_outdated_node_does_not_stop_a_quorum",
     ),
     _bug(
         "old nodes stop before the survivors serve",
-        "member/membership/gossip.py",
+        "server/member/membership/gossip.py",
         "[] if topology.successors else survivors",
         "survivors",
         "old_nodes_stop_only_once_the_survivors_serve",
@@ -111,14 +111,14 @@ BUGS = [
     ),
     _bug(
         "the change feed hides the writes that a takeover has lost",
-        "commands/streams/feed.py",
+        "data/commands/streams/feed.py",
         "feed.mark_gap(keyspace.to_unix_ms(keyspace.now_ms))",
         "pass",
         "a_loss_is_a_gap_for_the_readers_and_groups_of_the_change_feed",
     ),
     _bug(
         "partitions keep the users that a takeover has lost",
-        "member/membership/member.py",
+        "server/member/membership/member.py",
         "self.view.lossy_version = self.topology.lossy_version",
         "pass",
         "users_and_options_still_change_after_partition_0_has_lost_changes",

@@ -11,12 +11,12 @@ SCAN_ORDER = "tests/storage/test_scan_order.py::"
 BUGS = [
     PlantedBug(
         "storage: a value changed in place is not dirty",
-        "keyspace/keyspace.py",
+        "data/keyspace/keyspace.py",
         [("            if cached.dirty_in != self._cache.epoch:", "            if False:")],
     ),
     PlantedBug(
         "storage: checkpoint has a later value",
-        "keyspace/cache/cache.py",
+        "data/keyspace/cache/cache.py",
         [
             (
                 "        self._write_if_pending(cached)\n        if cached.dirty_in == CLEAN:",
@@ -28,47 +28,47 @@ BUGS = [
     ),
     PlantedBug(
         "storage: the growth of a value is not charged to the budget",
-        "keyspace/cache/cache.py",
+        "data/keyspace/cache/cache.py",
         [("self.budget.used_bytes += growth - ", "self.budget.used_bytes -= ")],
     ),
     PlantedBug(
         "storage: a flat sorted set removes the score of another member",
-        "keyspace/flat/columns.py",
+        "data/keyspace/flat/columns.py",
         [("8 * position, 8 * position + 8, 8 * moved", "8 * count - 8, 8 * count, 0")],
         share="waiting",
     ),
     PlantedBug(
         "pages: a leaf is freed while it has items",
-        "keyspace/paged/tree.py",
+        "data/keyspace/paged/tree.py",
         [("            if high - low == count:", "            if high - low >= count - 1 > 0:")],
         test="tests/storage/test_paged.py::test_random_calls",
     ),
     PlantedBug(
         "pages: a checkpoint misses a changed page",
-        "keyspace/cache/subtables.py",
+        "data/keyspace/cache/subtables.py",
         [("        if cached.dirty_in != self.epoch:", "        if False:")],
         test="tests/storage/test_paged.py::test_random_calls",
     ),
     PlantedBug(
         "pages: compaction deletes the records of a new copy",
-        "storage/store.py",
+        "data/storage/store.py",
         [("            self.compacted_tables.append(table)", "            pass")],
         test="tests/storage/test_paged.py::test_a_copy_that_is_made_during_a_compaction_keeps_its_records",
     ),
     PlantedBug(
         "storage: manifest before its records are synced",
-        "storage/checkpoint.py",
+        "data/storage/checkpoint.py",
         [("yield partial(_sync, volume, file.name)", "yield 0")],
     ),
     PlantedBug(
         "storage: checkpoint of speculative state",
-        "replica/snapshots/checkpointer.py",
+        "replication/replica/snapshots/checkpointer.py",
         [("elif not replica.is_ahead:", "elif True:")],
         simulation="tests directed",
     ),
     PlantedBug(
         "storage: compaction deletes a checkpoint's file",
-        "storage/compaction.py",
+        "data/storage/compaction.py",
         [
             (
                 "        store.retired_bytes +=",
@@ -79,29 +79,29 @@ BUGS = [
     ),
     PlantedBug(
         "storage: file retired during a checkpoint",
-        "storage/compaction.py",
+        "data/storage/compaction.py",
         [("while store.is_checkpointing:", "while False:")],
         test=POWER_LOSS,
     ),
     PlantedBug(
         "storage: a burst deletes a checkpoint's file",
-        "storage/compaction.py",
+        "data/storage/compaction.py",
         [("file.is_being_saved or ", "")],
         test="tests/storage/test_store.py::test_a_burst_keeps_the_files_of_written_and_running_checkpoints",
     ),
     PlantedBug(
         "storage: a lookup takes an outdated record",
-        "storage/table.py",
+        "data/storage/table.py",
         [("self.address(fetched.position) == address", "True")],
     ),
     PlantedBug(
         "storage: index files are never deleted",
-        "storage/checkpoint.py",
+        "data/storage/checkpoint.py",
         [("store.file_set.release(self._created)", "pass")],
     ),
     PlantedBug(
         "storage: a read error counts as damage",
-        "storage/records.py",
+        "data/storage/records.py",
         [
             (
                 "        raise RecordDamaged(failure)\n",
@@ -112,44 +112,44 @@ BUGS = [
     ),
     PlantedBug(
         "scan: a replaced key stays at the end",
-        "keyspace/keyspace.py",
+        "data/keyspace/keyspace.py",
         [("self.database.keep_origin(cached)", "True")],
         test="tests/cluster/routing/test_replaced_keys.py::test_a_key_that_is_replaced_is_returned",
     ),
     PlantedBug(
         "scan: a page within an entry follows the positions",
-        "commands/generic/scan.py",
+        "data/commands/generic/scan.py",
         [("    walk.follow_origins()\n", "")],
         test=SCAN_ORDER + "test_a_page_between_the_removal_and_the_write_of_another_key",
     ),
     PlantedBug(
         "scan: a walk ignores a swap",
-        "keyspace/database.py",
+        "data/keyspace/database.py",
         [("walk.before_swap(position)", "pass")],
         test=SCAN_ORDER + "test_scans_walks_checkpoints_and_compactions_between_any_two_commands",
     ),
     PlantedBug(
         "scan: compaction ignores a swap",
-        "storage/compaction.py",
+        "data/storage/compaction.py",
         [("if table.swaps != swaps:", "if False:")],
         test=SCAN_ORDER + "test_compaction_finds_a_record_that_moves_up_past_it",
     ),
     PlantedBug(
         "scan: a key rises past a split's copy",
-        "keyspace/halves.py",
+        "data/keyspace/halves.py",
         [("        self.source.use_origins(None)\n", "")],
         test=SCAN_ORDER + "test_a_split_copies_every_key_although_a_step_divides_a_replacement",
     ),
     PlantedBug(
         "a damaged leader stays although a majority needs its snapshot",
-        "replica/snapshots/scrubber.py",
+        "replication/replica/snapshots/scrubber.py",
         [(" or raft.majority_needs_snapshot()", "")],
         test="tests/cluster/failover/test_damaged_data.py::"
         "test_a_damaged_leader_gives_way_if_a_power_loss_has_left_the_others_behind_its_log",
     ),
     PlantedBug(
         "a damaged leader asks for a witness",
-        "member/multiraft/witnesses.py",
+        "server/member/multiraft/witnesses.py",
         [("if not manager.is_intact():", "if False:")],
         test="tests/cluster/failover/test_damaged_data.py::"
         "test_a_damaged_leader_gives_way_if_one_node_is_behind_its_log_and_one_has_other_writes",

@@ -8,9 +8,9 @@ from typing import Final
 
 import hiredis
 
-from respkv.log.filesystem import RealFileSystem
-from respkv.log.records import FIRST_BATCH_AT
-from respkv.log.recovery import recover
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.data.log.records import FIRST_BATCH_AT
+from respkv.data.log.recovery import recover
 from tests.harness.async_client import Connection
 from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, until

@@ -19,7 +19,7 @@ from typing import Final
 
 import hiredis
 
-from respkv.keyspace.slots import slot_of
+from respkv.data.keyspace.slots import slot_of
 from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.processes.load.cluster_writers import Connection
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
 from tests.harness.local_cluster import LocalCluster, replies_of
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.processes.long_replies import ask_while_writing

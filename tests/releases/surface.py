@@ -22,8 +22,8 @@ import redis
 import respkv
 import respkv.testing
 from respkv import cli
-from respkv.config.ignored_directives import IGNORED
-from respkv.config.options import ALIASES, OPTIONS
+from respkv.base.config.ignored_directives import IGNORED
+from respkv.base.config.options import ALIASES, OPTIONS
 from respkv.testing import plugin
 from tests.harness.dev_cluster import free_ports
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until

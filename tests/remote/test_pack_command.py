@@ -3,11 +3,11 @@
 import subprocess
 import sys
 
-from respkv.remote.client import pack_command
+from respkv.tools.remote.client import pack_command
 
 INTERRUPTED = """
 import signal
-from respkv.remote.client import pack_command
+from respkv.tools.remote.client import pack_command
 
 signal.signal(signal.SIGALRM, signal.default_int_handler)
 words = (b"ZADD", b"key", *[1.5, 7] * 500)

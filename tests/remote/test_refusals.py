@@ -2,10 +2,10 @@
 
 import pytest
 
-from respkv.member.coordination import metadata_group, settings_sync
-from respkv.remote import refusals
-from respkv.remote.client import Refused
-from respkv.replica.protocol.forward import LOST_REFUSAL
+from respkv.replication.replica.protocol.forward import LOST_REFUSAL
+from respkv.server.member.coordination import metadata_group, settings_sync
+from respkv.tools.remote import refusals
+from respkv.tools.remote.client import Refused
 
 
 @pytest.mark.parametrize(

@@ -13,16 +13,16 @@ import pytest
 
 import respkv
 from respkv.cli.probe import probe
-from respkv.migration.errors import ServerUnavailable
-from respkv.migration.feed.client import FeedClient
-from respkv.migration.feed.destination import Destination
-from respkv.migration.feed.mirror import Mirror
-from respkv.migration.key_reader import KeyReader
-from respkv.migration.server import Server
-from respkv.remote import router
-from respkv.remote.capacity import count_keys
-from respkv.remote.client import Refused, RespClient, Unreachable
-from respkv.remote.target import Target
+from respkv.tools.migration.errors import ServerUnavailable
+from respkv.tools.migration.feed.client import FeedClient
+from respkv.tools.migration.feed.destination import Destination
+from respkv.tools.migration.feed.mirror import Mirror
+from respkv.tools.migration.key_reader import KeyReader
+from respkv.tools.migration.server import Server
+from respkv.tools.remote import router
+from respkv.tools.remote.capacity import count_keys
+from respkv.tools.remote.client import Refused, RespClient, Unreachable
+from respkv.tools.remote.target import Target
 from tests.harness.http_server import HttpServer
 from tests.harness.wait import wait_until
 

@@ -4,18 +4,18 @@ from collections.abc import Callable
 from typing import Any
 
 from respkv import commands  # noqa: F401  (importing it declares them)
-from respkv.clock import Clock, SeededRng
-from respkv.commands.table import resolve
-from respkv.consensus.messages import VOTE_REPLY, Message
-from respkv.log.wal import Wal
-from respkv.replica.client import BlockedCallHandle, Client
-from respkv.replica.log_writer import LogWriter
-from respkv.replica.node_storage import NodeStorage
-from respkv.replica.peer_clocks import PeerClocks
-from respkv.replica.recovery import recovering_replica
-from respkv.simulation.faulty_disk import FaultyDisk
-from respkv.steps import Steps, failure_of, finish
-from respkv.wire.run import encode_command
+from respkv.base.clock import Clock, SeededRng
+from respkv.base.steps import Steps, failure_of, finish
+from respkv.data.commands.table import resolve
+from respkv.data.log.wal import Wal
+from respkv.data.wire.run import encode_command
+from respkv.replication.consensus.messages import VOTE_REPLY, Message
+from respkv.replication.replica.client import BlockedCallHandle, Client
+from respkv.replication.replica.log_writer import LogWriter
+from respkv.replication.replica.node_storage import NodeStorage
+from respkv.replication.replica.peer_clocks import PeerClocks
+from respkv.replication.replica.recovery import recovering_replica
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 
 SEGMENT_BYTES = 4096
 
@@ -41,7 +41,7 @@ class RecordingClient(Client):
 
 
 class OneVoter(Clock):
-    """A replica together with a fake of every interface in `respkv.replica.runtime`."""
+    """A replica together with a fake of every interface in `respkv.replication.replica.runtime`."""
 
     inputs, has_quick_syncs, send_broadcasts = 0, True, None  # see `Runtime`
     awake_ms, delayed_ms, late_ms = 0, 1 << 60, 1 << 60

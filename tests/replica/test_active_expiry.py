@@ -1,7 +1,7 @@
 """Active expiry: the leader deletes expired keys that no client reads."""
 
-from respkv.clock import SeededRng
-from respkv.simulation.faulty_disk import FaultyDisk
+from respkv.base.clock import SeededRng
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import OneVoter, RecordingClient
 
 

@@ -5,16 +5,16 @@ from typing import cast
 
 import pytest
 
-from respkv.clock import SeededRng
-from respkv.commands.table import resolve
-from respkv.replica.refusals import (
+from respkv.base.clock import SeededRng
+from respkv.data.commands.table import resolve
+from respkv.data.wire.run import encode_command
+from respkv.replication.replica.refusals import (
     BATCH_BYTES_MAX,
     PENDING_BYTES_MAX,
     TOO_LARGE,
     TOO_LARGE_TO_LOG,
 )
-from respkv.simulation.faulty_disk import FaultyDisk
-from respkv.wire.run import encode_command
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.node.frontend.placements import placed
 from tests.replica.one_voter import OneVoter, RecordingClient
 

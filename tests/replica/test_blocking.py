@@ -4,13 +4,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from respkv.clock import SeededRng
-from respkv.entry import COMMANDS, NOOP, Entry
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
-from respkv.replica.execution.replay import apply_entry
-from respkv.simulation.faulty_disk import FaultyDisk
-from respkv.wire.run import encode_command
+from respkv.base.clock import SeededRng
+from respkv.base.entry import COMMANDS, NOOP, Entry
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.snapshots.state import dump_state, load_state, state_digest
+from respkv.data.wire.run import encode_command
+from respkv.replication.replica.execution.replay import apply_entry
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import OneVoter, RecordingClient
 
 

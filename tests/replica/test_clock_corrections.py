@@ -5,11 +5,11 @@ from typing import Any
 import hiredis
 import pytest
 
-from respkv.clock import SeededRng
-from respkv.commands.arguments import INT64_MAX
-from respkv.commands.generic.expire import pexpiretime
-from respkv.keyspace.snapshots.state import dump_state, load_state
-from respkv.simulation.faulty_disk import FaultyDisk
+from respkv.base.clock import SeededRng
+from respkv.data.commands.arguments import INT64_MAX
+from respkv.data.commands.generic.expire import pexpiretime
+from respkv.data.keyspace.snapshots.state import dump_state, load_state
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import OneVoter, RecordingClient
 
 DAY_MS = 86_400_000

@@ -4,18 +4,18 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from respkv.buffers import COPIED_BYTES_MAX
-from respkv.cluster.rpc import CALL_KINDS, RpcMessage
-from respkv.consensus.messages import APPEND, HEARTBEAT, KIND_NAMES, Message
-from respkv.consensus.pair_heartbeat import PAIR_KIND_NAMES, PairMessage
-from respkv.entry import Entry
-from respkv.errors import PeerCodecError
-from respkv.replica.protocol.codec import (
+from respkv.base.buffers import COPIED_BYTES_MAX
+from respkv.base.entry import Entry
+from respkv.base.errors import PeerCodecError
+from respkv.replication.cluster.rpc import CALL_KINDS, RpcMessage
+from respkv.replication.consensus.messages import APPEND, HEARTBEAT, KIND_NAMES, Message
+from respkv.replication.consensus.pair_heartbeat import PAIR_KIND_NAMES, PairMessage
+from respkv.replication.replica.protocol.codec import (
     PeerMessage,
     decode_message,
     encode_message,
 )
-from respkv.replica.protocol.snapshot_transfer import SnapshotAck, SnapshotChunk
+from respkv.replication.replica.protocol.snapshot_transfer import SnapshotAck, SnapshotChunk
 
 numbers = st.integers(0, (1 << 64) - 1)
 partitions = st.integers(0, (1 << 32) - 1)

@@ -1,10 +1,10 @@
 """The consistency check: the response to differing digests."""
 
-from respkv.clock import SeededRng
-from respkv.consensus.messages import APPEND_REPLY, Message
-from respkv.replica.snapshots.consistency_check import ConsistencyChecker
-from respkv.replica.snapshots.manager import SnapshotManager
-from respkv.simulation.faulty_disk import FaultyDisk
+from respkv.base.clock import SeededRng
+from respkv.replication.consensus.messages import APPEND_REPLY, Message
+from respkv.replication.replica.snapshots.consistency_check import ConsistencyChecker
+from respkv.replication.replica.snapshots.manager import SnapshotManager
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import OneVoter, RecordingClient
 
 

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from respkv.wire.streamed_reply import LONG_ITEMS
+from respkv.data.wire.streamed_reply import LONG_ITEMS
 from tests.cluster.split.splits import split
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 from tests.simulation.model.saved_states import misplaced_files
@@ -18,7 +18,7 @@ COMMANDS = (
     "XREADGROUP GROUP group consumer STREAMS {k}stream >",
     "HSETEX {k}hash EX 1000 FIELDS 1 field value",
 )
-HOLD_DATA = ("respkv.keyspace.", "respkv.entry", "respkv.replica.batch")
+HOLD_DATA = ("respkv.data.keyspace.", "respkv.base.entry", "respkv.replication.replica.batch")
 
 
 def count_objects():

@@ -1,7 +1,7 @@
 """A full disk delays writes, but never loses an acknowledged write or crashes the node."""
 
-from respkv.clock import SeededRng
-from respkv.simulation.faulty_disk import FaultyDisk
+from respkv.base.clock import SeededRng
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.log.spares import fill_spares
 from tests.replica.one_voter import SEGMENT_BYTES, OneVoter, RecordingClient
 

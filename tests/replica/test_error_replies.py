@@ -2,9 +2,9 @@
 
 import weakref
 
-from respkv.commands.zsets.algebra import zinterstore
-from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.execution.call import execute
+from respkv.data.commands.zsets.algebra import zinterstore
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.replication.replica.execution.call import execute
 
 
 class OtherReply:

@@ -4,10 +4,12 @@ from typing import Any
 
 import pytest
 
-from respkv.clock import SeededRng
-from respkv.commands.table import resolve
-from respkv.consensus.election_timer import ELECTION_TIMEOUT_TICKS
-from respkv.consensus.messages import (
+from respkv.base.clock import SeededRng
+from respkv.base.entry import FORWARDED, NOOP, VOID, Entry
+from respkv.data.commands.table import resolve
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.replication.consensus.election_timer import ELECTION_TIMEOUT_TICKS
+from respkv.replication.consensus.messages import (
     APPEND,
     APPEND_REPLY,
     COMMITTED,
@@ -16,9 +18,7 @@ from respkv.consensus.messages import (
     VOTE_REPLY,
     Message,
 )
-from respkv.entry import FORWARDED, NOOP, VOID, Entry
-from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.protocol.forward import (
+from respkv.replication.replica.protocol.forward import (
     BEGUN,
     BUSY,
     MISSING,
@@ -31,7 +31,7 @@ from respkv.replica.protocol.forward import (
     encode_forward,
     with_origin,
 )
-from respkv.simulation.faulty_disk import FaultyDisk
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import OneVoter, RecordingClient
 
 LEADER = 2

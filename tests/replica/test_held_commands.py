@@ -1,9 +1,9 @@
 """How long a forwarding follower holds commands while there is no leader."""
 
-from respkv.clock import SeededRng
-from respkv.consensus.messages import APPEND, HEARTBEAT, Message
-from respkv.entry import NOOP, Entry
-from respkv.simulation.faulty_disk import FaultyDisk
+from respkv.base.clock import SeededRng
+from respkv.base.entry import NOOP, Entry
+from respkv.replication.consensus.messages import APPEND, HEARTBEAT, Message
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import OneVoter, RecordingClient
 
 LEADER = 2

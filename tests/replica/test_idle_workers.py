@@ -4,8 +4,8 @@ from itertools import pairwise
 
 import pytest
 
-from respkv.replica.core import blocking, deferred_calls
-from respkv.simulation.world import MILLISECOND
+from respkv.replication.replica.core import blocking, deferred_calls
+from respkv.testing.simulation.world import MILLISECOND
 from tests.harness.client import InlineClient
 from tests.harness.dev_cluster import respkv
 from tests.harness.process import ServerProcess

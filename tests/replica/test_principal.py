@@ -5,14 +5,14 @@ import sys
 
 import pytest
 
-from respkv.clock import SeededRng
-from respkv.commands.table import SCRIPT, resolve, resolve_logged
-from respkv.entry import COMMANDS
-from respkv.replica.execution.transaction import Transaction
-from respkv.replica.principal import Principal
-from respkv.scripts.shebang import sha_of
-from respkv.simulation.faulty_disk import FaultyDisk
-from respkv.wire.run import encode_command
+from respkv.base.clock import SeededRng
+from respkv.base.entry import COMMANDS
+from respkv.data.commands.table import SCRIPT, resolve, resolve_logged
+from respkv.data.scripts.shebang import sha_of
+from respkv.data.wire.run import encode_command
+from respkv.replication.replica.execution.transaction import Transaction
+from respkv.replication.replica.principal import Principal
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import OneVoter, RecordingClient
 from tests.replica.test_forwarding import Follower
 
@@ -136,7 +136,7 @@ def test_a_follower_that_missed_an_acl_change_cannot_bypass_it() -> None:
 @pytest.mark.slow
 def test_a_restore_knows_every_command_that_acl_rules_may_name() -> None:
     """A user with an unknown rule would have no permissions there, and lose its writes."""
-    names = "import {}; from respkv.acl.selector import all_names; print(sorted(all_names()))"
+    names = "import {}; from respkv.data.acl.selector import all_names; print(sorted(all_names()))"
     tool, server = (
         subprocess.check_output([sys.executable, "-c", names.format(f"respkv.{module}")])
         for module in ("backup.history.cut", "server.serve")

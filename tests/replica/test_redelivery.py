@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
+from respkv.data.keyspace.snapshots.state import dump_state, load_state, state_digest
 from tests.harness.client import Client
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster, SimulatedServer
 from tests.harness.wait import wait_until

@@ -1,12 +1,12 @@
 """The rng is seeded from the log, so that a replay makes the same choices as the leader."""
 
-from respkv.clock import SeededRng
-from respkv.commands.generic import scan  # noqa: F401  (importing it declares RANDOMKEY)
-from respkv.commands.table import resolve
-from respkv.keyspace.snapshots.state import state_digest
-from respkv.replica.execution.transaction import Transaction
-from respkv.simulation.faulty_disk import FaultyDisk
-from respkv.wire.run import encode_command
+from respkv.base.clock import SeededRng
+from respkv.data.commands.generic import scan  # noqa: F401  (importing it declares RANDOMKEY)
+from respkv.data.commands.table import resolve
+from respkv.data.keyspace.snapshots.state import state_digest
+from respkv.data.wire.run import encode_command
+from respkv.replication.replica.execution.transaction import Transaction
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import OneVoter, RecordingClient
 
 

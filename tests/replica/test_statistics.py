@@ -1,8 +1,8 @@
 """INFO counters survive the installation of a leader's snapshot."""
 
-from respkv.clock import SeededRng
-from respkv.keyspace.snapshots.state import dump_state, load_state
-from respkv.simulation.faulty_disk import FaultyDisk
+from respkv.base.clock import SeededRng
+from respkv.data.keyspace.snapshots.state import dump_state, load_state
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import OneVoter, RecordingClient
 
 

@@ -2,14 +2,14 @@
 
 from typing import Any
 
-from respkv.clock import SeededRng
-from respkv.commands.table import resolve
-from respkv.consensus.messages import APPEND, APPEND_REPLY, Message
-from respkv.replica.recovery import recovering_replica
-from respkv.replica.replica import Replica
-from respkv.simulation.faulty_disk import FaultyDisk
-from respkv.steps import finish
-from respkv.wire.run import encode_command
+from respkv.base.clock import SeededRng
+from respkv.base.steps import finish
+from respkv.data.commands.table import resolve
+from respkv.data.wire.run import encode_command
+from respkv.replication.consensus.messages import APPEND, APPEND_REPLY, Message
+from respkv.replication.replica.recovery import recovering_replica
+from respkv.replication.replica.replica import Replica
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import OneVoter, RecordingClient
 
 PARTITIONS = 16

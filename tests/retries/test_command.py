@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from respkv.clock import SeededRng
-from respkv.keyspace.snapshots.state import state_digest
+from respkv.base.clock import SeededRng
+from respkv.data.keyspace.snapshots.state import state_digest
 from tests.commands.generated_calls import CallGenerator
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 

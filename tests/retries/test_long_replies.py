@@ -2,12 +2,12 @@
 
 import pytest
 
-from respkv.commands.generic.once import once
-from respkv.commands.table import resolve
-from respkv.keyspace.context import WRITING
-from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.execution.transaction import TICKET_COMMAND, Transaction
-from respkv.wire.reply import encode
+from respkv.data.commands.generic.once import once
+from respkv.data.commands.table import resolve
+from respkv.data.keyspace.context import WRITING
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.wire.reply import encode
+from respkv.replication.replica.execution.transaction import TICKET_COMMAND, Transaction
 from tests.commands.large.test_algebra import begin, fill, on_disk, sent
 from tests.commands.reference import split
 from tests.harness.long_threshold import lowered_threshold

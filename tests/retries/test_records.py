@@ -4,13 +4,13 @@ from typing import Any
 
 import pytest
 
-from respkv.commands.table import TABLE
-from respkv.errors import CommandError
-from respkv.keyspace.context import WRITING
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.positions import forgotten
-from respkv.keyspace.positions.requests import BYTES_MAX, KEPT_MS
-from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
+from respkv.base.errors import CommandError
+from respkv.data.commands.table import TABLE
+from respkv.data.keyspace.context import WRITING
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.positions import forgotten
+from respkv.data.keyspace.positions.requests import BYTES_MAX, KEPT_MS
+from respkv.data.keyspace.snapshots.state import dump_state, load_state, state_digest
 
 NOW_MS = 1_800_000_000_000
 NOW = 1000 * NOW_MS

@@ -9,13 +9,13 @@ from typing import Any
 import numpy as np
 import pytest
 
-from respkv.errors import CommandError
-from respkv.search.index.index import Index
-from respkv.search.index.structures.codes import CodedQuery, Codes
-from respkv.search.index.structures.columns import Memory
-from respkv.search.index.structures.matrix import Matrix
-from respkv.search.schema import LANGUAGES, parse_schema
-from respkv.wire.reply import SteppedReply
+from respkv.base.errors import CommandError
+from respkv.data.search.index.index import Index
+from respkv.data.search.index.structures.codes import CodedQuery, Codes
+from respkv.data.search.index.structures.columns import Memory
+from respkv.data.search.index.structures.matrix import Matrix
+from respkv.data.search.schema import LANGUAGES, parse_schema
+from respkv.data.wire.reply import SteppedReply
 from tests.fuzz import search_queries
 
 pytestmark = pytest.mark.filterwarnings("error::RuntimeWarning")

@@ -6,9 +6,9 @@ from random import Random
 
 import pytest
 
-from respkv.remote.index_info import definition_from_info
-from respkv.remote.indexes import is_same_index
-from respkv.semantics import HYBRID_SEMANTICS
+from respkv.base.semantics import HYBRID_SEMANTICS
+from respkv.tools.remote.index_info import definition_from_info
+from respkv.tools.remote.indexes import is_same_index
 from tests.commands.newer.test_before_upgrade import UPGRADE
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedReplicatedCluster

@@ -2,10 +2,10 @@
 
 import pytest
 
-from respkv.keyspace.snapshots import database_view
-from respkv.search import documents
-from respkv.search.aggregation import replies, rows
-from respkv.search.index import aggregate, matching
+from respkv.data.keyspace.snapshots import database_view
+from respkv.data.search import documents
+from respkv.data.search.aggregation import replies, rows
+from respkv.data.search.index import aggregate, matching
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedReplicatedCluster
 from tests.search.test_aggregations import text_of

@@ -4,7 +4,7 @@ import struct
 
 import pytest
 
-from respkv.search.index import matching
+from respkv.data.search.index import matching
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedReplicatedCluster
 

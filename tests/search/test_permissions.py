@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.acl.user import user_of
+from respkv.data.acl.user import user_of
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedReplicatedCluster
 from tests.search.test_consistency import MANY, fill

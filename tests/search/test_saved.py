@@ -9,11 +9,11 @@ from random import Random
 import pytest
 from xxhash import xxh3_128
 
-from respkv.search.index.index import Index
-from respkv.search.index.structures.columns import Column, Memory
-from respkv.search.schema import parse_schema
-from respkv.server.search import index_file
-from respkv.server.search.saved_indexes import DOCUMENTS_MIN
+from respkv.data.search.index.index import Index
+from respkv.data.search.index.structures.columns import Column, Memory
+from respkv.data.search.schema import parse_schema
+from respkv.server.daemon.search import index_file
+from respkv.server.daemon.search.saved_indexes import DOCUMENTS_MIN
 from tests.fuzz.search_queries import DEFINITION, answer, random_document, random_search
 from tests.harness.client import Client
 from tests.harness.process import ServerProcess

@@ -6,10 +6,10 @@ from itertools import count
 from random import Random
 from typing import Any
 
-from respkv.errors import CommandError
-from respkv.scripts.lua_state import KILLED
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import World
+from respkv.base.errors import CommandError
+from respkv.data.scripts.lua_state import KILLED
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import World
 from tests.search.model.changes import KINDS, encoded, random_change, random_document
 from tests.search.model.documents import KEYS, random_definition
 from tests.search.model.searches import NO_INDEX, Search, random_search

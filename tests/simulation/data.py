@@ -8,10 +8,10 @@ the replicas of a partition must have the same digest, although each packs other
 
 from typing import Final
 
-import respkv.server.commands  # noqa: F401 - declares EVAL
-from respkv.commands.table import Argv, keys_of, resolve
-from respkv.errors import CommandError
-from respkv.simulation.world import World
+import respkv.server.daemon.commands  # noqa: F401 - declares EVAL
+from respkv.base.errors import CommandError
+from respkv.data.commands.table import Argv, keys_of, resolve
+from respkv.testing.simulation.world import World
 from tests.commands.generated_calls import CallGenerator
 from tests.harness.long_threshold import lowered_threshold
 from tests.simulation.checkers.linearizability import Operation

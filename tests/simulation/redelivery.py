@@ -15,9 +15,9 @@ import sys
 from collections.abc import Callable
 from functools import partial
 
-from respkv.keyspace.deliveries import node_of
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import MILLISECOND, SECOND
+from respkv.data.keyspace.deliveries import node_of
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import MILLISECOND, SECOND
 from tests.simulation.model.cluster import HEAL_SECONDS, STANDALONE, Cluster
 from tests.simulation.model.node import SimulatedNode
 from tests.simulation.runs import add_up, parser_of, seeds_of, show

@@ -9,11 +9,11 @@ always holds every acknowledged write.
 
 from functools import partial
 
-from respkv.cluster.replacements import joined_node_number
-from respkv.errors import CommandError
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import MILLISECOND, SECOND
-from respkv.wire.reply import Reply
+from respkv.base.errors import CommandError
+from respkv.data.wire.reply import Reply
+from respkv.replication.cluster.replacements import joined_node_number
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import MILLISECOND, SECOND
 from tests.simulation.model.cluster import Cluster
 from tests.simulation.model.node import SimulatedNode
 from tests.simulation.runs import run_seeds

@@ -5,8 +5,8 @@ python -m tests retries [--seed N | --seeds A..B] [--seconds 60]
 Each repeat must get the first reply, and nothing may count twice.
 """
 
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import World
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import World
 from tests.simulation.checkers.linearizability import Operation
 from tests.simulation.model.connection import SimulatedConnection
 from tests.simulation.model.scaling import ScalingCluster

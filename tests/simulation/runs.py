@@ -18,11 +18,11 @@ from functools import partial
 from pathlib import Path
 from typing import Protocol
 
-from respkv.commands.table import Argv
-from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.execution import call
-from respkv.simulation.faulty_disk import SimulatedCrash
-from respkv.simulation.world import World
+from respkv.data.commands.table import Argv
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.replication.replica.execution import call
+from respkv.testing.simulation.faulty_disk import SimulatedCrash
+from respkv.testing.simulation.world import World
 from tests.harness.reports import commit, write_report
 from tests.simulation.model.cluster import HEAL_SECONDS
 from tests.simulation.model.commands import observed_writes

@@ -4,14 +4,14 @@ from collections.abc import Callable
 
 import pytest
 
-from respkv.clock import SeededRng
-from respkv.cluster.bootstrap import PROPOSE, Bootstrapper
-from respkv.cluster.initial_cluster import InitialCluster, Member
-from respkv.cluster.join import Answer
-from respkv.member.multiraft.cluster_file import Membership
-from respkv.simulation.faulty_disk import FaultyDisk, SimulatedCrash
-from respkv.simulation.machine import DIRECTORY
-from respkv.simulation.world import MILLISECOND, SECOND
+from respkv.base.clock import SeededRng
+from respkv.replication.cluster.bootstrap import PROPOSE, Bootstrapper
+from respkv.replication.cluster.initial_cluster import InitialCluster, Member
+from respkv.replication.cluster.join import Answer
+from respkv.server.member.multiraft.cluster_file import Membership
+from respkv.testing.simulation.faulty_disk import FaultyDisk, SimulatedCrash
+from respkv.testing.simulation.machine import DIRECTORY
+from respkv.testing.simulation.world import MILLISECOND, SECOND
 from tests.simulation.model.cluster import Cluster
 from tests.simulation.model.faults import PROFILES
 from tests.simulation.model.node import SimulatedNode

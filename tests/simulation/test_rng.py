@@ -2,8 +2,8 @@
 
 import pytest
 
-from respkv.clock import SeededRng
-from respkv.simulation.rng import LANES, BulkRng
+from respkv.base.clock import SeededRng
+from respkv.testing.simulation.rng import LANES, BulkRng
 
 
 @pytest.mark.parametrize("seed", [0, 1, -5, 2**64 - 1])

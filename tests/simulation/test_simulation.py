@@ -7,7 +7,7 @@ from itertools import count
 
 import pytest
 
-from respkv.simulation.world import SECOND
+from respkv.testing.simulation.world import SECOND
 from tests.simulation.few_seeds import run_until_exercised
 from tests.simulation.model.cluster import Cluster
 from tests.simulation.model.faults import PROFILES, profile_of, share_of

@@ -8,11 +8,11 @@ identical before, during and after the upgrade.
 
 from collections.abc import Callable
 
-from respkv.cluster.join import Answer
-from respkv.errors import NeedsUpgrade
-from respkv.semantics import LIVE_SEMANTICS_MIN, SEMANTICS
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import SECOND
+from respkv.base.errors import NeedsUpgrade
+from respkv.base.semantics import LIVE_SEMANTICS_MIN, SEMANTICS
+from respkv.replication.cluster.join import Answer
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import SECOND
 from tests.simulation.data import DataCluster
 from tests.simulation.model.node import SimulatedNode
 from tests.simulation.runs import run_seeds

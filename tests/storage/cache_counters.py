@@ -1,11 +1,11 @@
 """Recounts what caches count as they change. It reads no record, so it changes no trace."""
 
-from respkv.keyspace.cache.cache import CACHED_KEY_BYTES, CLEAN, UNLIMITED, Cache, KeyList
-from respkv.keyspace.cache.keys import KeyCache
-from respkv.keyspace.flat.forms import columns_of
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.values import Container
-from respkv.simulation.violation import Violation
+from respkv.data.keyspace.cache.cache import CACHED_KEY_BYTES, CLEAN, UNLIMITED, Cache, KeyList
+from respkv.data.keyspace.cache.keys import KeyCache
+from respkv.data.keyspace.flat.forms import columns_of
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.types.values import Container
+from respkv.testing.simulation.violation import Violation
 from tests.keyspace.forms import cached_keys
 
 

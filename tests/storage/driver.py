@@ -1,14 +1,14 @@
 """Runs the background work of a store on a faulty disk, one step at a time."""
 
-from respkv.clock import SeededRng
-from respkv.log.snapshot import original_names
-from respkv.simulation.faulty_disk import FaultyDisk
-from respkv.steps import Work, complete, failure_of
-from respkv.storage.compaction import LOW_DEAD_ONE_IN, compact_unsaved, compacting
-from respkv.storage.manifest import read_manifest
-from respkv.storage.store import Store
-from respkv.storage.table import Table
-from respkv.storage.volume import FileSet, Volume, copies_of
+from respkv.base.clock import SeededRng
+from respkv.base.steps import Work, complete, failure_of
+from respkv.data.log.snapshot import original_names
+from respkv.data.storage.compaction import LOW_DEAD_ONE_IN, compact_unsaved, compacting
+from respkv.data.storage.manifest import read_manifest
+from respkv.data.storage.store import Store
+from respkv.data.storage.table import Table
+from respkv.data.storage.volume import FileSet, Volume, copies_of
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 
 DIRECTORY = "data"
 ALL = 1 << 40  # steps or bytes

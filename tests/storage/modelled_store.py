@@ -3,13 +3,13 @@
 from contextlib import closing
 from random import Random
 
-from respkv.steps import Work, finish
-from respkv.storage.checkpoint import Checkpoint
-from respkv.storage.chunk_files import read_file
-from respkv.storage.manifest import owner_chunks, read_manifest
-from respkv.storage.records import size_at
-from respkv.storage.store import Store
-from respkv.storage.table import Table, key_in, payload_in
+from respkv.base.steps import Work, finish
+from respkv.data.storage.checkpoint import Checkpoint
+from respkv.data.storage.chunk_files import read_file
+from respkv.data.storage.manifest import owner_chunks, read_manifest
+from respkv.data.storage.records import size_at
+from respkv.data.storage.store import Store
+from respkv.data.storage.table import Table, key_in, payload_in
 from tests.storage.driver import Driver
 
 TABLES = 2

@@ -3,9 +3,9 @@
 from collections.abc import Callable
 from random import Random
 
-from respkv.keyspace.context import READING, WRITING
-from respkv.keyspace.snapshots.state import state_digest
-from respkv.semantics import ANSWER_SEMANTICS
+from respkv.base.semantics import ANSWER_SEMANTICS
+from respkv.data.keyspace.context import READING, WRITING
+from respkv.data.keyspace.snapshots.state import state_digest
 from tests.commands.reference import Argv, Ours, split
 from tests.keyspace.forms import change_forms, flatten_some
 from tests.storage.stored_keyspace import StoredKeyspace, check_sizes

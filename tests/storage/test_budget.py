@@ -4,10 +4,10 @@ import tracemalloc
 
 import pytest
 
-from respkv.keyspace.strings.dump_reader import DumpReader
-from respkv.keyspace.strings.packed import pack_items
-from respkv.keyspace.types.list import MemoryList, loading_list
-from respkv.steps import finish
+from respkv.base.steps import finish
+from respkv.data.keyspace.strings.dump_reader import DumpReader
+from respkv.data.keyspace.strings.packed import pack_items
+from respkv.data.keyspace.types.list import MemoryList, loading_list
 from tests.commands.reference import split
 from tests.storage.pair import Pair
 

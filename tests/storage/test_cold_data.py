@@ -4,13 +4,13 @@ import tracemalloc
 
 import pytest
 
-from respkv.clock import SeededRng
-from respkv.commands.introspection.describe import commands
-from respkv.commands.table import CONNECTION, INDEXED, INTERNAL, SCRIPT, keys_of, resolve
-from respkv.errors import CommandError
-from respkv.keyspace.cache.keys import SUBTABLE_BYTES
-from respkv.keyspace.context import WRITING
-from respkv.replica.prefetch import CommandProbe
+from respkv.base.clock import SeededRng
+from respkv.base.errors import CommandError
+from respkv.data.commands.introspection.describe import commands
+from respkv.data.commands.table import CONNECTION, INDEXED, INTERNAL, SCRIPT, keys_of, resolve
+from respkv.data.keyspace.cache.keys import SUBTABLE_BYTES
+from respkv.data.keyspace.context import WRITING
+from respkv.replication.replica.prefetch import CommandProbe
 from tests.commands.generated_calls import CallGenerator
 from tests.commands.reference import Argv, Ours, split
 from tests.storage.stored_keyspace import StoredKeyspace

@@ -6,7 +6,7 @@ from contextlib import closing
 
 import pytest
 
-from respkv.log.file_io import BLOCK, CachedReader, RealFile
+from respkv.data.log.file_io import BLOCK, CachedReader, RealFile
 
 
 def blocks_read():
@@ -29,7 +29,7 @@ def test_a_failed_probe_asks_the_device(tmp_path, monkeypatch, size, cached):
         read()
         return 512 * (blocks_read() - before)
 
-    monkeypatch.setattr("respkv.log.file_io._preadv", preadv_of_linux_6_1)
+    monkeypatch.setattr("respkv.data.log.file_io._preadv", preadv_of_linux_6_1)
     with closing(RealFile(os.open(tmp_path / "records", os.O_RDWR | os.O_CREAT))) as file:
         file.write_at(0, os.urandom(size))
         file.datasync()

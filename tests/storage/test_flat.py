@@ -2,8 +2,8 @@
 
 import pytest
 
-from respkv.keyspace.flat.columns import SCANS_MAX
-from respkv.keyspace.flat.forms import columns_of, may_thaw
+from respkv.data.keyspace.flat.columns import SCANS_MAX
+from respkv.data.keyspace.flat.forms import columns_of, may_thaw
 from tests.storage.cache_counters import check_cache_counters
 from tests.storage.pair import Pair
 

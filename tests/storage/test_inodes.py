@@ -4,13 +4,13 @@ from contextlib import closing
 
 import pytest
 
-from respkv.log.filesystem import RealFileSystem
-from respkv.server.disk_space import FREEING_INODES
-from respkv.steps import complete, finish
-from respkv.storage.checkpoint import Checkpoint
-from respkv.storage.manifest import read_manifest
-from respkv.storage.store import Store
-from respkv.storage.volume import FileSet, Volume
+from respkv.base.steps import complete, finish
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.data.storage.checkpoint import Checkpoint
+from respkv.data.storage.manifest import read_manifest
+from respkv.data.storage.store import Store
+from respkv.data.storage.volume import FileSet, Volume
+from respkv.server.daemon.disk_space import FREEING_INODES
 from tests.processes.injection.small_volume import small_volume, use_up
 
 

@@ -7,10 +7,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from respkv.clock import SeededRng
-from respkv.keyspace.cache.value_records import ATTACHED_BYTES, ATTACHED_ELEMENTS
-from respkv.keyspace.paging import RELOADED_ELEMENTS
-from respkv.simulation.faulty_disk import SimulatedCrash
+from respkv.base.clock import SeededRng
+from respkv.data.keyspace.cache.value_records import ATTACHED_BYTES, ATTACHED_ELEMENTS
+from respkv.data.keyspace.paging import RELOADED_ELEMENTS
+from respkv.testing.simulation.faulty_disk import SimulatedCrash
 from tests.commands.comparison import EXAMPLES
 from tests.commands.generated_calls import CallGenerator
 from tests.commands.recorded import COMMANDS

@@ -5,13 +5,13 @@ from random import Random
 
 import pytest
 
-from respkv.keyspace.cache.sharded_dict import ShardedDict
+from respkv.data.keyspace.cache.sharded_dict import ShardedDict
 from tests.harness.simulated import SimulatedServer
 
 
 @pytest.mark.slow
 def test_no_run_of_insertions_resizes_much_of_a_sharded_dict(monkeypatch):
-    monkeypatch.setattr("respkv.keyspace.cache.sharded_dict.FIRST_ITEMS_MAX", 100)
+    monkeypatch.setattr("respkv.data.keyspace.cache.sharded_dict.FIRST_ITEMS_MAX", 100)
     for keys in list(range(50_000)), [b"%d" % at for at in range(50_000)]:
         items, steps = ShardedDict(), []
         for first in range(0, len(keys), 500):
@@ -25,8 +25,8 @@ def test_no_run_of_insertions_resizes_much_of_a_sharded_dict(monkeypatch):
 
 @pytest.mark.slow
 def test_sharded_keys_and_fields_that_are_written_through_survive_a_kill(monkeypatch):
-    monkeypatch.setattr("respkv.keyspace.cache.sharded_dict.FIRST_ITEMS_MAX", 5)
-    monkeypatch.setattr("respkv.keyspace.cache.subtables.DIRTY_FIELDS_MAX", 5)
+    monkeypatch.setattr("respkv.data.keyspace.cache.sharded_dict.FIRST_ITEMS_MAX", 5)
+    monkeypatch.setattr("respkv.data.keyspace.cache.subtables.DIRTY_FIELDS_MAX", 5)
     rng, model, names = Random(1), {}, [b"%d" % at for at in range(300)]
     with SimulatedServer("--cache-memory", "1gb") as server:
         node = server.nodes[0]

@@ -4,17 +4,17 @@ from random import Random
 
 import pytest
 
-from respkv.clock import SeededRng
-from respkv.commands.generic.scan import keys, scan
-from respkv.keyspace.cache.backing import Backing
-from respkv.keyspace.cache.cache import CacheBudget
-from respkv.keyspace.context import READING, WRITING
-from respkv.keyspace.keyspace import Keyspace
-from respkv.simulation.faulty_disk import FaultyDisk
-from respkv.storage.damage import RecordDamaged
-from respkv.storage.records import offset_at
-from respkv.storage.volume import FileSet, Volume
-from respkv.wire.reply import SteppedReply
+from respkv.base.clock import SeededRng
+from respkv.data.commands.generic.scan import keys, scan
+from respkv.data.keyspace.cache.backing import Backing
+from respkv.data.keyspace.cache.cache import CacheBudget
+from respkv.data.keyspace.context import READING, WRITING
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.storage.damage import RecordDamaged
+from respkv.data.storage.records import offset_at
+from respkv.data.storage.volume import FileSet, Volume
+from respkv.data.wire.reply import SteppedReply
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 
 KEYS = [b"", b"long" * 100, *[b"key:%d" % number for number in range(2_600)]]
 

@@ -4,10 +4,10 @@ from itertools import permutations
 
 import pytest
 
-from respkv.log.damage import LogDamaged
-from respkv.log.snapshot import original_names
-from respkv.storage.damage import RecordDamaged
-from respkv.storage.volume import copies_of
+from respkv.data.log.damage import LogDamaged
+from respkv.data.log.snapshot import original_names
+from respkv.data.storage.damage import RecordDamaged
+from respkv.data.storage.volume import copies_of
 from tests.commands.comparison import EXAMPLES
 from tests.storage.driver import DIRECTORY
 from tests.storage.modelled_store import ModelledStore

@@ -4,18 +4,18 @@ from random import Random
 
 import pytest
 
-from respkv.commands.common.scan_options import ScanOptions
-from respkv.commands.generic.scan import scan_incrementally
-from respkv.entry import Entry
-from respkv.keyspace.context import READING, WRITING
-from respkv.keyspace.iteration import scan_keys, scan_range, walk_keys
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.local import NoNode
-from respkv.keyspace.snapshots.state import state_digest
-from respkv.replica.execution.replay import apply_entry
-from respkv.semantics import KEY_ORIGIN_SEMANTICS
-from respkv.steps import finish
-from respkv.wire.run import encode_command
+from respkv.base.entry import Entry
+from respkv.base.semantics import KEY_ORIGIN_SEMANTICS
+from respkv.base.steps import finish
+from respkv.data.commands.common.scan_options import ScanOptions
+from respkv.data.commands.generic.scan import scan_incrementally
+from respkv.data.keyspace.context import READING, WRITING
+from respkv.data.keyspace.iteration import scan_keys, scan_range, walk_keys
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.local import NoNode
+from respkv.data.keyspace.snapshots.state import state_digest
+from respkv.data.wire.run import encode_command
+from respkv.replication.replica.execution.replay import apply_entry
 from tests.commands.reference import split
 from tests.node.frontend.placements import placed
 from tests.storage.pair import NOW_MS
@@ -116,7 +116,9 @@ def test_a_page_between_the_removal_and_the_write_of_another_key(is_stepped):
 
 
 def test_compaction_finds_a_record_that_moves_up_past_it(monkeypatch):
-    monkeypatch.setattr("respkv.storage.compaction.STEP_COST_MAX", 1)  # a position in each step
+    monkeypatch.setattr(
+        "respkv.data.storage.compaction.STEP_COST_MAX", 1
+    )  # a position in each step
     for steps in range(12):
         stored = StoredKeyspace()
         keyspace = stored.keyspace
@@ -164,7 +166,7 @@ def test_a_split_copies_every_key_although_a_step_divides_a_replacement(step):
 def test_a_scan_survives_the_replacement_of_its_database(
     how: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("respkv.keyspace.keyspace.FLUSHED_ORIGINS_MAX", 10)
+    monkeypatch.setattr("respkv.data.keyspace.keyspace.FLUSHED_ORIGINS_MAX", 10)
     writes = [["SET", key, "1"] for key in STABLE]
     with placed("leader") as place:
         client = place.node.raw_client()

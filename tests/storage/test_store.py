@@ -10,11 +10,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from respkv.buffers import COMPILED
-from respkv.simulation.faulty_disk import SimulatedCrash
-from respkv.storage import table
-from respkv.storage.compaction import GOAL_RATIO, needs_compaction
-from respkv.storage.records import BLOCK_BYTES, LONG_BYTES
+from respkv.base.buffers import COMPILED
+from respkv.data.storage import table
+from respkv.data.storage.compaction import GOAL_RATIO, needs_compaction
+from respkv.data.storage.records import BLOCK_BYTES, LONG_BYTES
+from respkv.testing.simulation.faulty_disk import SimulatedCrash
 from tests.commands.comparison import EXAMPLES
 from tests.storage.driver import ALL, DIRECTORY
 from tests.storage.modelled_store import ModelledStore

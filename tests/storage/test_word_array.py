@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
-from respkv.storage.index_files import apply_chunk, delta_chunks
-from respkv.storage.word_array import PAGE_WORDS, WordArray
+from respkv.data.storage.index_files import apply_chunk, delta_chunks
+from respkv.data.storage.word_array import PAGE_WORDS, WordArray
 
 PAGES = 200
 

@@ -17,7 +17,7 @@ import zipfile
 from importlib import import_module
 from pathlib import Path
 
-from respkv.compiled import LIBRARY, use_source
+from respkv.base.compiled import LIBRARY, use_source
 
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = ROOT / "respkv"
@@ -30,14 +30,14 @@ def libraries() -> list[Path]:
 
 def accelerators() -> list[Path]:
     """Return the checkout's compiled accelerators."""
-    return list(PACKAGE.glob("scripts/_accelerator*.so"))
+    return list(PACKAGE.glob("data/scripts/_accelerator*.so"))
 
 
 def import_source() -> None:
     """Have this process import the source, and refuse a library that would hide a later edit."""
     use_source()
     # In source, `i64` is a wrapper of `int` that takes 2 to 4% of the tests' time.
-    for name in ("respkv.storage.word_array", "respkv.keyspace.cache.miss_sample"):
+    for name in ("respkv.data.storage.word_array", "respkv.data.keyspace.cache.miss_sample"):
         vars(import_module(name))["i64"] = int
     for library in libraries() + accelerators():
         sources = PACKAGE.rglob("*.py" if library.parent == PACKAGE else "*.c")
@@ -72,7 +72,7 @@ def main() -> None:
     elif arguments.accelerator:
         from tests.accelerator.library import build  # it imports the engine
 
-        build(PACKAGE / "scripts", "-O2")
+        build(PACKAGE / "data/scripts", "-O2")
     elif not arguments.remove:
         with tempfile.TemporaryDirectory() as folder:
             pip = [sys.executable, "-m", "pip", "wheel", "-q", "--no-deps", "-w", folder, ROOT]

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from respkv.keyspace import keyspace
-from respkv.keyspace.watch import recent_changes
+from respkv.data.keyspace import keyspace
+from respkv.data.keyspace.watch import recent_changes
 from tests.harness.simulated import (
     SimulatedCluster,
     SimulatedNode,

@@ -2,7 +2,7 @@
 
 from itertools import count
 
-from respkv.keyspace.counters import counter_of
+from respkv.data.keyspace.counters import counter_of
 from tests.harness.client import InlineClient
 
 SHORT_RING = 8

@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.keyspace.watch.table import WATCHED_KEY_BYTES
+from respkv.data.keyspace.watch.table import WATCHED_KEY_BYTES
 from tests.cluster.split.splits import split
 from tests.harness.client import InlineClient
 from tests.harness.simulated import (
@@ -132,7 +132,7 @@ def test_a_long_watch_follows_its_key_through_splits(key: str) -> None:
 def test_a_flush_or_swap_touches_the_keys_that_exist(
     singly: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("respkv.keyspace.keyspace.COUNTED_SINGLY", singly)
+    monkeypatch.setattr("respkv.data.keyspace.keyspace.COUNTED_SINGLY", singly)
     touched = {
         "FLUSHDB": "a",
         "FLUSHALL": "a",
@@ -155,7 +155,7 @@ def test_a_flush_or_swap_touches_the_keys_that_exist(
 def test_a_flush_in_flight_spares_other_databases(
     singly: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("respkv.keyspace.keyspace.COUNTED_SINGLY", singly)
+    monkeypatch.setattr("respkv.data.keyspace.keyspace.COUNTED_SINGLY", singly)
     with SimulatedReplicatedCluster() as nodes, InlineClient(nodes.followers()[0]) as client:
         for db in (0, 1):
             for line in ("SELECT 1", "SET k 1", "SELECT 0", "SET k 1", "WATCH k", f"SELECT {db}"):

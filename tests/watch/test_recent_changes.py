@@ -4,12 +4,12 @@ from random import Random
 
 import pytest
 
-from respkv.keyspace.counters import COUNTERS
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
-from respkv.keyspace.watch import recent_changes
-from respkv.keyspace.watch.recent_changes import CHANGED, UNCHANGED, UNKNOWN, RecentChanges
-from respkv.semantics import EXACT_WATCH_SEMANTICS
+from respkv.base.semantics import EXACT_WATCH_SEMANTICS
+from respkv.data.keyspace.counters import COUNTERS
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.snapshots.state import dump_state, load_state, state_digest
+from respkv.data.keyspace.watch import recent_changes
+from respkv.data.keyspace.watch.recent_changes import CHANGED, UNCHANGED, UNKNOWN, RecentChanges
 from tests.watch.helpers import KEY, SHORT_RING, TWIN
 
 

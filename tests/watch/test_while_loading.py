@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from respkv.commands.table import LOADING, TABLE
-from respkv.server.life_cycle import LifeCycle
+from respkv.data.commands.table import LOADING, TABLE
+from respkv.server.daemon.life_cycle import LifeCycle
 from tests.harness.client import InlineClient
 from tests.harness.simulated import (
     SimulatedCluster,

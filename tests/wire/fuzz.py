@@ -10,9 +10,9 @@ import argparse
 from collections import Counter
 from random import Random
 
-from respkv.wire.inline import INLINE_BYTES_MAX
-from respkv.wire.request import RequestParser
-from respkv.wire.run import Argv, encode_command
+from respkv.data.wire.inline import INLINE_BYTES_MAX
+from respkv.data.wire.request import RequestParser
+from respkv.data.wire.run import Argv, encode_command
 from tests.wire.streams import Parsed, cut
 
 # Protocol fragments, so that a mutation often changes how the stream parses.

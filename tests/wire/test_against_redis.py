@@ -8,10 +8,10 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from respkv.errors import ProtocolError
-from respkv.wire.inline import split_inline
-from respkv.wire.reply import encode
-from respkv.wire.request import RequestParser
+from respkv.base.errors import ProtocolError
+from respkv.data.wire.inline import split_inline
+from respkv.data.wire.reply import encode
+from respkv.data.wire.request import RequestParser
 from tests.commands.reference import REDIS_8, VALKEY, Reference
 
 NO_AUTH = b"-NOAUTH Authentication required.\r\n"

@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from respkv.errors import FrameError, WrongChecksum, WrongFrameVersion
-from respkv.wire.frames import (
+from respkv.base.errors import FrameError, WrongChecksum, WrongFrameVersion
+from respkv.data.wire.frames import (
     BODY_BYTES_MAX,
     HEADER_BYTES,
     MORE,

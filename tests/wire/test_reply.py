@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from respkv.errors import CommandError
-from respkv.wire.reply import (
+from respkv.base.errors import CommandError
+from respkv.data.wire.reply import (
     NULL_ARRAY,
     OK,
     DoubleText,

@@ -9,11 +9,11 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from respkv.wire import request, scan, split
-from respkv.wire.request import RequestParser
-from respkv.wire.run import Run, encode_command
-from respkv.wire.scan import parse_by_scanning
-from respkv.wire.split import parse_by_splitting
+from respkv.data.wire import request, scan, split
+from respkv.data.wire.request import RequestParser
+from respkv.data.wire.run import Run, encode_command
+from respkv.data.wire.scan import parse_by_scanning
+from respkv.data.wire.split import parse_by_splitting
 from tests.wire.streams import Parsed, commands, cut, cuts, encode_pipeline, pipelines
 
 

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from respkv.steps import Steps
-from respkv.wire.reply import (
+from respkv.base.steps import Steps
+from respkv.data.wire.reply import (
     MapReply,
     PairMap,
     Pairs,
@@ -17,7 +17,7 @@ from respkv.wire.reply import (
     SteppedReply,
     encode,
 )
-from respkv.wire.streamed_reply import LONG_ITEMS, PART_BYTES, StreamedReply, joined
+from respkv.data.wire.streamed_reply import LONG_ITEMS, PART_BYTES, StreamedReply, joined
 
 SMALL = [b"%d" % number for number in range(LONG_ITEMS)]
 LARGE = [b"x" * (PART_BYTES // 3)] * 40

@@ -12,7 +12,7 @@ import redis
 
 from bench.applications.recording.proxy import BLOCKING
 from bench.applications.workloads import Unit
-from respkv.wire.run import Argv
+from respkv.data.wire.run import Argv
 
 PREFIX = b"PREFIX00"  # the programs begin all keys with it
 _CONNECTION_SETUP = {b"HELLO", b"AUTH", b"SELECT", b"CLIENT", b"INFO", b"CONFIG", b"PING", b"QUIT"}

@@ -6,7 +6,7 @@ import contextlib
 import hiredis
 
 from bench.applications.workloads import Unit
-from respkv.wire.run import Argv, encode_command
+from respkv.data.wire.run import Argv, encode_command
 
 # Their last argument is the timeout.
 BLOCKING = {b"BLPOP", b"BRPOP", b"BLMOVE", b"BRPOPLPUSH", b"BZPOPMIN", b"BZPOPMAX"}

@@ -1,1 +1,1 @@
-"""`respkv backup` and `respkv restore`: options and output. The work is in `respkv.backup`."""
+"""`respkv backup` and `respkv restore`: options and output. The work is in `respkv.tools.backup`."""

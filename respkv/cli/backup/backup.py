@@ -8,22 +8,22 @@ import threading
 from contextlib import closing
 from typing import Any
 
-from respkv.admin.formatting import megabytes, plural
-from respkv.backup.capture.base import create_backup
-from respkv.backup.capture.follow import FollowOptions, follow
-from respkv.backup.capture.nodes import Nodes
-from respkv.backup.capture.upkeep import Keep
-from respkv.backup.catalog import find_missing, read_catalog, verify
-from respkv.backup.copying import copy_backup
-from respkv.backup.errors import BackupError
-from respkv.backup.generation import Head
-from respkv.backup.retention import prune, record_retention
-from respkv.backup.store import open_store
-from respkv.backup.times import format_duration, format_time, now_ms, parse_duration
+from respkv.base.system import system
 from respkv.cli.backup import common, log
 from respkv.cli.backup.common import option_type, show
-from respkv.log.spares import is_disk_full
-from respkv.system import system
+from respkv.data.log.spares import is_disk_full
+from respkv.tools.admin.formatting import megabytes, plural
+from respkv.tools.backup.capture.base import create_backup
+from respkv.tools.backup.capture.follow import FollowOptions, follow
+from respkv.tools.backup.capture.nodes import Nodes
+from respkv.tools.backup.capture.upkeep import Keep
+from respkv.tools.backup.catalog import find_missing, read_catalog, verify
+from respkv.tools.backup.copying import copy_backup
+from respkv.tools.backup.errors import BackupError
+from respkv.tools.backup.generation import Head
+from respkv.tools.backup.retention import prune, record_retention
+from respkv.tools.backup.store import open_store
+from respkv.tools.backup.times import format_duration, format_time, now_ms, parse_duration
 
 
 def backup(arguments: list[str]) -> int:

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Callable
 from typing import Any, Final, TypeVar
 
-from respkv.backup.times import parse_time
+from respkv.base.errors import CommandError
 from respkv.cli.connection_options import (
     add_options,
     current_file_password,
@@ -16,11 +16,11 @@ from respkv.cli.connection_options import (
 )
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.suggestions import parse_options
-from respkv.commands.common.glob import Matcher, matcher
-from respkv.errors import CommandError
-from respkv.remote.client import Refused, TlsFailure, Unreachable
-from respkv.remote.errors import ToolError
-from respkv.remote.target import Target
+from respkv.data.commands.common.glob import Matcher, matcher
+from respkv.tools.backup.times import parse_time
+from respkv.tools.remote.client import Refused, TlsFailure, Unreachable
+from respkv.tools.remote.errors import ToolError
+from respkv.tools.remote.target import Target
 
 URL_HELP: Final = "a directory, or s3://BUCKET/PREFIX"
 TIME_HELP: Final = "ISO 8601 (local time if without a zone), Unix time, now, or relative: -15m"

@@ -8,20 +8,20 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 from typing import Any, Final
 
-from respkv.admin.formatting import plural, shown
-from respkv.backup.catalog import read_catalog
-from respkv.backup.errors import BackupError
-from respkv.backup.history.expiries import with_expiries
-from respkv.backup.history.search import Query, Search
-from respkv.backup.history.source import History
-from respkv.backup.history.stored import StoredHistories
-from respkv.backup.history.survivors import history_of_directories
-from respkv.backup.history.writes import EVENT, Write, parse_command_name
-from respkv.backup.store import open_store
-from respkv.backup.times import format_time
 from respkv.cli.backup import common
 from respkv.cli.backup.common import option_type
-from respkv.http.codec.values import text_or_base64
+from respkv.tools.admin.formatting import plural, shown
+from respkv.tools.backup.catalog import read_catalog
+from respkv.tools.backup.errors import BackupError
+from respkv.tools.backup.history.expiries import with_expiries
+from respkv.tools.backup.history.search import Query, Search
+from respkv.tools.backup.history.source import History
+from respkv.tools.backup.history.stored import StoredHistories
+from respkv.tools.backup.history.survivors import history_of_directories
+from respkv.tools.backup.history.writes import EVENT, Write, parse_command_name
+from respkv.tools.backup.store import open_store
+from respkv.tools.backup.times import format_time
+from respkv.tools.http.codec.values import text_or_base64
 
 KEYS_SHOWN: Final = 5
 ARGUMENTS_SHOWN: Final = 50

@@ -3,16 +3,16 @@
 import argparse
 from contextlib import ExitStack
 
-from respkv.backup.catalog import read_catalog
-from respkv.backup.history.cut import Cut, cut_at, cut_at_end, cut_before
-from respkv.backup.history.source import History
-from respkv.backup.history.stored import StoredHistories
-from respkv.backup.history.survivors import history_of_directories
-from respkv.backup.history.writes import parse_id
-from respkv.backup.store import open_store
-from respkv.backup.times import means_now, parse_time
 from respkv.cli.backup import common
 from respkv.cli.backup.common import option_type
+from respkv.tools.backup.catalog import read_catalog
+from respkv.tools.backup.history.cut import Cut, cut_at, cut_at_end, cut_before
+from respkv.tools.backup.history.source import History
+from respkv.tools.backup.history.stored import StoredHistories
+from respkv.tools.backup.history.survivors import history_of_directories
+from respkv.tools.backup.history.writes import parse_id
+from respkv.tools.backup.store import open_store
+from respkv.tools.backup.times import means_now, parse_time
 
 
 def add_moment_options(parser: argparse.ArgumentParser) -> None:

@@ -9,18 +9,18 @@ from contextlib import ExitStack, closing
 from dataclasses import asdict
 from typing import Final
 
-from respkv.admin.formatting import megabytes, number_ranges, plural, shown
-from respkv.backup.errors import BackupError, OutOfRange
-from respkv.backup.fence import open_fence
-from respkv.backup.history.cut import Cut, exactness
-from respkv.backup.history.source import History
-from respkv.backup.restore import Outcome, Restore, RestoreOptions, unfinished_restore
-from respkv.backup.times import format_duration, format_time
 from respkv.cli.backup import common, undo
 from respkv.cli.backup.moment import add_moment_options, check_moment_options, read_moment
-from respkv.remote.client import Refused
-from respkv.remote.refusals import code_of
-from respkv.remote.router import Router
+from respkv.tools.admin.formatting import megabytes, number_ranges, plural, shown
+from respkv.tools.backup.errors import BackupError, OutOfRange
+from respkv.tools.backup.fence import open_fence
+from respkv.tools.backup.history.cut import Cut, exactness
+from respkv.tools.backup.history.source import History
+from respkv.tools.backup.restore import Outcome, Restore, RestoreOptions, unfinished_restore
+from respkv.tools.backup.times import format_duration, format_time
+from respkv.tools.remote.client import Refused
+from respkv.tools.remote.refusals import code_of
+from respkv.tools.remote.router import Router
 
 _INCOMPLETE: Final = (
     "The restore is incomplete, and the target has only some of the keys: run the same command "

@@ -8,20 +8,20 @@ import sys
 from contextlib import ExitStack, closing
 from typing import Any, Final
 
-from respkv.admin.formatting import plural, shown
-from respkv.backup.errors import BackupError
-from respkv.backup.fence import Fence
-from respkv.backup.restore import unfinished_restore
-from respkv.backup.store import open_store
-from respkv.backup.times import format_time
-from respkv.backup.undo.live_log import LiveLog
-from respkv.backup.undo.trace import RUN_PREFIX, Selection
-from respkv.backup.undo.undo import Conflict, Undo, UndoOutcome
+from respkv.base.semantics import HISTORY_SEMANTICS
 from respkv.cli.backup import common
-from respkv.http.codec.values import text_or_base64
-from respkv.remote.layout import target_status
-from respkv.remote.router import Router
-from respkv.semantics import HISTORY_SEMANTICS
+from respkv.tools.admin.formatting import plural, shown
+from respkv.tools.backup.errors import BackupError
+from respkv.tools.backup.fence import Fence
+from respkv.tools.backup.restore import unfinished_restore
+from respkv.tools.backup.store import open_store
+from respkv.tools.backup.times import format_time
+from respkv.tools.backup.undo.live_log import LiveLog
+from respkv.tools.backup.undo.trace import RUN_PREFIX, Selection
+from respkv.tools.backup.undo.undo import Conflict, Undo, UndoOutcome
+from respkv.tools.http.codec.values import text_or_base64
+from respkv.tools.remote.layout import target_status
+from respkv.tools.remote.router import Router
 
 INCOMPLETE: Final = 3  # the exit status if some of the user's writes remain, or may
 _KEYS_SHOWN: Final = 100

@@ -9,12 +9,12 @@ from collections.abc import Iterator
 from difflib import get_close_matches
 from typing import Final, NamedTuple
 
-from respkv.backup.errors import BackupError
-from respkv.backup.store.s3_settings import read_settings
-from respkv.backup.times import parse_duration
+from respkv.base.config.option import ConfigError
 from respkv.cli.init.deployment import State, sandbox_obstacle
 from respkv.cli.init.files import Folder
-from respkv.config.option import ConfigError
+from respkv.tools.backup.errors import BackupError
+from respkv.tools.backup.store.s3_settings import read_settings
+from respkv.tools.backup.times import parse_duration
 
 _QUOTED: Final = r"""'[^']*'|"(?:[^"\\]|\\.)*" """.strip()
 _REST: Final = r"(?:[^\n\\]|\\.)*"  # of a line, which a backslash continues

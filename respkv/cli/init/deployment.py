@@ -8,12 +8,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
+from respkv.base.config.file import utf8_text
+from respkv.base.config.option import ConfigError
+from respkv.base.config.secrets import read_secret, whitespace_warning
+from respkv.base.config.tokenizer import to_bytes
 from respkv.cli.init.certificates import create_authority, issue
 from respkv.cli.init.files import Folder
-from respkv.config.file import utf8_text
-from respkv.config.option import ConfigError
-from respkv.config.secrets import read_secret, whitespace_warning
-from respkv.config.tokenizer import to_bytes
 
 TEMPLATES: Final = Path(__file__).with_name("templates")
 LOCAL_BACKUP: Final = "/var/lib/respkv-backup/production"

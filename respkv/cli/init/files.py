@@ -4,9 +4,9 @@ import codecs
 import hashlib
 from pathlib import Path
 
-from respkv.config.file import utf8_text
-from respkv.log.filesystem import RealFileSystem
-from respkv.system import system
+from respkv.base.config.file import utf8_text
+from respkv.base.system import system
+from respkv.data.log.filesystem import RealFileSystem
 
 
 class Folder:

@@ -11,6 +11,8 @@ from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Final
 
+from respkv.base.config.file import utf8_text
+from respkv.base.config.option import ConfigError
 from respkv.cli.init.backup_env import check_backup_env
 from respkv.cli.init.certificates import is_ip_address
 from respkv.cli.init.deployment import (
@@ -26,8 +28,6 @@ from respkv.cli.init.files import Folder
 from respkv.cli.init.old_layout import convert_old_layout
 from respkv.cli.init.settings import check_settings
 from respkv.cli.suggestions import parse_options
-from respkv.config.file import utf8_text
-from respkv.config.option import ConfigError
 
 _STATE_FILE: Final = "respkv-init.json"
 _NAME: Final = re.compile(r"\w+([.-]+\w+)*", re.ASCII)

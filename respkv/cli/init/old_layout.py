@@ -7,11 +7,11 @@ import re
 from itertools import chain
 from typing import Final
 
+from respkv.base.config.file import line_words
+from respkv.base.config.options import OPTIONS
+from respkv.base.config.tokenizer import to_bytes, to_text
 from respkv.cli.init.deployment import State, own_values, peers_directive, render
 from respkv.cli.init.files import Folder
-from respkv.config.file import line_words
-from respkv.config.options import OPTIONS
-from respkv.config.tokenizer import to_bytes, to_text
 
 _OWN: Final = re.compile(r"bind.*|cluster-(announce-.*|zone|peers|join)")
 

@@ -4,15 +4,15 @@ import sys
 from collections.abc import Iterator
 from typing import Final
 
+from respkv.base.config import Config, ConfigError, InvalidArgument, option_of
+from respkv.base.config.file import Line, line_words
+from respkv.base.config.secrets import SECRETS
+from respkv.base.config.tokenizer import to_bytes
 from respkv.cli.init.deployment import State, common_values, own_values, render
 from respkv.cli.init.files import Folder
 from respkv.cli.processes.node_options import check_processes
-from respkv.cluster.view import PORT_MAX, bus_port
-from respkv.config import Config, ConfigError, InvalidArgument, option_of
-from respkv.config.file import Line, line_words
-from respkv.config.secrets import SECRETS
-from respkv.config.tokenizer import to_bytes
-from respkv.node.acl.files import declared_users
+from respkv.replication.cluster.view import PORT_MAX, bus_port
+from respkv.server.node.acl.files import declared_users
 
 _OWN_INCLUDES: Final = (["/etc/respkv/settings.conf"], ["/etc/respkv/peers.conf"])
 

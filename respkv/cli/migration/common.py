@@ -8,9 +8,9 @@ import threading
 import time
 from typing import Any, Final
 
-from respkv.backup.progress import LINE_SECONDS
-from respkv.backup.times import format_time, now_ms
-from respkv.migration.server import Server, server_at
+from respkv.tools.backup.progress import LINE_SECONDS
+from respkv.tools.backup.times import format_time, now_ms
+from respkv.tools.migration.server import Server, server_at
 
 SOURCE_PASSWORD: Final = "RESPKV_SOURCE_PASSWORD"
 TARGET_PASSWORD: Final = "RESPKV_TARGET_PASSWORD"

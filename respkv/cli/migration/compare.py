@@ -8,9 +8,9 @@ from typing import Any
 from respkv.cli.backup import common
 from respkv.cli.migration.common import SOURCE_PASSWORD, TARGET_PASSWORD, URL_HELP, parse_server
 from respkv.cli.suggestions import parse_options
-from respkv.migration.compare import Comparison, Difference
-from respkv.migration.key_reader import KeyReader
-from respkv.migration.server import Server
+from respkv.tools.migration.compare import Comparison, Difference
+from respkv.tools.migration.key_reader import KeyReader
+from respkv.tools.migration.server import Server
 
 
 def compare(arguments: list[str]) -> int:

@@ -8,17 +8,17 @@ from dataclasses import asdict
 from functools import partial
 from pathlib import Path
 
-from respkv.admin.formatting import megabytes
-from respkv.backup.history.cut import exactness
-from respkv.backup.times import format_time
 from respkv.cli.backup import common
 from respkv.cli.backup.moment import add_moment_options, check_moment_options, read_moment
 from respkv.cli.migration.common import TARGET_PASSWORD, URL_HELP, EventPrinter, parse_server
-from respkv.keyspace.rdb.dialects import parse_dialect
-from respkv.migration.export import current_history, export_history, new_file
-from respkv.migration.feed.client import FeedClient
-from respkv.migration.feed.mirror import LiveExport
-from respkv.migration.server import Server
+from respkv.data.keyspace.rdb.dialects import parse_dialect
+from respkv.tools.admin.formatting import megabytes
+from respkv.tools.backup.history.cut import exactness
+from respkv.tools.backup.times import format_time
+from respkv.tools.migration.export import current_history, export_history, new_file
+from respkv.tools.migration.feed.client import FeedClient
+from respkv.tools.migration.feed.mirror import LiveExport
+from respkv.tools.migration.server import Server
 
 
 def export(arguments: list[str]) -> int:

@@ -13,14 +13,14 @@ from typing import Final
 
 from respkv.cli.backup import common
 from respkv.cli.migration.common import SOURCE_PASSWORD, URL_HELP, EventPrinter, parse_server
-from respkv.migration.copy import import_by_scan, import_files
-from respkv.migration.errors import ImportEnded, MigrationError
-from respkv.migration.inventory import Inventory
-from respkv.migration.live.cutover import PAUSE_HOURS, Cutover, CutoverOptions
-from respkv.migration.live.followers import STATUS_SECONDS, Followers, inspect_source
-from respkv.migration.live.link import SCAN_LIMITS
-from respkv.migration.server import Server
-from respkv.migration.target.deployment import FINISHED, Deployment, Request
+from respkv.tools.migration.copy import import_by_scan, import_files
+from respkv.tools.migration.errors import ImportEnded, MigrationError
+from respkv.tools.migration.inventory import Inventory
+from respkv.tools.migration.live.cutover import PAUSE_HOURS, Cutover, CutoverOptions
+from respkv.tools.migration.live.followers import STATUS_SECONDS, Followers, inspect_source
+from respkv.tools.migration.live.link import SCAN_LIMITS
+from respkv.tools.migration.server import Server
+from respkv.tools.migration.target.deployment import FINISHED, Deployment, Request
 
 _ADDRESS: Final = re.compile(r"[^/]+:\d+")
 

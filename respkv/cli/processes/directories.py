@@ -6,20 +6,20 @@ server refuses to start.
 
 import os
 
-from respkv import file_names
-from respkv.cluster.join import rejoin_steps
-from respkv.cluster.topology import Topology
-from respkv.log.damage import ForeignDirectory, TakenOver
-from respkv.log.directory import holds_data
-from respkv.log.filesystem import RealFileSystem
-from respkv.member.membership.rollback_guard import (
+from respkv.base import file_names
+from respkv.data.log.damage import ForeignDirectory, TakenOver
+from respkv.data.log.directory import holds_data
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.replication.cluster.join import rejoin_steps
+from respkv.replication.cluster.topology import Topology
+from respkv.server.member.membership.rollback_guard import (
     is_marked_removed,
     is_marked_taken_over,
     successor_address,
 )
-from respkv.member.multiraft.cluster_file import FILE as MEMBERSHIP_FILE
-from respkv.member.multiraft.cluster_file import stored_membership
-from respkv.node.host.foreign_files import is_foreign, refuse_foreign_file
+from respkv.server.member.multiraft.cluster_file import FILE as MEMBERSHIP_FILE
+from respkv.server.member.multiraft.cluster_file import stored_membership
+from respkv.server.node.host.foreign_files import is_foreign, refuse_foreign_file
 
 
 def directory_of(top: str, number: int) -> str:

@@ -4,12 +4,12 @@ import os
 import socket
 from typing import Final
 
+from respkv.base.config import Config, ConfigError, InvalidArgument
+from respkv.base.config.parsers import ClientListeners, shown_address
+from respkv.base.config.tls import TLS_PATHS
 from respkv.cli.processes.directories import NodeDirectories, directory_of
-from respkv.cluster.signing import lacks_secret
-from respkv.cluster.view import PORT_MAX, bus_port, has_tls_links
-from respkv.config import Config, ConfigError, InvalidArgument
-from respkv.config.parsers import ClientListeners, shown_address
-from respkv.config.tls import TLS_PATHS
+from respkv.replication.cluster.signing import lacks_secret
+from respkv.replication.cluster.view import PORT_MAX, bus_port, has_tls_links
 
 Address = tuple[str, int]
 

@@ -16,18 +16,18 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final, NoReturn
 
+from respkv.base.config import Config
+from respkv.base.system import system
 from respkv.cli.processes.directories import NodeDirectories, directory_of
 from respkv.cli.processes.node_options import configure_node
-from respkv.cluster.join import rejoin_steps
-from respkv.config import Config
-from respkv.log.damage import LogDamaged
-from respkv.log.filesystem import RealFileSystem
-from respkv.member.membership.rollback_guard import is_marked_taken_over, successor_address
-from respkv.node.host.logging_setup import label_log_lines
-from respkv.node.host.systemd import DESCRIPTOR_PREFIX, READY, ServiceManager
-from respkv.node.node import Node
-from respkv.server.serve import Serve, serve
-from respkv.system import system
+from respkv.data.log.damage import LogDamaged
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.replication.cluster.join import rejoin_steps
+from respkv.server.daemon.serve import Serve, serve
+from respkv.server.member.membership.rollback_guard import is_marked_taken_over, successor_address
+from respkv.server.node.host.logging_setup import label_log_lines
+from respkv.server.node.host.systemd import DESCRIPTOR_PREFIX, READY, ServiceManager
+from respkv.server.node.node import Node
 
 logger = logging.getLogger("respkv")
 

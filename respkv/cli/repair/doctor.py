@@ -6,15 +6,15 @@ import os
 import socket
 import time
 
-from respkv import file_names
-from respkv.budget.shares import least_limit_bytes, lower_limit
+from respkv.base import file_names
+from respkv.base.config import Config
+from respkv.base.config.options import OPTIONS
+from respkv.base.system import system
+from respkv.base.system.portable import UNKNOWN_FREE_BYTES
 from respkv.cli.suggestions import parse_options
-from respkv.config import Config
-from respkv.config.options import OPTIONS
-from respkv.log.files import join
-from respkv.log.filesystem import RealFileSystem
-from respkv.system import system
-from respkv.system.portable import UNKNOWN_FREE_BYTES
+from respkv.data.budget.shares import least_limit_bytes, lower_limit
+from respkv.data.log.files import join
+from respkv.data.log.filesystem import RealFileSystem
 
 _SYNCS = 200
 _SLOW_SYNC_MS = 5.0

@@ -6,11 +6,11 @@ import sys
 import time
 from typing import Final
 
-from respkv.admin.waiting import POLL_SECONDS
+from respkv.base.groups import group_name
 from respkv.cli.backup import common
-from respkv.groups import group_name
-from respkv.remote.client import Refused, Unreachable
-from respkv.remote.errors import ToolError
+from respkv.tools.admin.waiting import POLL_SECONDS
+from respkv.tools.remote.client import Refused, Unreachable
+from respkv.tools.remote.errors import ToolError
 
 _NEXT_STEP: Final = (
     "Start the node and a majority of the partition's replicas, and run this command again to "

@@ -7,14 +7,14 @@ from collections.abc import Iterator
 from io import BufferedReader, BytesIO
 from typing import Final, NamedTuple
 
-from respkv.admin.formatting import plural
-from respkv.config.tokenizer import split_words
-from respkv.errors import ProtocolError
-from respkv.network.reply_reader import CHUNK_BYTES
-from respkv.remote.client import Refused
-from respkv.wire.inline import INLINE_BYTES_MAX
-from respkv.wire.request import INVALID_CRLF, RequestParser
-from respkv.wire.run import Argv
+from respkv.base.config.tokenizer import split_words
+from respkv.base.errors import ProtocolError
+from respkv.data.wire.inline import INLINE_BYTES_MAX
+from respkv.data.wire.request import INVALID_CRLF, RequestParser
+from respkv.data.wire.run import Argv
+from respkv.server.network.reply_reader import CHUNK_BYTES
+from respkv.tools.admin.formatting import plural
+from respkv.tools.remote.client import Refused
 
 NO_EXEC: Final = "the input ends without EXEC for this MULTI"
 _CARRIAGE_RETURN: Final = "the input has a carriage return within a line; save it with line feeds"

@@ -7,17 +7,17 @@ import sys
 from contextlib import closing
 from typing import Final
 
+from respkv.base.config.file import utf8_text
+from respkv.base.config.option import ConfigError
+from respkv.base.config.tokenizer import to_bytes, to_text
 from respkv.cli.connection_options import add_options, tls_context, with_next_step
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.shell.input import NO_EXEC, progress, split_line
 from respkv.cli.shell.replies import Reply, format_raw, format_typed
 from respkv.cli.shell.session import STREAMING, Argv, Session
-from respkv.config.file import utf8_text
-from respkv.config.option import ConfigError
-from respkv.config.tokenizer import to_bytes, to_text
-from respkv.remote.client import Refused, Unreachable
-from respkv.remote.refusals import is_login_refused
-from respkv.remote.target import Target
+from respkv.tools.remote.client import Refused, Unreachable
+from respkv.tools.remote.refusals import is_login_refused
+from respkv.tools.remote.target import Target
 
 _REPORTS: Final = re.compile(  # commands whose reply is text for people
     rb"(INFO|LOLWUT|CLIENT (LIST|INFO)|(RESPKV\.)?CLUSTER (NODES|INFO)|LATENCY (GRAPH|DOCTOR)"
@@ -62,7 +62,7 @@ def _target(options: argparse.Namespace) -> tuple[Target, int]:
     """Return the server and the database, or raise a ValueError."""
     target, db = Target(options.host, options.port, options.password or ""), None
     if options.url is not None:
-        from respkv.migration.server import server_at
+        from respkv.tools.migration.server import server_at
 
         server = server_at(options.url, target.password, "")
         target, db = server.seed, server.db

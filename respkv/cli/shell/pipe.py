@@ -12,10 +12,10 @@ from typing import Final, cast
 
 from hiredis import ReplyError
 
-from respkv.admin.formatting import plural
 from respkv.cli.shell.input import PipeInput
-from respkv.network.reply_reader import CHUNK_BYTES, UNFINISHED, ReplyReader
-from respkv.remote.client import Unreachable, pack_command
+from respkv.server.network.reply_reader import CHUNK_BYTES, UNFINISHED, ReplyReader
+from respkv.tools.admin.formatting import plural
+from respkv.tools.remote.client import Unreachable, pack_command
 
 _NOT_READY: Final = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 

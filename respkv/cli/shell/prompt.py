@@ -13,8 +13,8 @@ from prompt_toolkit.filters import is_done
 from prompt_toolkit.history import FileHistory
 from prompt_toolkit.layout.processors import AfterInput, ConditionalProcessor
 
+from respkv.base.config.tokenizer import split_words, to_bytes, to_text
 from respkv.cli.shell.replies import Reply
-from respkv.config.tokenizer import split_words, to_bytes, to_text
 
 # Wider than the valid syntax, because a mistyped command has the same password.
 _SECRET: Final = re.compile(

@@ -14,10 +14,10 @@ from itertools import filterfalse
 from typing import Final
 
 from respkv.cli.shell.replies import Reply, read_reply
-from respkv.remote.client import Refused, Unreachable, pack_command
-from respkv.remote.router import RETRY_SECONDS
-from respkv.remote.slot_map import Address, Member, parse_members, parse_moved
-from respkv.remote.target import Target
+from respkv.tools.remote.client import Refused, Unreachable, pack_command
+from respkv.tools.remote.router import RETRY_SECONDS
+from respkv.tools.remote.slot_map import Address, Member, parse_members, parse_moved
+from respkv.tools.remote.target import Target
 
 FAILOVER_SECONDS: Final = 10.0
 STREAMING: Final = (b"SUBSCRIBE", b"PSUBSCRIBE", b"SSUBSCRIBE", b"MONITOR")

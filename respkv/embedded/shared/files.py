@@ -11,9 +11,9 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final, Self
 
+from respkv.base.file_names import SHARED_DIRECTORY, SHARED_USER
+from respkv.base.system import system
 from respkv.embedded.group import POLL_SECONDS, Error
-from respkv.file_names import SHARED_DIRECTORY, SHARED_USER
-from respkv.system import system
 
 MUTEX: Final = "mutex"  # locked to join, to leave, to test the users' locks, and for a request
 SUPERVISOR: Final = "supervisor"  # locked while the supervisor runs

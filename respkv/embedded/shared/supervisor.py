@@ -10,6 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
+from respkv.base.system import system
 from respkv.embedded.child import Address, Child
 from respkv.embedded.group import Error, Group
 from respkv.embedded.resources import STARTED
@@ -24,7 +25,6 @@ from respkv.embedded.shared.files import (
     SharedFiles,
 )
 from respkv.embedded.time_shift import TimeShift
-from respkv.system import system
 
 POLL_SECONDS: Final = 0.05
 RESTART_SECONDS: Final = 2.0  # between restarts, so that a lasting failure takes little CPU

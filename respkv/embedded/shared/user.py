@@ -8,6 +8,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
+from respkv.base.keywords import directives
+from respkv.base.own_modules import run_module
 from respkv.embedded.child import Address
 from respkv.embedded.group import POLL_SECONDS, Error
 from respkv.embedded.resources import start_detached
@@ -21,8 +23,6 @@ from respkv.embedded.shared.files import (
     SharedFiles,
     files_for,
 )
-from respkv.keywords import directives
-from respkv.own_modules import run_module
 
 _kept_locks: dict[Path, int] = {}
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from respkv.config.options import OPTIONS
+from respkv.base.config.options import OPTIONS
 from tests.applications.clients.history import lock_violations, longest_pause, write_violations
 from tests.applications.clients.programs import SOURCES, Driver
 from tests.applications.clients.workload import Contender, Writer, running, wait_for_progress

@@ -5,20 +5,20 @@ from pathlib import Path
 
 import pytest
 
-from respkv.backup.fence import Fence
-from respkv.backup.history.cut import cut_at_end
-from respkv.backup.history.replay import replay
-from respkv.backup.history.survivors import history_of_directories
 from respkv.cli.wal import wal
-from respkv.keyspace.slots import SLOTS, slot_of
-from respkv.log.snapshot import SnapshotName
-from respkv.migration.server import ALL_SLOTS
-from respkv.migration.target import deployment as importing
-from respkv.migration.target.batches import Batches
-from respkv.remote.errors import ToolError
-from respkv.remote.router import Router
-from respkv.remote.target import Target
-from respkv.simulation.machine import DIRECTORY
+from respkv.data.keyspace.slots import SLOTS, slot_of
+from respkv.data.log.snapshot import SnapshotName
+from respkv.testing.simulation.machine import DIRECTORY
+from respkv.tools.backup.fence import Fence
+from respkv.tools.backup.history.cut import cut_at_end
+from respkv.tools.backup.history.replay import replay
+from respkv.tools.backup.history.survivors import history_of_directories
+from respkv.tools.migration.server import ALL_SLOTS
+from respkv.tools.migration.target import deployment as importing
+from respkv.tools.migration.target.batches import Batches
+from respkv.tools.remote.errors import ToolError
+from respkv.tools.remote.router import Router
+from respkv.tools.remote.target import Target
 from tests.backup.deployment import Deployment
 from tests.backup.tools import (
     Follow,

@@ -10,26 +10,26 @@ from itertools import count
 
 import pytest
 
-from respkv.backup.capture.base import newest_head
-from respkv.backup.capture.follow import FollowOptions
-from respkv.backup.capture.follow import follow as follow_in_process
-from respkv.backup.capture.nodes import Nodes
-from respkv.backup.capture.recorder import Recorder
-from respkv.backup.catalog import find_missing, read_catalog, verify
-from respkv.backup.copying import copy_backup
-from respkv.backup.errors import BackupError, StoreFull
-from respkv.backup.generation import (
+from respkv.tools.backup.capture.base import newest_head
+from respkv.tools.backup.capture.follow import FollowOptions
+from respkv.tools.backup.capture.follow import follow as follow_in_process
+from respkv.tools.backup.capture.nodes import Nodes
+from respkv.tools.backup.capture.recorder import Recorder
+from respkv.tools.backup.catalog import find_missing, read_catalog, verify
+from respkv.tools.backup.copying import copy_backup
+from respkv.tools.backup.errors import BackupError, StoreFull
+from respkv.tools.backup.generation import (
     MERGED_OBJECTS,
     check_objects_exist,
     delete_generation,
     log_name,
     read_head,
 )
-from respkv.backup.merging import LogReader, merging
-from respkv.backup.retention import prune, recorded_retention
-from respkv.backup.store.directory import DirectoryStore
-from respkv.backup.times import now_ms, parse_duration
-from respkv.remote.target import Target
+from respkv.tools.backup.merging import LogReader, merging
+from respkv.tools.backup.retention import prune, recorded_retention
+from respkv.tools.backup.store.directory import DirectoryStore
+from respkv.tools.backup.times import now_ms, parse_duration
+from respkv.tools.remote.target import Target
 from tests.backup.tools import (
     Follow,
     create,

@@ -8,9 +8,9 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from respkv.backup.errors import BackupError
-from respkv.backup.store import open_store, s3_bucket
-from respkv.backup.store.s3_settings import read_settings
+from respkv.tools.backup.errors import BackupError
+from respkv.tools.backup.store import open_store, s3_bucket
+from respkv.tools.backup.store.s3_settings import read_settings
 from tests.backup.store.seaweedfs import SECRET, environment
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from respkv.keyspace.slots import slot_of
+from respkv.data.keyspace.slots import slot_of
 from tests.cluster.membership.admin import wait_for_save
 from tests.harness.client import Client
 from tests.harness.cluster import Node

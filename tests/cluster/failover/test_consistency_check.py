@@ -5,13 +5,13 @@ from pathlib import Path
 
 import pytest
 
-from respkv.keyspace.cache.backing import Backing
-from respkv.keyspace.snapshots.checkpoints import KeyspaceCheckpoint, opening_checkpoint
-from respkv.log.filesystem import RealFileSystem
-from respkv.log.snapshot import SnapshotName
-from respkv.steps import complete, finish
-from respkv.storage.volume import FileSet, Volume
-from respkv.wire.run import encode_command
+from respkv.base.steps import complete, finish
+from respkv.data.keyspace.cache.backing import Backing
+from respkv.data.keyspace.snapshots.checkpoints import KeyspaceCheckpoint, opening_checkpoint
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.data.log.snapshot import SnapshotName
+from respkv.data.storage.volume import FileSet, Volume
+from respkv.data.wire.run import encode_command
 from tests.backup.tools import restore_into
 from tests.harness.client import InlineClient
 from tests.harness.local_cluster import LocalCluster, LocalNode, replies_of

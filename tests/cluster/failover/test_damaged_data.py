@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from respkv.cluster.topology import METADATA
-from respkv.simulation.host import DIRECTORY
+from respkv.replication.cluster.topology import METADATA
+from respkv.testing.simulation.host import DIRECTORY
 from tests.cluster.failover.test_unsynced_writes import leave_last_writes_on_the_leader, lose_power
 from tests.harness.client import Client
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster

@@ -2,8 +2,8 @@
 
 import pytest
 
-from respkv.replica.core import reads
-from respkv.wire.streamed_reply import LONG_ITEMS
+from respkv.data.wire.streamed_reply import LONG_ITEMS
+from respkv.replication.replica.core import reads
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 

@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from respkv.simulation import machine
+from respkv.testing.simulation import machine
 from tests.harness.simulated import SimulatedNode, SimulatedReplicatedCluster
 
 ROOM = 2_500_000

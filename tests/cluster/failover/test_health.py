@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from respkv.admin.health import SECTIONS, cluster_problems, failures_tolerated
-from respkv.cluster.info_parser import parse_cluster_nodes
-from respkv.consensus.progress import IN_FLIGHT_BYTES_MAX
+from respkv.replication.cluster.info_parser import parse_cluster_nodes
+from respkv.replication.consensus.progress import IN_FLIGHT_BYTES_MAX
+from respkv.tools.admin.health import SECTIONS, cluster_problems, failures_tolerated
 from tests.harness.client import Client
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from respkv.cluster.info_parser import parse_info_value
+from respkv.replication.cluster.info_parser import parse_info_value
 from tests.harness.simulated import SimulatedCluster, SimulatedNode
 from tests.harness.wait import wait_until
 

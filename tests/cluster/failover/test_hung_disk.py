@@ -2,8 +2,8 @@
 
 import pytest
 
-from respkv.consensus.progress import IN_FLIGHT_BYTES_MAX
-from respkv.simulation.world import SECOND
+from respkv.replication.consensus.progress import IN_FLIGHT_BYTES_MAX
+from respkv.testing.simulation.world import SECOND
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from respkv.member.multiraft.leadership_transfer import REDIRECTING_QUIET_MS
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
+from respkv.server.member.multiraft.leadership_transfer import REDIRECTING_QUIET_MS
 from tests.harness.local_cluster import LocalCluster, LocalNode, replies_of
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, TimedOut, wait_until
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.simulation.world import SECOND
+from respkv.testing.simulation.world import SECOND
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedReplicatedCluster
 

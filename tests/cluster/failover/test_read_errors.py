@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from respkv.node.clients.internal_client import InternalClient
+from respkv.server.node.clients.internal_client import InternalClient
 from tests.cluster.failover.test_damaged_data import DATA, KEY, count, paths, save, set_cache
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedNode, SimulatedReplicatedCluster

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from respkv.cluster.health import LAGGING, Health, HealthReport
+from respkv.replication.cluster.health import LAGGING, Health, HealthReport
 from tests.cluster.membership.admin import wait_for_log
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.wait import wait_until

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from respkv.simulation.machine import DIRECTORY
+from respkv.testing.simulation.machine import DIRECTORY
 from tests.harness.simulated import SimulatedNode, SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
 

@@ -2,7 +2,7 @@
 
 import itertools
 
-from respkv.simulation.world import MILLISECOND, SECOND
+from respkv.testing.simulation.world import MILLISECOND, SECOND
 
 KEYS = [b"key%d" % number for number in range(12)]
 

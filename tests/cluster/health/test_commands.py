@@ -6,9 +6,9 @@ from contextlib import ExitStack
 
 import pytest
 
-from respkv.admin.health import SECTIONS, conditions_of
 from respkv.cli.cluster import cluster as cluster_command
 from respkv.cli.probe import probe
+from respkv.tools.admin.health import SECTIONS, conditions_of
 from tests.cluster.health.faults import cut_link, hang, write_all
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 from tests.harness.sockets import let_pass
@@ -69,7 +69,7 @@ def operate(monkeypatch, capsys):
         def connect(_, port, seconds):
             return next(at for at in cluster.nodes if at.port == port).connect(seconds)
 
-        monkeypatch.setattr("respkv.remote.client.dial", connect)
+        monkeypatch.setattr("respkv.tools.remote.client.dial", connect)
         # The simulated world runs in one thread at a time.
         monkeypatch.setattr(ThreadPoolExecutor, "map", staticmethod(map))
         return Operator(cluster, capsys)

@@ -2,9 +2,9 @@
 
 import pytest
 
-from respkv.admin.health import SECTIONS
-from respkv.admin.survey import Survey
-from respkv.admin.verdict import Verdict, judge
+from respkv.tools.admin.health import SECTIONS
+from respkv.tools.admin.survey import Survey
+from respkv.tools.admin.verdict import Verdict, judge
 from tests.cluster.membership.test_adverse_moves import FOUR, fill, limit_moves, order
 from tests.cluster.repair.test_repair import id_of, members
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster

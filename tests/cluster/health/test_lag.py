@@ -16,8 +16,8 @@ both_modes = pytest.mark.parametrize("kind", [SimulatedCluster, SimulatedReplica
 @pytest.fixture(autouse=True)
 def large_segments(monkeypatch):
     """Each new segment would pause the writes, and let a slow node catch up."""
-    monkeypatch.setattr("respkv.simulation.machine.SEGMENT_BYTES", 1 << 20)
-    monkeypatch.setattr("respkv.simulation.machine.LOG_CACHE_BYTES", 1 << 20)
+    monkeypatch.setattr("respkv.testing.simulation.machine.SEGMENT_BYTES", 1 << 20)
+    monkeypatch.setattr("respkv.testing.simulation.machine.LOG_CACHE_BYTES", 1 << 20)
 
 
 def readiness_changes(cluster, node, seconds):
@@ -55,8 +55,8 @@ def test_a_preferred_leader_with_a_slower_disk_leads_again():
 @pytest.mark.slow
 @both_modes
 def test_a_node_that_falls_behind_is_not_ready_until_it_keeps_pace(kind, monkeypatch):
-    monkeypatch.setattr("respkv.consensus.progress.IN_FLIGHT_BYTES_MAX", 1000)
-    monkeypatch.setattr("respkv.consensus.raft.APPEND_BYTES_MAX", 1000)
+    monkeypatch.setattr("respkv.replication.consensus.progress.IN_FLIGHT_BYTES_MAX", 1000)
+    monkeypatch.setattr("respkv.replication.consensus.raft.APPEND_BYTES_MAX", 1000)
     with kind() as cluster:
         leader, slow, healthy = leader_first(cluster)
         slow_disk(slow, 400)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.consensus.progress import IN_FLIGHT_BYTES_MAX
+from respkv.replication.consensus.progress import IN_FLIGHT_BYTES_MAX
 from tests.cluster.failover.test_health import leader_first, verdict
 from tests.cluster.health.faults import cut_link, fill_disk, hang, holds_within, write_all
 from tests.cluster.membership.test_adverse_moves import order

@@ -5,7 +5,7 @@ import shutil
 import subprocess
 import sys
 
-from respkv.cluster.topology import Topology
+from respkv.replication.cluster.topology import Topology
 from tests.harness.local_cluster import LocalNode
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until

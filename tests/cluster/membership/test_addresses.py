@@ -7,15 +7,15 @@ from pathlib import Path
 
 import pytest
 
+from respkv.base.config import read_config
 from respkv.cli.cluster import cluster as cluster_command
-from respkv.cluster.bootstrap import AUTHENTICATION, Bootstrapper
-from respkv.cluster.initial_cluster import InitialCluster, Member
-from respkv.cluster.join import Answer
-from respkv.cluster.locator import MOVED, Locator, hosts_to_dial
-from respkv.config import read_config
-from respkv.log.filesystem import RealFileSystem
-from respkv.member.membership.bootstrap import unreachable_self
-from respkv.member.multiraft.cluster_file import Membership
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.replication.cluster.bootstrap import AUTHENTICATION, Bootstrapper
+from respkv.replication.cluster.initial_cluster import InitialCluster, Member
+from respkv.replication.cluster.join import Answer
+from respkv.replication.cluster.locator import MOVED, Locator, hosts_to_dial
+from respkv.server.member.membership.bootstrap import unreachable_self
+from respkv.server.member.multiraft.cluster_file import Membership
 from tests.cluster.membership.admin import wait_for_log
 from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.local_replicated import LocalReplicated

@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from respkv.admin.health import cluster_problems
-from respkv.admin.operations import operation_lines
-from respkv.admin.partition_loads import partition_loads
-from respkv.admin.shard import _breakage
+from respkv.tools.admin.health import cluster_problems
+from respkv.tools.admin.operations import operation_lines
+from respkv.tools.admin.partition_loads import partition_loads
+from respkv.tools.admin.shard import _breakage
 from tests.cluster.repair.test_repair import copies, id_of, members, repairing, wait_for_states
 from tests.cluster.split.splits import partitions_at, request_shard, request_split
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster

@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.config import Config, ConfigError
+from respkv.base.config import Config, ConfigError
 
 
 def config_with(name: str, text: str) -> Config:

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import redis
 
-from respkv.cluster.view import BUS_PORT_OFFSET
+from respkv.replication.cluster.view import BUS_PORT_OFFSET
 from tests.cluster.membership.admin import is_loading, node_id, wait_for_log, wipe
 from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.ports import listening_port

@@ -2,8 +2,8 @@
 
 import pytest
 
-from respkv.cluster.initial_cluster import InitialCluster, Member
-from respkv.cluster.replacements import (
+from respkv.replication.cluster.initial_cluster import InitialCluster, Member
+from respkv.replication.cluster.replacements import (
     MemberList,
     Replacement,
     decode_replacements,

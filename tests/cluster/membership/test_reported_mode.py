@@ -7,9 +7,9 @@ import pytest
 from redis.exceptions import RedisClusterException
 
 from respkv import Cluster, connect, connect_async
-from respkv.log.files import replace_file
-from respkv.semantics import SEMANTICS
-from respkv.simulation.machine import DIRECTORY
+from respkv.base.semantics import SEMANTICS
+from respkv.data.log.files import replace_file
+from respkv.testing.simulation.machine import DIRECTORY
 from tests.harness.client import InlineClient
 from tests.harness.dev_cluster import respkv
 from tests.harness.local_replicated import LocalReplicated

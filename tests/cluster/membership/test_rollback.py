@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from respkv.cli.wal import wal
-from respkv.cluster.incarnations import INCARNATIONS_MAX, Position, is_rolled_back
-from respkv.member.membership.rollback_guard import FILE
-from respkv.simulation.faulty_disk import FaultyDisk
-from respkv.simulation.machine import DIRECTORY
+from respkv.replication.cluster.incarnations import INCARNATIONS_MAX, Position, is_rolled_back
+from respkv.server.member.membership.rollback_guard import FILE
+from respkv.testing.simulation.faulty_disk import FaultyDisk
+from respkv.testing.simulation.machine import DIRECTORY
 from tests.cluster.membership.admin import cluster_cli, wait_for_log
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster

@@ -7,16 +7,16 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from respkv.cluster.initial_cluster import InitialCluster
-from respkv.cluster.placement.partition import PartitionPlacement, config_epoch_of
-from respkv.cluster.placement.ring import RingNode, partitions_for, place
-from respkv.cluster.replacements import MemberList, Replacement, joined_node_number
-from respkv.cluster.topology import (
+from respkv.base.errors import CommandError
+from respkv.replication.cluster.initial_cluster import InitialCluster
+from respkv.replication.cluster.placement.partition import PartitionPlacement, config_epoch_of
+from respkv.replication.cluster.placement.ring import RingNode, partitions_for, place
+from respkv.replication.cluster.replacements import MemberList, Replacement, joined_node_number
+from respkv.replication.cluster.topology import (
     METADATA,
     Topology,
     first_topology,
 )
-from respkv.errors import CommandError
 from tests.cluster.membership.topologies import PARTITIONS, member, move_all, topology_of
 
 

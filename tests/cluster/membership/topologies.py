@@ -1,8 +1,8 @@
 """Builds topologies, and completes their moves."""
 
-from respkv.cluster.initial_cluster import RING_PLACEMENT, InitialCluster, Member
-from respkv.cluster.replacements import MemberList
-from respkv.cluster.topology import Topology, first_topology
+from respkv.replication.cluster.initial_cluster import RING_PLACEMENT, InitialCluster, Member
+from respkv.replication.cluster.replacements import MemberList
+from respkv.replication.cluster.topology import Topology, first_topology
 
 PARTITIONS = 16
 

@@ -10,9 +10,9 @@ import argparse
 import random
 from collections import Counter
 
-from respkv.consensus.messages import APPEND, APPEND_REPLY, Message
-from respkv.keyspace.slots import slot_of
-from respkv.simulation.machine import Machine
+from respkv.data.keyspace.slots import slot_of
+from respkv.replication.consensus.messages import APPEND, APPEND_REPLY, Message
+from respkv.testing.simulation.machine import Machine
 from tests.harness.simulated import SimulatedCluster
 
 WRITES_PER_NODE = 16

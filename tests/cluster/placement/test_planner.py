@@ -6,13 +6,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from respkv.cluster.health import DISK_FULL, DISK_STALLED, LAGGING, Health, HealthReport
-from respkv.cluster.initial_cluster import COPYSET_PLACEMENT, RING_PLACEMENT
-from respkv.cluster.planner import Facts, NodeReport, _Planner, bad_plan, plan_moves
-from respkv.cluster.topology import ACTIVE, DRAINED, METADATA
-from respkv.consensus.configuration import Configuration
-from respkv.consensus.reconfiguration import next_configuration
-from respkv.errors import CommandError
+from respkv.base.errors import CommandError
+from respkv.replication.cluster.health import DISK_FULL, DISK_STALLED, LAGGING, Health, HealthReport
+from respkv.replication.cluster.initial_cluster import COPYSET_PLACEMENT, RING_PLACEMENT
+from respkv.replication.cluster.planner import Facts, NodeReport, _Planner, bad_plan, plan_moves
+from respkv.replication.cluster.topology import ACTIVE, DRAINED, METADATA
+from respkv.replication.consensus.configuration import Configuration
+from respkv.replication.consensus.reconfiguration import next_configuration
 from tests.cluster.membership.admin import node_id, replica_holders
 from tests.cluster.membership.topologies import member, move_all, topology_of
 from tests.harness.simulated import SimulatedCluster
@@ -194,7 +194,7 @@ def test_the_operator_sees_a_bad_plan(monkeypatch):
         for node in cluster.running():
             assert f"move_obstacle:{reason}" in node.call("INFO", "everything").decode()
             assert node.log_text().count(reason) == 1
-        monkeypatch.setattr("respkv.member.coordination.planning.BAD_PLAN_MS", 0)
+        monkeypatch.setattr("respkv.server.member.coordination.planning.BAD_PLAN_MS", 0)
         for node in cluster.running():
             wait_until(lambda node=node: reason not in node.call("INFO", "everything").decode())
         wait_until(lambda: len(replica_holders(asked)[0]) == 3)

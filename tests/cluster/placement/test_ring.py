@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from respkv.cluster.placement.ring import (
+from respkv.replication.cluster.placement.ring import (
     Placement,
     RingNode,
     partitions_for,

@@ -5,10 +5,15 @@ from collections import Counter
 
 import pytest
 
-from respkv.cluster.initial_cluster import COPYSET_PLACEMENT, RING_PLACEMENT, InitialCluster, Member
-from respkv.cluster.placement.ring import RingNode, place
-from respkv.cluster.replacements import MemberList
-from respkv.cluster.topology import METADATA, Topology, first_topology, founders_of
+from respkv.replication.cluster.initial_cluster import (
+    COPYSET_PLACEMENT,
+    RING_PLACEMENT,
+    InitialCluster,
+    Member,
+)
+from respkv.replication.cluster.placement.ring import RingNode, place
+from respkv.replication.cluster.replacements import MemberList
+from respkv.replication.cluster.topology import METADATA, Topology, first_topology, founders_of
 from tests.cluster.membership.topologies import member, move_all
 
 

@@ -10,10 +10,10 @@ from typing import Any
 
 from hiredis import ReplyError
 
-from respkv.keyspace.slots import slot_of
-from respkv.simulation.host import PORT_BASE
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import MILLISECOND
+from respkv.data.keyspace.slots import slot_of
+from respkv.testing.simulation.host import PORT_BASE
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import MILLISECOND
 from tests.simulation.gray.probe import Probe
 from tests.simulation.model.cluster import Cluster
 from tests.simulation.model.scaling import ScalingCluster

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from redis.cluster import RedisCluster
 
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
 from tests.harness.dev_cluster import respkv
 from tests.harness.local_cluster import LocalCluster, replies_of
 from tests.harness.ports import listening_port

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from respkv.keyspace.slots import slot_of
+from respkv.data.keyspace.slots import slot_of
 from tests.harness.simulated import SimulatedCluster
 
 KEYS = sorted([b"k%d" % n for n in range(60)] + [b"{a}%d" % n for n in range(5)])

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 import redis
 
-from respkv.keyspace.slots import slot_of
+from respkv.data.keyspace.slots import slot_of
 from tests.cluster.routing.listings import ListingCluster
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedCluster, SimulatedNode

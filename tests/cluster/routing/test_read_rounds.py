@@ -2,11 +2,11 @@
 
 from collections.abc import Callable
 
-from respkv.consensus.messages import COMMITTED, Message
-from respkv.consensus.pair_heartbeat import CONFIRM, CONFIRMED, PairMessage
-from respkv.replica.protocol.codec import PeerMessage
-from respkv.simulation.peers import Frame
-from respkv.simulation.world import MILLISECOND
+from respkv.replication.consensus.messages import COMMITTED, Message
+from respkv.replication.consensus.pair_heartbeat import CONFIRM, CONFIRMED, PairMessage
+from respkv.replication.replica.protocol.codec import PeerMessage
+from respkv.testing.simulation.peers import Frame
+from respkv.testing.simulation.world import MILLISECOND
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 
 Carry = Callable[[int, list[tuple[int, PeerMessage]]], None]

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 from redis.cluster import LoadBalancingStrategy
 
-from respkv.keyspace.slots import slot_of
+from respkv.data.keyspace.slots import slot_of
 from tests.harness.simulated import SimulatedCluster, SimulatedNode
 from tests.harness.wait import wait_until
 

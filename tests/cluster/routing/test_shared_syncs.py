@@ -1,6 +1,6 @@
 """Partitions share their node's syncs, and none waits for a tick because of another's."""
 
-from respkv.simulation.world import MILLISECOND
+from respkv.testing.simulation.world import MILLISECOND
 from tests.harness.simulated import SimulatedCluster
 
 SCRIPT = "return redis.call('incr', KEYS[1])"

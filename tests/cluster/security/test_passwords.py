@@ -6,8 +6,15 @@ from pathlib import Path
 
 import pytest
 
-from respkv.cluster.authentication import ACL, OPEN, OPEN_BY_FILE, REQUIREPASS, SHARED, join_refusal
-from respkv.simulation.faulty_disk import FaultyDisk
+from respkv.replication.cluster.authentication import (
+    ACL,
+    OPEN,
+    OPEN_BY_FILE,
+    REQUIREPASS,
+    SHARED,
+    join_refusal,
+)
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.cluster.membership.admin import address, cluster_cli
 from tests.harness.client import InlineClient
 from tests.harness.local_cluster import SECRET

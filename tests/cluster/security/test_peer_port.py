@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from respkv.network.peer.handshake import NONCE_BYTES, Dialer, Identity
-from respkv.network.peer.protocol import CHALLENGE, HELLO, PROOF, REFUSAL, WELCOME
-from respkv.semantics import SEMANTICS
-from respkv.wire.frames import BODY_BYTES_MAX, FrameSplitter, pack_frame
+from respkv.base.semantics import SEMANTICS
+from respkv.data.wire.frames import BODY_BYTES_MAX, FrameSplitter, pack_frame
+from respkv.server.network.peer.handshake import NONCE_BYTES, Dialer, Identity
+from respkv.server.network.peer.protocol import CHALLENGE, HELLO, PROOF, REFUSAL, WELCOME
 from tests.harness.fault_proxy import RECORDED_BYTES, FaultProxy
 from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until

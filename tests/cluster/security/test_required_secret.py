@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from respkv.semantics import SEMANTICS
+from respkv.base.semantics import SEMANTICS
 from tests.cluster.membership.admin import address, cluster_cli
 from tests.cluster.security.test_passwords import KINDS, restart
 from tests.harness.dev_cluster import DevCluster

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from respkv.cluster.signing import accepted_secrets
-from respkv.config import read_config
-from respkv.network.peer.transport import PeerNetwork
+from respkv.base.config import read_config
+from respkv.replication.cluster.signing import accepted_secrets
+from respkv.server.network.peer.transport import PeerNetwork
 from tests.cluster.security.test_passwords import restart
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.simulated import SimulatedReplicatedCluster

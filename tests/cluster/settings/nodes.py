@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from respkv.cluster.replacements import joined_node_number
-from respkv.simulation.faulty_disk import FaultyDisk
+from respkv.replication.cluster.replacements import joined_node_number
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from respkv.acl.user import hash_of
-from respkv.simulation.machine import DIRECTORY
+from respkv.data.acl.user import hash_of
+from respkv.testing.simulation.machine import DIRECTORY
 from tests.cluster.settings.nodes import KINDS, call, replace, restart, values
 from tests.harness.client import InlineClient
 from tests.harness.http_server import status_at

@@ -1,6 +1,6 @@
 """Requests splits of a simulated or real cluster, and waits for them."""
 
-from respkv.cluster.info_parser import parse_info
+from respkv.replication.cluster.info_parser import parse_info
 from tests.harness.wait import wait_until
 
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from respkv.commands.common.scan_cursor import ScanCursor, decode_cursor
-from respkv.keyspace.slots import Layout
+from respkv.data.commands.common.scan_cursor import ScanCursor, decode_cursor
+from respkv.data.keyspace.slots import Layout
 from tests.cluster.split.splits import partitions_at, request_split, split
 from tests.cluster.split.test_split import UPPER, one_partition
 from tests.harness.wait import wait_until

@@ -4,11 +4,11 @@ import json
 
 import pytest
 
-from respkv.admin.members import wait_for_goal
-from respkv.admin.membership import MembershipReader
 from respkv.cli.cluster import cluster as run
-from respkv.remote.client import Unreachable
-from respkv.remote.target import Target
+from respkv.tools.admin.members import wait_for_goal
+from respkv.tools.admin.membership import MembershipReader
+from respkv.tools.remote.client import Unreachable
+from respkv.tools.remote.target import Target
 from tests.harness.http_server import HttpServer
 from tests.harness.local_cluster import LocalCluster
 

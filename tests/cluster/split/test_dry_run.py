@@ -13,8 +13,8 @@ ALL_CLEAR = "nothing was found"
 @pytest.fixture
 def operator(operate, monkeypatch):
     """That of four nodes which have watched for a day, shortened to 24 s."""
-    monkeypatch.setattr("respkv.member.replicated.cross_slot.HOUR_MS", 1_000)
-    monkeypatch.setattr("respkv.admin.shard.DAY_SECONDS", 24)
+    monkeypatch.setattr("respkv.server.member.replicated.cross_slot.HOUR_MS", 1_000)
+    monkeypatch.setattr("respkv.tools.admin.shard.DAY_SECONDS", 24)
     operator = operate(4, replicated=True)
     operator.cluster.advance(25)
     assert ALL_CLEAR in operator.run("shard --dry-run")

@@ -4,7 +4,7 @@ from itertools import count
 
 import pytest
 
-from respkv.log.apply_marks import CRASHES, POISON_INDEX
+from respkv.data.log.apply_marks import CRASHES, POISON_INDEX
 from tests.cluster.split.splits import partitions_at, request_split, wait_for_split
 from tests.cluster.split.test_split import LOWER, UPPER, assert_filled, fill, one_partition
 from tests.harness.wait import wait_until

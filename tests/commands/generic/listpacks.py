@@ -1,6 +1,6 @@
 """Builds listpacks for the payloads of RESTORE."""
 
-from respkv.keyspace.rdb.listpack import ListpackWriter
+from respkv.data.keyspace.rdb.listpack import ListpackWriter
 
 
 def pack_listpack(items: list[bytes]) -> bytes:

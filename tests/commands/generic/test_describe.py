@@ -6,15 +6,15 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-import respkv.server.commands  # noqa: F401  (declares all commands)
-from respkv.commands.docs import TEXTS
-from respkv.commands.docs.help import HELP
-from respkv.commands.introspection import describe
-from respkv.commands.introspection.help import help_lines
-from respkv.commands.table import keys_of, resolve
-from respkv.errors import CommandError
-from respkv.module_list import MODULES
-from respkv.wire.reply import encode
+import respkv.server.daemon.commands  # noqa: F401  (declares all commands)
+from respkv.base.errors import CommandError
+from respkv.base.module_list import MODULES
+from respkv.data.commands.docs import TEXTS
+from respkv.data.commands.docs.help import HELP
+from respkv.data.commands.introspection import describe
+from respkv.data.commands.introspection.help import help_lines
+from respkv.data.commands.table import keys_of, resolve
+from respkv.data.wire.reply import encode
 from tests.commands.prose import decoded, prose_of, syntax_lines, without_prose
 from tests.commands.reference import REDIS_8, VALKEY, ClusterReference, Reference, split
 from tests.commands.replicated.differences import OWN_COMMAND_INFO, is_among

@@ -7,13 +7,13 @@ from anycrc import Model
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from respkv.errors import BadDataFormat, BadPayload
-from respkv.keyspace.rdb.listpack import listpack_items
-from respkv.keyspace.rdb.lzf import decompress
-from respkv.keyspace.rdb.old_packs import intset_items, ziplist_items, zipmap_items
-from respkv.keyspace.rdb.payload import body_bytes, seal
-from respkv.keyspace.rdb.primitives import pack_length
-from respkv.keyspace.type_table.table import load_value, value_of
+from respkv.base.errors import BadDataFormat, BadPayload
+from respkv.data.keyspace.rdb.listpack import listpack_items
+from respkv.data.keyspace.rdb.lzf import decompress
+from respkv.data.keyspace.rdb.old_packs import intset_items, ziplist_items, zipmap_items
+from respkv.data.keyspace.rdb.payload import body_bytes, seal
+from respkv.data.keyspace.rdb.primitives import pack_length
+from respkv.data.keyspace.type_table.table import load_value, value_of
 from tests.commands.comparison import comparable, parse, replies_test, shared
 from tests.commands.generic.listpacks import pack_listpack
 from tests.commands.reference import Ours, Reference, Served, split

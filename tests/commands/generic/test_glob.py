@@ -5,8 +5,8 @@ from random import Random
 
 import pytest
 
-from respkv.commands.common.glob import REPEATED_ITEMS_MAX, matcher, selected
-from respkv.errors import CommandError
+from respkv.base.errors import CommandError
+from respkv.data.commands.common.glob import REPEATED_ITEMS_MAX, matcher, selected
 
 LONG = 8_000
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-import respkv.server.commands  # noqa: F401 - declares MEMORY
+import respkv.server.daemon.commands  # noqa: F401 - declares MEMORY
 from tests.commands.comparison import parse, replies_test
 from tests.commands.prose import without_prose
 from tests.commands.reference import Reference, Served, split

@@ -6,12 +6,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-import respkv.server.commands  # noqa: F401 - declares PING, WATCH, COMMAND
-from respkv.commands.introspection.describe import commands
-from respkv.commands.routing import slot_of_command
-from respkv.commands.table import MOVABLE_KEYS, resolve
-from respkv.errors import CommandError
-from respkv.keyspace.slots import SLOTS, slot_of
+import respkv.server.daemon.commands  # noqa: F401 - declares PING, WATCH, COMMAND
+from respkv.base.errors import CommandError
+from respkv.data.commands.introspection.describe import commands
+from respkv.data.commands.routing import slot_of_command
+from respkv.data.commands.table import MOVABLE_KEYS, resolve
+from respkv.data.keyspace.slots import SLOTS, slot_of
 from tests.commands.reference import ClusterReference, split
 from tests.harness.wait import wait_until
 

@@ -6,11 +6,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from respkv.commands.table import resolve
-from respkv.errors import CommandError
-from respkv.keyspace.context import WRITING
-from respkv.keyspace.keyspace import Keyspace
-from respkv.wire.reply import encode
+from respkv.base.errors import CommandError
+from respkv.data.commands.table import resolve
+from respkv.data.keyspace.context import WRITING
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.wire.reply import encode
 from tests.commands.comparison import call, call_with, check, replies_test, shared
 from tests.commands.reference import Argv, ClusterReference, Ours, Reference, Served, split
 from tests.harness.wait import wait_until

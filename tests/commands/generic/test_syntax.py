@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.commands.introspection.syntax import Argument, parse_syntax
+from respkv.data.commands.introspection.syntax import Argument, parse_syntax
 
 
 def shape(arguments: list[Argument]) -> list[object]:

@@ -9,13 +9,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from respkv.commands.algebra import buffers, seen
-from respkv.commands.table import resolve
-from respkv.commands.zsets import long_algebra
-from respkv.keyspace.context import READING, WRITING
-from respkv.keyspace.keyspace import Keyspace
-from respkv.wire.reply import SteppedReply, encode
-from respkv.wire.streamed_reply import StreamedReply
+from respkv.data.commands.algebra import buffers, seen
+from respkv.data.commands.table import resolve
+from respkv.data.commands.zsets import long_algebra
+from respkv.data.keyspace.context import READING, WRITING
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.wire.reply import SteppedReply, encode
+from respkv.data.wire.streamed_reply import StreamedReply
 from tests.commands.reference import split
 from tests.harness.long_threshold import lowered_threshold
 from tests.node.host.test_memory_limit import Limited
@@ -64,7 +64,7 @@ def filled(keyspace: Keyspace) -> Keyspace:
 
 @pytest.mark.parametrize(("cache_bytes", "paged_elements"), [(0, 2), (0, 65), (1 << 30, 65)])
 def test_results_in_parts_equal_whole_ones(cache_bytes, paged_elements, monkeypatch) -> None:
-    monkeypatch.setattr("respkv.keyspace.types.values.PIECE_ITEMS", 16)
+    monkeypatch.setattr("respkv.data.keyspace.types.values.PIECE_ITEMS", 16)
     monkeypatch.setattr(buffers, "RUN_ROWS", 20)
     monkeypatch.setattr(buffers, "MERGED_AT_ONCE", 7)
     monkeypatch.setattr(seen, "LARGE_BYTES", 0)

@@ -8,16 +8,16 @@ from random import Random
 
 import pytest
 
-from respkv.errors import CommandError
-from respkv.keyspace.cache.backing import Backing
-from respkv.keyspace.cache.cache import CacheBudget
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.paging import rearrange_feed
-from respkv.keyspace.snapshots.checkpoints import KeyspaceCheckpoint, opening_checkpoint
-from respkv.keyspace.snapshots.state import state_digest
-from respkv.log.filesystem import RealFileSystem
-from respkv.steps import finish
-from respkv.storage.volume import FileSet, Volume
+from respkv.base.errors import CommandError
+from respkv.base.steps import finish
+from respkv.data.keyspace.cache.backing import Backing
+from respkv.data.keyspace.cache.cache import CacheBudget
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.paging import rearrange_feed
+from respkv.data.keyspace.snapshots.checkpoints import KeyspaceCheckpoint, opening_checkpoint
+from respkv.data.keyspace.snapshots.state import state_digest
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.data.storage.volume import FileSet, Volume
 from tests.keyspace.test_shared_strings import MIB, VALUE, run
 
 COUNT = 17_000  # just enough for pages

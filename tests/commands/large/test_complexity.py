@@ -7,10 +7,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from respkv.commands import table
-from respkv.commands.estimates import estimate_elements
-from respkv.replica.prefetch import CommandProbe
-from respkv.storage.records import RecordFile
+from respkv.data.commands import table
+from respkv.data.commands.estimates import estimate_elements
+from respkv.data.storage.records import RecordFile
+from respkv.replication.replica.prefetch import CommandProbe
 from tests.commands.large.complexity_table import ALGEBRA, LINEAR, NEEDS_LFU, TABLE
 from tests.commands.reference import Argv, Ours, split
 from tests.harness.long_threshold import lowered_threshold

@@ -1,15 +1,15 @@
-"""The memory cost of commands is estimated before admission; see respkv/replica/room."""
+"""The memory cost of commands is estimated before admission; see respkv/replication/replica/room."""
 
 import random
 from pathlib import Path
 
 import pytest
 
-from respkv.commands.estimates import Need
-from respkv.commands.sizes.values import Sizes
-from respkv.commands.table import EXPANDS, resolve
-from respkv.keyspace.type_table.table import estimate_payload_memory
-from respkv.keyspace.types.memory_estimate import unpacked_memory_of
+from respkv.data.commands.estimates import Need
+from respkv.data.commands.sizes.values import Sizes
+from respkv.data.commands.table import EXPANDS, resolve
+from respkv.data.keyspace.type_table.table import estimate_payload_memory
+from respkv.data.keyspace.types.memory_estimate import unpacked_memory_of
 from tests.commands.generic.test_dump_restore import VALUES, dumped, fill
 from tests.commands.reference import Argv, Ours, Reference, Served, Server
 from tests.harness.simulated import SimulatedServer

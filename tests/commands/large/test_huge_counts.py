@@ -6,12 +6,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from respkv.clock import SeededRng
-from respkv.commands.common.random_picks import pick, picks_from
-from respkv.keyspace.types.zset import zset_of
-from respkv.steps import finish
-from respkv.wire.reply import Pairs, SteppedReply
-from respkv.wire.streamed_reply import LONG_ITEMS
+from respkv.base.clock import SeededRng
+from respkv.base.steps import finish
+from respkv.data.commands.common.random_picks import pick, picks_from
+from respkv.data.keyspace.types.zset import zset_of
+from respkv.data.wire.reply import Pairs, SteppedReply
+from respkv.data.wire.streamed_reply import LONG_ITEMS
 from tests.commands.comparison import comparable, shared
 from tests.commands.reference import Argv, Ours, Reference, Served
 

@@ -5,20 +5,20 @@ from pathlib import Path
 
 import pytest
 
-from respkv.clock import SeededRng
-from respkv.entry import COMMANDS, Entry
-from respkv.errors import TryAgain
-from respkv.keyspace import key_walk
-from respkv.keyspace.cache.backing import Backing
-from respkv.keyspace.cache.cache import CacheBudget
-from respkv.keyspace.context import WRITING
-from respkv.keyspace.key_walk import KeyWalk
-from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.execution.replay import apply_entry
-from respkv.simulation.faulty_disk import FaultyDisk
-from respkv.steps import Steps, complete, finish
-from respkv.storage.volume import FileSet, Volume
-from respkv.wire.run import encode_command
+from respkv.base.clock import SeededRng
+from respkv.base.entry import COMMANDS, Entry
+from respkv.base.errors import TryAgain
+from respkv.base.steps import Steps, complete, finish
+from respkv.data.keyspace import key_walk
+from respkv.data.keyspace.cache.backing import Backing
+from respkv.data.keyspace.cache.cache import CacheBudget
+from respkv.data.keyspace.context import WRITING
+from respkv.data.keyspace.key_walk import KeyWalk
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.storage.volume import FileSet, Volume
+from respkv.data.wire.run import encode_command
+from respkv.replication.replica.execution.replay import apply_entry
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.harness.client import Client
 from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedReplicatedCluster

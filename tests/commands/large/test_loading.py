@@ -5,21 +5,21 @@ from random import Random
 
 import pytest
 
-from respkv.errors import InvariantViolation
-from respkv.keyspace.database import NO_DATABASES
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshots.checkpoints import opening_checkpoint
-from respkv.keyspace.snapshots.chunk_format import Digest, Reader
-from respkv.keyspace.snapshots.large_dumps import hashed_pieces
-from respkv.keyspace.snapshots.state import (
+from respkv.base.errors import InvariantViolation
+from respkv.base.steps import finish
+from respkv.data.keyspace.database import NO_DATABASES
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.snapshots.checkpoints import opening_checkpoint
+from respkv.data.keyspace.snapshots.chunk_format import Digest, Reader
+from respkv.data.keyspace.snapshots.large_dumps import hashed_pieces
+from respkv.data.keyspace.snapshots.state import (
     dump_state,
     load_state,
     load_state_incrementally,
     state_digest,
 )
-from respkv.keyspace.strings.digests import StringHasher
-from respkv.keyspace.types.zset import zset_of
-from respkv.steps import finish
+from respkv.data.keyspace.strings.digests import StringHasher
+from respkv.data.keyspace.types.zset import zset_of
 from tests.commands.large.test_checkpoints import keyspace, save  # noqa: F401
 from tests.keyspace.test_shared_strings import MIB, run
 

@@ -5,9 +5,9 @@ from random import Random
 
 import pytest
 
-from respkv.commands.streams.ids import radix_nodes
-from respkv.commands.table import resolve
-from respkv.wire.reply import SteppedReply, encode
+from respkv.data.commands.streams.ids import radix_nodes
+from respkv.data.commands.table import resolve
+from respkv.data.wire.reply import SteppedReply, encode
 from tests.commands.reference import split
 from tests.harness.long_threshold import lowered_threshold
 from tests.storage.pair import NOW_MS, Pair

@@ -4,12 +4,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from respkv.commands.table import resolve
-from respkv.keyspace.context import WRITING
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.set import Set
-from respkv.keyspace.types.zset import ZSet
-from respkv.wire.reply import Reply, SetReply, encode
+from respkv.data.commands.table import resolve
+from respkv.data.keyspace.context import WRITING
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.types.set import Set
+from respkv.data.keyspace.types.zset import ZSet
+from respkv.data.wire.reply import Reply, SetReply, encode
 from tests.commands.comparison import check
 from tests.commands.reference import Argv, Ours, Reference
 

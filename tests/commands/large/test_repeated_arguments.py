@@ -7,10 +7,10 @@ from timeit import timeit
 
 import pytest
 
-from respkv.commands.table import resolve
-from respkv.keyspace.context import READING, WRITING
-from respkv.keyspace.keyspace import Keyspace
-from respkv.wire.streamed_reply import StreamedReply, encode_or_begin
+from respkv.data.commands.table import resolve
+from respkv.data.keyspace.context import READING, WRITING
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.wire.streamed_reply import StreamedReply, encode_or_begin
 from tests.harness.long_threshold import lowered_threshold
 from tests.keyspace.test_shared_strings import run
 

@@ -7,10 +7,18 @@ import pytest
 
 from bench.cliffs.case import Case, expand
 from bench.cliffs.commands import COMMANDS, fixture_commands, fixtures_of
-from respkv.commands.sizes.rules import MEASURED
-from respkv.commands.sizes.values import STRING_BYTES, Sizes, size_of
-from respkv.commands.table import CONNECTION, INTERNAL, READONLY, TABLE, command, keys_of, resolve
-from respkv.keyspace.types.streams.stream import Stream
+from respkv.data.commands.sizes.rules import MEASURED
+from respkv.data.commands.sizes.values import STRING_BYTES, Sizes, size_of
+from respkv.data.commands.table import (
+    CONNECTION,
+    INTERNAL,
+    READONLY,
+    TABLE,
+    command,
+    keys_of,
+    resolve,
+)
+from respkv.data.keyspace.types.streams.stream import Stream
 from tests.commands.reference import Ours
 from tests.storage.stored_keyspace import StoredKeyspace
 

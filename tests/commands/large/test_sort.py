@@ -7,14 +7,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from respkv.commands.common.incremental_sort import sort_incrementally
-from respkv.commands.table import resolve
-from respkv.errors import CommandError
-from respkv.keyspace.context import READING, WRITING
-from respkv.keyspace.keyspace import Keyspace
-from respkv.steps import finish
-from respkv.wire.reply import SteppedReply
-from respkv.wire.streamed_reply import LONG_ITEMS
+from respkv.base.errors import CommandError
+from respkv.base.steps import finish
+from respkv.data.commands.common.incremental_sort import sort_incrementally
+from respkv.data.commands.table import resolve
+from respkv.data.keyspace.context import READING, WRITING
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.wire.reply import SteppedReply
+from respkv.data.wire.streamed_reply import LONG_ITEMS
 from tests.commands.reference import Argv
 
 COUNT = LONG_ITEMS + 1_000

@@ -7,12 +7,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from respkv.commands.table import resolve
-from respkv.errors import CommandError
-from respkv.keyspace.context import WRITING
-from respkv.keyspace.keyspace import Keyspace
-from respkv.wire.reply import encode
-from respkv.wire.streamed_reply import LONG_ITEMS, StreamedReply, encode_or_begin
+from respkv.base.errors import CommandError
+from respkv.data.commands.table import resolve
+from respkv.data.keyspace.context import WRITING
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.wire.reply import encode
+from respkv.data.wire.streamed_reply import LONG_ITEMS, StreamedReply, encode_or_begin
 from tests.commands.reference import Argv
 
 COUNT = LONG_ITEMS + 1_500

@@ -5,8 +5,8 @@ import pytest
 import redis
 from hypothesis import strategies as st
 
-from respkv.keyspace.rdb.payload import body_bytes, seal, version_of
-from respkv.keyspace.type_table.table import dump_value, load_value
+from respkv.data.keyspace.rdb.payload import body_bytes, seal, version_of
+from respkv.data.keyspace.type_table.table import dump_value, load_value
 from tests.commands.comparison import replies_test, sequences_test, sessions_test
 from tests.commands.reference import REDIS_8, VALKEY, Ours, split
 from tests.harness.process import ServerProcess

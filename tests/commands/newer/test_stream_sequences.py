@@ -12,11 +12,11 @@ from typing import Any
 import hiredis
 import pytest
 
-from respkv.entry import Entry
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshots.state import state_digest
-from respkv.replica.execution.replay import apply_entry
-from respkv.wire.run import encode_command
+from respkv.base.entry import Entry
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.snapshots.state import state_digest
+from respkv.data.wire.run import encode_command
+from respkv.replication.replica.execution.replay import apply_entry
 from tests.commands.comparison import EXAMPLES
 from tests.commands.reference import REDIS_8, VALKEY, Argv, Ours
 

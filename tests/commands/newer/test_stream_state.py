@@ -5,10 +5,10 @@ from typing import Any
 import hiredis
 import pytest
 
-from respkv.keyspace.rdb.payload import seal
-from respkv.keyspace.rdb.versions import REDIS_7_0, REDIS_8_6, VALKEY_9
-from respkv.keyspace.snapshots.state import dump_state, load_state
-from respkv.keyspace.type_table.table import dump_value, neutral_of
+from respkv.data.keyspace.rdb.payload import seal
+from respkv.data.keyspace.rdb.versions import REDIS_7_0, REDIS_8_6, VALKEY_9
+from respkv.data.keyspace.snapshots.state import dump_state, load_state
+from respkv.data.keyspace.type_table.table import dump_value, neutral_of
 from tests.commands.reference import REDIS_8, VALKEY, Ours, Reference, split
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from respkv.config import option_of
+from respkv.base.config import option_of
 from tests.commands.reference import Argv, Server
 from tests.commands.replicated.differences import as_standalone, for_three_nodes
 from tests.harness.client import BytesClient

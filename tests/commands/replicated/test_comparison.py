@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
-from respkv.clock import SeededRng
-from respkv.commands.table import TABLE
+from respkv.base.clock import SeededRng
+from respkv.data.commands.table import TABLE
 from tests.commands.comparison import is_among
 from tests.commands.generated_calls import COMMANDS as GENERATED
 from tests.commands.generated_calls import CallGenerator

@@ -4,9 +4,9 @@ from itertools import pairwise
 
 import pytest
 
-from respkv.keyspace.context import WRITING
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshots.state import state_digest
+from respkv.data.keyspace.context import WRITING
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.snapshots.state import state_digest
 from tests.cluster.split.splits import split
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster, SimulatedServer
 

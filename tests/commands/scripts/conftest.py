@@ -5,8 +5,8 @@ from functools import cache
 
 import pytest
 
-from respkv.scripts.accelerator import Accelerator
-from respkv.scripts.engine import Engine
+from respkv.data.scripts.accelerator import Accelerator
+from respkv.data.scripts.engine import Engine
 from tests.accelerator.library import using
 
 _NEVER_ACCELERATED = ("test_legacy", "test_machine_memory", "test_search")  # by their files

@@ -9,8 +9,8 @@ from typing import Final
 
 import pytest
 
-from respkv.commands.table import lookup
-from respkv.errors import ScriptTooSlow
+from respkv.base.errors import ScriptTooSlow
+from respkv.data.commands.table import lookup
 from tests.commands.reference import Ours
 
 TIME_CHECKS: Final = 30

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-import respkv.server.commands  # noqa: F401 - declares EVAL
+import respkv.server.daemon.commands  # noqa: F401 - declares EVAL
 from tests.commands.comparison import replies_test, run
 from tests.commands.reference import Ours, Reference, Served
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.scripts.lua_values import PLAIN_BYTES_MAX, PORTION
+from respkv.data.scripts.lua_values import PLAIN_BYTES_MAX, PORTION
 from tests.commands.reference import Ours
 
 

@@ -7,7 +7,7 @@ from typing import Final
 import pytest
 from hypothesis import strategies as st
 
-import respkv.server.commands  # noqa: F401 - importing it declares the commands
+import respkv.server.daemon.commands  # noqa: F401 - importing it declares the commands
 from tests.commands.comparison import replies_test, run, sequences_test
 from tests.commands.reference import VALKEY, Ours, Reference, Served
 

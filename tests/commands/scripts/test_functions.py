@@ -5,9 +5,9 @@ from typing import Final
 import pytest
 from hypothesis import strategies as st
 
-import respkv.server.commands  # noqa: F401 - importing it declares the commands
-from respkv.keyspace.rdb.payload import seal
-from respkv.keyspace.rdb.primitives import pack_string
+import respkv.server.daemon.commands  # noqa: F401 - importing it declares the commands
+from respkv.data.keyspace.rdb.payload import seal
+from respkv.data.keyspace.rdb.primitives import pack_string
 from tests.commands.comparison import call, parse, replies_test, sequences_test
 from tests.commands.reference import REDIS_8, Ours, Reference, Served
 

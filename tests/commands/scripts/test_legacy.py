@@ -12,15 +12,15 @@ from pathlib import Path
 
 import pytest
 
-import respkv.server.commands  # noqa: F401 - importing it declares the commands
-from respkv.commands.table import lookup
-from respkv.entry import Entry
-from respkv.keyspace.context import WRITING
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.snapshots.chunk_format import Digest
-from respkv.keyspace.snapshots.state import dump_state
-from respkv.replica.execution.replay import apply_entry
-from respkv.wire.run import encode_command
+import respkv.server.daemon.commands  # noqa: F401 - importing it declares the commands
+from respkv.base.entry import Entry
+from respkv.data.commands.table import lookup
+from respkv.data.keyspace.context import WRITING
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.snapshots.chunk_format import Digest
+from respkv.data.keyspace.snapshots.state import dump_state
+from respkv.data.wire.run import encode_command
+from respkv.replication.replica.execution.replay import apply_entry
 
 
 def _command(how: str, source: bytes, wrapper: bytes) -> list[bytes]:
@@ -110,11 +110,11 @@ REPLAY_WITH_LITTLE_MEMORY = """
 import resource
 import sys
 
-from respkv.entry import Entry
-from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.execution.replay import apply_entry
-from respkv.scripts.legacy.engine import engine
-from respkv.wire.run import encode_command
+from respkv.base.entry import Entry
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.replication.replica.execution.replay import apply_entry
+from respkv.data.scripts.legacy.engine import engine
+from respkv.data.wire.run import encode_command
 
 payload = encode_command([b"RESPKV.EVAL", b"0", sys.stdin.buffer.read(), b"0"])
 keyspace = Keyspace()

@@ -22,24 +22,24 @@ SHA256 = {
 REPLAY_IN_NEW_PROCESS = """
 import sys
 
-import respkv.server.serve
-from respkv.entry import Entry
-from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.execution.replay import apply_entry
-from respkv.wire.run import encode_command
+import respkv.server.daemon.serve
+from respkv.base.entry import Entry
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.replication.replica.execution.replay import apply_entry
+from respkv.data.wire.run import encode_command
 
-assert "respkv.scripts.legacy" not in sys.modules
+assert "respkv.data.scripts.legacy" not in sys.modules
 keyspace = Keyspace()
 argv = [b"RESPKV.EVAL", b"0", b"redis.call('SET', 'key', 'value')", b"0"]
 apply_entry(keyspace, Entry(1, 1, 0, encode_command(argv)))
 assert keyspace.lookup(b"key") == b"value"
-assert "respkv.scripts.legacy" in sys.modules
+assert "respkv.data.scripts.legacy" in sys.modules
 """
 
 
 @pytest.mark.parametrize("path", SHA256)
 def test_lua_files_of_the_legacy_engine_are_unchanged(path: str) -> None:
-    content = files("respkv.scripts").joinpath(path).read_bytes()
+    content = files("respkv.data.scripts").joinpath(path).read_bytes()
     assert sha256(content).hexdigest() == SHA256[path]
 
 

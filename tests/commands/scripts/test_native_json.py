@@ -5,7 +5,7 @@ from random import Random
 import pytest
 from lupa.lua51 import LuaRuntime
 
-from respkv.scripts.native_json import NativeDecoder
+from respkv.data.scripts.native_json import NativeDecoder
 from tests.commands.reference import Ours
 from tests.fuzz.json_decoders import BAD_CHARACTERS, UNUSUAL, USUAL, compare, generate, search
 

@@ -70,7 +70,7 @@ def comparison(window_bytes: int) -> Any:
         b"RECOUNT_MATCHES": 1,
     }
     sources = {
-        name: (files("respkv.scripts") / "lua" / f"{name}.lua").read_bytes()
+        name: (files("respkv.data.scripts") / "lua" / f"{name}.lua").read_bytes()
         for name in ("pattern_items", "pattern_matcher", "pattern_search", "patterns")
     }
     for constant, value in limits.items():

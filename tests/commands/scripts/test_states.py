@@ -4,7 +4,7 @@ from itertools import pairwise
 
 import pytest
 
-from respkv.scripts import engine
+from respkv.data.scripts import engine
 from tests.accelerator.library import using
 from tests.commands.reference import Ours
 

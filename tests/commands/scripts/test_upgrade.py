@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.semantics import HISTORY_SEMANTICS, LUA_SEMANTICS
+from respkv.base.semantics import HISTORY_SEMANTICS, LUA_SEMANTICS
 from tests.commands.reference import Ours
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 

@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from respkv.number_text import grisu_text, number_text
+from respkv.base.number_text import grisu_text, number_text
 from tests.commands.comparison import check, replies_test
 
 CASES = {

@@ -2,14 +2,14 @@
 
 from random import Random
 
-from respkv.commands.hyperloglog.dense import (
+from respkv.data.commands.hyperloglog.dense import (
     dense_bytes,
     dense_frequencies,
     dense_maxima,
     dense_registers,
 )
-from respkv.commands.hyperloglog.encoding import EMPTY, to_dense
-from respkv.commands.hyperloglog.sparse import HEADER_BYTES, REGISTERS
+from respkv.data.commands.hyperloglog.encoding import EMPTY, to_dense
+from respkv.data.commands.hyperloglog.sparse import HEADER_BYTES, REGISTERS
 
 
 def packed(registers: bytes) -> int:

@@ -3,8 +3,8 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.list import List
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.types.list import List
 from tests.commands.comparison import (
     call,
     call_with,

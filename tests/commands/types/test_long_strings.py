@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from respkv.keyspace.debug_digest import value_digest
-from respkv.keyspace.strings.long_string import BLOCK_BYTES, LONG_BYTES, LongString
+from respkv.data.keyspace.debug_digest import value_digest
+from respkv.data.keyspace.strings.long_string import BLOCK_BYTES, LONG_BYTES, LongString
 from tests.commands.comparison import call, call_with, check, replies_test, shared
 from tests.commands.reference import Argv, Ours, Reference, Served
 

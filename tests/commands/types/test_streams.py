@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from respkv.keyspace.types.streams.stream import Stream
+from respkv.data.keyspace.types.streams.stream import Stream
 from tests.commands.comparison import call, call_with, check, replies_test, sequences_test, shared
 from tests.commands.reference import VALKEY, Argv, Ours, Reference, Served
 

@@ -2,10 +2,10 @@
 
 import pytest
 
-from respkv.consensus.election_timer import ELECTION_TIMEOUT_TICKS
-from respkv.consensus.messages import HEARTBEAT_REPLY, VOTE
-from respkv.consensus.raft import FOLLOWER, LEADER
-from respkv.errors import NotLeader
+from respkv.base.errors import NotLeader
+from respkv.replication.consensus.election_timer import ELECTION_TIMEOUT_TICKS
+from respkv.replication.consensus.messages import HEARTBEAT_REPLY, VOTE
+from respkv.replication.consensus.raft import FOLLOWER, LEADER
 from tests.consensus.group import Group
 
 

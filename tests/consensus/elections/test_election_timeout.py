@@ -4,10 +4,14 @@ import itertools
 
 import pytest
 
-from respkv.consensus.election_timer import ELECTION_TIMEOUT_TICKS, PROMISE_TICKS, TICK_MS
-from respkv.consensus.messages import PRE_VOTE, TIMEOUT_NOW
-from respkv.consensus.raft import FOLLOWER, LEADER
-from respkv.replica.core.reads import LEASE_MS
+from respkv.replication.consensus.election_timer import (
+    ELECTION_TIMEOUT_TICKS,
+    PROMISE_TICKS,
+    TICK_MS,
+)
+from respkv.replication.consensus.messages import PRE_VOTE, TIMEOUT_NOW
+from respkv.replication.consensus.raft import FOLLOWER, LEADER
+from respkv.replication.replica.core.reads import LEASE_MS
 from tests.consensus.group import Group
 
 LONG = 50

@@ -2,8 +2,8 @@
 
 import pytest
 
-from respkv.consensus.messages import VOTE, VOTE_REPLY
-from respkv.consensus.raft import CANDIDATE, FOLLOWER, LEADER
+from respkv.replication.consensus.messages import VOTE, VOTE_REPLY
+from respkv.replication.consensus.raft import CANDIDATE, FOLLOWER, LEADER
 from tests.consensus.group import Group
 
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from respkv.consensus.election_timer import ELECTION_TIMEOUT_TICKS
-from respkv.consensus.messages import (
+from respkv.replication.consensus.election_timer import ELECTION_TIMEOUT_TICKS
+from respkv.replication.consensus.messages import (
     HEARTBEAT,
     HEARTBEAT_REPLY,
     PRE_VOTE_REPLY,
@@ -12,7 +12,7 @@ from respkv.consensus.messages import (
     VOTE,
     Message,
 )
-from respkv.consensus.raft import FOLLOWER, LEADER
+from respkv.replication.consensus.raft import FOLLOWER, LEADER
 from tests.consensus.group import Group
 
 BEGAN_MS = 5000

@@ -1,8 +1,8 @@
 """Pre-vote: a member that cannot win finds out without disrupting the group."""
 
-from respkv.consensus.election_timer import ELECTION_TIMEOUT_TICKS
-from respkv.consensus.messages import PRE_VOTE, PRE_VOTE_REPLY, VOTE
-from respkv.consensus.raft import CANDIDATE, FOLLOWER, PRE_CANDIDATE
+from respkv.replication.consensus.election_timer import ELECTION_TIMEOUT_TICKS
+from respkv.replication.consensus.messages import PRE_VOTE, PRE_VOTE_REPLY, VOTE
+from respkv.replication.consensus.raft import CANDIDATE, FOLLOWER, PRE_CANDIDATE
 from tests.consensus.group import Group
 
 LONGEST_TIMEOUT_TICKS = 2 * ELECTION_TIMEOUT_TICKS

@@ -2,10 +2,10 @@
 
 import pytest
 
-from respkv.consensus.election_timer import ELECTION_TIMEOUT_TICKS
-from respkv.consensus.messages import HEARTBEAT, TIMEOUT_NOW, VOTE, Message
-from respkv.consensus.raft import FOLLOWER
-from respkv.errors import InvariantViolation
+from respkv.base.errors import InvariantViolation
+from respkv.replication.consensus.election_timer import ELECTION_TIMEOUT_TICKS
+from respkv.replication.consensus.messages import HEARTBEAT, TIMEOUT_NOW, VOTE, Message
+from respkv.replication.consensus.raft import FOLLOWER
 from tests.consensus.group import Group
 
 

@@ -2,10 +2,10 @@
 
 import pytest
 
-from respkv.consensus.election_timer import ELECTION_TIMEOUT_TICKS
-from respkv.consensus.messages import APPEND, TIMEOUT_NOW
-from respkv.consensus.raft import CANDIDATE, LEADER
-from respkv.errors import NotReady
+from respkv.base.errors import NotReady
+from respkv.replication.consensus.election_timer import ELECTION_TIMEOUT_TICKS
+from respkv.replication.consensus.messages import APPEND, TIMEOUT_NOW
+from respkv.replication.consensus.raft import CANDIDATE, LEADER
 from tests.consensus.group import Group
 
 

@@ -6,10 +6,10 @@ import socket
 import sys
 import time
 
-import respkv.system
-from respkv.system.macos import MacOs
-from respkv.system.portable import System
-from respkv.system.posix import Posix
+import respkv.base.system
+from respkv.base.system.macos import MacOs
+from respkv.base.system.portable import System
+from respkv.base.system.posix import Posix
 
 NOT_ON_MACOS = {
     os: "O_DIRECT fdatasync posix_fallocate posix_fadvise",
@@ -38,11 +38,11 @@ def remove(lacking):
 
 
 remove(NOT_ON_MACOS)
-respkv.system.system = MacOs()
+respkv.base.system.system = MacOs()
 if os.environ["LIKE_SYSTEM"] == "windows":
     import asyncio  # noqa: F401 - on Linux, importing these needs the removed names
     import concurrent.futures.thread  # noqa: F401
 
     remove(ALSO_NOT_ON_WINDOWS)
     sys.modules.update(uvloop=None, resource=None, fcntl=None)
-    respkv.system.system = LikeWindows()
+    respkv.base.system.system = LikeWindows()

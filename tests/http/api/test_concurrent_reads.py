@@ -5,7 +5,7 @@ import asyncio
 import httpx
 import pytest
 
-from respkv.http.app import create_app
+from respkv.tools.http.app import create_app
 from tests.harness.client import InlineClient
 
 pytestmark = pytest.mark.system

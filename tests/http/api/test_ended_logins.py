@@ -3,8 +3,8 @@
 import pytest
 import redis
 
-from respkv.http.backend.connection import Login
-from respkv.http.backend.sessions import SESSIONS_MAX, Sessions
+from respkv.tools.http.backend.connection import Login
+from respkv.tools.http.backend.sessions import SESSIONS_MAX, Sessions
 from tests.harness.http_server import HttpServer
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until

@@ -8,9 +8,9 @@ import pytest
 import redis
 from playwright.sync_api import expect
 
-from respkv.admin.dev_state import control_path, send_request
-from respkv.http.backend.client import RETRY_SECONDS
-from respkv.http.backend.dev_writer import KEYS
+from respkv.tools.admin.dev_state import control_path, send_request
+from respkv.tools.http.backend.client import RETRY_SECONDS
+from respkv.tools.http.backend.dev_writer import KEYS
 from tests.cluster.tls import TlsCluster
 from tests.harness.certificates import Authority
 from tests.harness.dev_cluster import DevCluster

@@ -2,13 +2,13 @@
 
 import pytest
 
-from respkv.admin.survey import Survey
-from respkv.http.overview.activity import Activity
-from respkv.http.overview.clock_offsets import ClockOffsets
-from respkv.http.overview.collector import NodeInfo
-from respkv.http.overview.history import History
-from respkv.keyspace.command_stats import CommandStats
-from respkv.node.stats.activity import activity_fields
+from respkv.data.keyspace.command_stats import CommandStats
+from respkv.server.node.stats.activity import activity_fields
+from respkv.tools.admin.survey import Survey
+from respkv.tools.http.overview.activity import Activity
+from respkv.tools.http.overview.clock_offsets import ClockOffsets
+from respkv.tools.http.overview.collector import NodeInfo
+from respkv.tools.http.overview.history import History
 
 
 def writes(histogram: str) -> Activity:

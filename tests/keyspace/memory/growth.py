@@ -7,11 +7,11 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-from respkv.commands.table import lookup
-from respkv.keyspace.cache.cache import CACHED_KEY_BYTES
-from respkv.keyspace.context import WRITING
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.memory_estimate import KEY_BYTES
+from respkv.data.commands.table import lookup
+from respkv.data.keyspace.cache.cache import CACHED_KEY_BYTES
+from respkv.data.keyspace.context import WRITING
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.types.memory_estimate import KEY_BYTES
 
 
 def rss_bytes() -> int:

@@ -6,13 +6,13 @@ from random import Random
 
 import pytest
 
-from respkv.keyspace.paged.tree import UNSORTED, WHOLE, Tree
-from respkv.keyspace.types.hash import MemoryHash
-from respkv.keyspace.types.set import MemorySet
-from respkv.keyspace.types.streams.groups import Group
-from respkv.keyspace.types.zset import MemoryZSet
-from respkv.search.index.structures.columns import Memory
-from respkv.search.index.structures.dictionary import Dictionary
+from respkv.data.keyspace.paged.tree import UNSORTED, WHOLE, Tree
+from respkv.data.keyspace.types.hash import MemoryHash
+from respkv.data.keyspace.types.set import MemorySet
+from respkv.data.keyspace.types.streams.groups import Group
+from respkv.data.keyspace.types.zset import MemoryZSet
+from respkv.data.search.index.structures.columns import Memory
+from respkv.data.search.index.structures.dictionary import Dictionary
 from tests.storage.pair import Pair
 from tests.storage.stored_keyspace import StoredKeyspace
 

@@ -8,9 +8,9 @@ import pytest
 import redis
 
 from respkv.cli.wal import wal
-from respkv.log.durable_end import MAPPED, STORED, read_durable_end
-from respkv.simulation.host import DIRECTORY
-from respkv.simulation.machine import SEGMENT_BYTES, Machine
+from respkv.data.log.durable_end import MAPPED, STORED, read_durable_end
+from respkv.testing.simulation.host import DIRECTORY
+from respkv.testing.simulation.machine import SEGMENT_BYTES, Machine
 from tests.harness.client import InlineClient
 from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedReplicatedCluster

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from respkv.log.filesystem import RealFileSystem
+from respkv.data.log.filesystem import RealFileSystem
 
 
 class RecordingFileSystem(RealFileSystem):

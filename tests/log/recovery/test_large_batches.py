@@ -5,13 +5,13 @@ from contextlib import suppress
 
 import pytest
 
-from respkv.clock import SeededRng
-from respkv.entry import Entry
-from respkv.log.filesystem import RealFileSystem
-from respkv.log.records import UNCOPIED_BYTES_MIN, pack_batch
-from respkv.log.spares import DiskFull
-from respkv.log.wal import Wal
-from respkv.simulation.faulty_disk import FaultyDisk, SimulatedCrash
+from respkv.base.clock import SeededRng
+from respkv.base.entry import Entry
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.data.log.records import UNCOPIED_BYTES_MIN, pack_batch
+from respkv.data.log.spares import DiskFull
+from respkv.data.log.wal import Wal
+from respkv.testing.simulation.faulty_disk import FaultyDisk, SimulatedCrash
 from tests.log.corpus import DIRECTORY
 
 LARGE = b"x" * (UNCOPIED_BYTES_MIN + 3)

@@ -6,16 +6,16 @@ from itertools import count
 
 import pytest
 
-from respkv.clock import SeededRng
-from respkv.log.damage import LogDamaged, LogUnreadable
-from respkv.log.durable_end import MAPPED, STORED, read_durable_end, remove_durable_end
-from respkv.log.files import join
-from respkv.log.records import BATCH_HEADER, BATCH_MAGIC, FIRST_BATCH_AT, pack_batch
-from respkv.log.salvage import plan_salvage, salvage
-from respkv.log.segment import segment_name, segment_names, segment_number
-from respkv.log.snapshot import snapshot_name
-from respkv.log.wal import Wal
-from respkv.simulation.faulty_disk import FaultyDisk, FaultyFile, SimulatedCrash
+from respkv.base.clock import SeededRng
+from respkv.data.log.damage import LogDamaged, LogUnreadable
+from respkv.data.log.durable_end import MAPPED, STORED, read_durable_end, remove_durable_end
+from respkv.data.log.files import join
+from respkv.data.log.records import BATCH_HEADER, BATCH_MAGIC, FIRST_BATCH_AT, pack_batch
+from respkv.data.log.salvage import plan_salvage, salvage
+from respkv.data.log.segment import segment_name, segment_names, segment_number
+from respkv.data.log.snapshot import snapshot_name
+from respkv.data.log.wal import Wal
+from respkv.testing.simulation.faulty_disk import FaultyDisk, FaultyFile, SimulatedCrash
 from tests.log.small_wal import DIRECTORY, SEGMENT_BYTES, entry, open_wal
 from tests.log.snapshot_file import write_snapshot
 from tests.log.spares import fill_spares

@@ -4,15 +4,15 @@ import io
 
 import pytest
 
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.rdb import streams
-from respkv.keyspace.rdb.payload import version_of
-from respkv.keyspace.rdb.primitives import Reader
-from respkv.keyspace.rdb.stream_entries import pack_entries
-from respkv.keyspace.rdb.versions import REDIS_7_0
-from respkv.keyspace.snapshots.rdb_writer import NeedsDialect, RdbWriter
-from respkv.keyspace.type_table.table import neutral_of
-from respkv.keyspace.types.streams.stream import Stream
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.rdb import streams
+from respkv.data.keyspace.rdb.payload import version_of
+from respkv.data.keyspace.rdb.primitives import Reader
+from respkv.data.keyspace.rdb.stream_entries import pack_entries
+from respkv.data.keyspace.rdb.versions import REDIS_7_0
+from respkv.data.keyspace.snapshots.rdb_writer import NeedsDialect, RdbWriter
+from respkv.data.keyspace.type_table.table import neutral_of
+from respkv.data.keyspace.types.streams.stream import Stream
 from tests.backup.tools import fail, run, succeed
 from tests.commands.reference import Ours
 from tests.keyspace.test_stream_payloads import random_stream, restored, state

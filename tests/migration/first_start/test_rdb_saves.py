@@ -13,8 +13,8 @@ from itertools import count
 import pytest
 import redis
 
-from respkv.migration.files.rdb import RdbFile
-from respkv.migration.unsupported import Unsupported
+from respkv.tools.migration.files.rdb import RdbFile
+from respkv.tools.migration.unsupported import Unsupported
 from tests.backup.tools import fail, succeed
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until

@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.remote.client import pack_command
+from respkv.tools.remote.client import pack_command
 from tests.backup.deployment import Deployment
 from tests.harness.process import ServerProcess
 from tests.migration.first_start_rounds import digests

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from respkv.keyspace.rdb.payload import seal
-from respkv.modules.bloom.header import HEAD, LAYER
+from respkv.data.keyspace.rdb.payload import seal
+from respkv.data.modules.bloom.header import HEAD, LAYER
 from tests.commands.reference import Ours
 from tests.harness.client import InlineClient
 from tests.manual.pages import examples

@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.config import Config, ConfigError
+from respkv.base.config import Config, ConfigError
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedReplicatedCluster, SimulatedServer
 

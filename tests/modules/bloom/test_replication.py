@@ -4,7 +4,7 @@ import tracemalloc
 
 import pytest
 
-from respkv.semantics import BLOOM_SEMANTICS
+from respkv.base.semantics import BLOOM_SEMANTICS
 from tests.commands.newer.test_before_upgrade import UPGRADE, replies_to
 from tests.commands.reference import Ours
 from tests.harness.client import Client, InlineClient

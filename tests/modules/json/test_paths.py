@@ -5,9 +5,9 @@ import tracemalloc
 
 import pytest
 
-from respkv.modules.json.editing import Editor
-from respkv.modules.json.paths import ROOT
-from respkv.modules.json.value import PARSED_BYTES_MIN, TREES, Document
+from respkv.data.modules.json.editing import Editor
+from respkv.data.modules.json.paths import ROOT
+from respkv.data.modules.json.value import PARSED_BYTES_MIN, TREES, Document
 from tests.harness.client import InlineClient
 
 

@@ -5,9 +5,9 @@ import tracemalloc
 
 import pytest
 
-from respkv.modules.json.editing import Editor
-from respkv.modules.json.paths import ROOT
-from respkv.modules.json.value import TREES, Document
+from respkv.data.modules.json.editing import Editor
+from respkv.data.modules.json.paths import ROOT
+from respkv.data.modules.json.value import TREES, Document
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedServer
 from tests.modules.json.test_commands import CASES, DOCUMENT, call_of, expected_text

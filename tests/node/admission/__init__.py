@@ -1,1 +1,1 @@
-"""Tests of `respkv.node.admission`."""
+"""Tests of `respkv.server.node.admission`."""

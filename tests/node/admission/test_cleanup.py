@@ -4,9 +4,9 @@ from functools import partial
 
 import pytest
 
-from respkv.node.admission import cleanup
-from respkv.replica import maxmemory
-from respkv.replica.core import expiry
+from respkv.replication.replica import maxmemory
+from respkv.replication.replica.core import expiry
+from respkv.server.node.admission import cleanup
 from tests.harness.simulated import SimulatedCluster
 from tests.node.recovery.faults import MODES
 from tests.simulation.model.commands import observed_writes

@@ -10,7 +10,7 @@ from contextlib import ExitStack, contextmanager
 import pytest
 
 from respkv.cli.probe import probe
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
 from tests.harness.client import Client
 from tests.harness.local_cluster import reset
 from tests.harness.process import ServerProcess

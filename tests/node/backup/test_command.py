@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from respkv.server.commands.backup import HOLDS_MAX
+from respkv.server.daemon.commands.backup import HOLDS_MAX
 from tests.backup.deployment import Deployment
 
 pytestmark = pytest.mark.system

@@ -2,13 +2,13 @@
 
 import pytest
 
-from respkv.entry import Entry
-from respkv.log.entry_block import unpack_block
-from respkv.log.filesystem import RealFileSystem
-from respkv.node.backup.applied_log import clock_of
-from respkv.node.backup.kept_log import KeptLog
-from respkv.node.backup.state import FILE, BackupState, Hold, read_state, write_state
-from respkv.steps import complete
+from respkv.base.entry import Entry
+from respkv.base.steps import complete
+from respkv.data.log.entry_block import unpack_block
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.server.node.backup.applied_log import clock_of
+from respkv.server.node.backup.kept_log import KeptLog
+from respkv.server.node.backup.state import FILE, BackupState, Hold, read_state, write_state
 from tests.log.checkpoint_fixture import SavingVoter, disk_with
 
 

@@ -5,8 +5,8 @@ import json
 import pytest
 from redis import Redis
 
-from respkv.admin.health import client_warnings
-from respkv.node.clients import library_warnings
+from respkv.server.node.clients import library_warnings
+from respkv.tools.admin.health import client_warnings
 from tests.harness.dev_cluster import respkv
 from tests.harness.ports import listening_port
 from tests.harness.process import ServerProcess

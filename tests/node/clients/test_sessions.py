@@ -4,9 +4,9 @@ from hashlib import sha1
 
 import redis
 
-from respkv.commands.introspection.describe import commands
-from respkv.commands.table import CONNECTION, NOSCRIPT
-from respkv.simulation.world import MILLISECOND
+from respkv.data.commands.introspection.describe import commands
+from respkv.data.commands.table import CONNECTION, NOSCRIPT
+from respkv.testing.simulation.world import MILLISECOND
 from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 from tests.harness.wait import wait_until

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
 from tests.commands.comparison import comparable
 from tests.commands.reference import Argv, Reference, Served
 from tests.harness.client import BytesClient

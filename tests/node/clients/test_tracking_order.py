@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from respkv.replica.execution import client_handlers
+from respkv.replication.replica.execution import client_handlers
 from tests.harness.client import Command
 from tests.node.frontend.placements import Placement, placed
 

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from respkv.wire.reply import encode
-from respkv.wire.run import encode_command
+from respkv.data.wire.reply import encode
+from respkv.data.wire.run import encode_command
 from tests.harness.process import ServerProcess
 
 pytestmark = pytest.mark.system

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from respkv.commands.table import INTERNAL, TABLE
+from respkv.data.commands.table import INTERNAL, TABLE
 from tests.harness.client import BytesClient, Client
 from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedReplicatedCluster

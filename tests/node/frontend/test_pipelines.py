@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from respkv.keyspace.slots import slot_of
-from respkv.replica.core import reads
+from respkv.data.keyspace.slots import slot_of
+from respkv.replication.replica.core import reads
 from tests.harness.client import Client, Command
 from tests.node.frontend.placements import PLACEMENTS, Placement, placed
 

@@ -9,7 +9,7 @@ import pytest
 # the scans, so that the speed of the machine does not decide what is frozen.
 PRELUDE = """
 import gc, time, weakref
-from respkv.node.host.collector import Collector
+from respkv.server.node.host.collector import Collector
 spent = [0.0]
 def charge(phase, _):
     if phase == "start":

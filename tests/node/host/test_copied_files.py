@@ -6,9 +6,9 @@ import sys
 
 import pytest
 
-from respkv.backup.store.interface import LOCK
-from respkv.file_names import SPARE
-from respkv.simulation.machine import DIRECTORY
+from respkv.base.file_names import SPARE
+from respkv.testing.simulation.machine import DIRECTORY
+from respkv.tools.backup.store.interface import LOCK
 from tests.harness.client import Client
 from tests.harness.dev_cluster import environment, free_ports
 from tests.harness.process import Process, ServerProcess

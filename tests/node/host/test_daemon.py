@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from respkv.replica.snapshots.saved_states import IN_PROCESS_BYTES
+from respkv.replication.replica.snapshots.saved_states import IN_PROCESS_BYTES
 from tests.harness.client import Client
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until

@@ -11,9 +11,9 @@ BUFFER_BYTES = 8 << 20
 PROGRAM = f"""
 import os, sys
 from concurrent.futures import ThreadPoolExecutor
-from respkv.config import Config
-from respkv.server.serve import serve
-from respkv.system import system
+from respkv.base.config import Config
+from respkv.server.daemon.serve import serve
+from respkv.base.system import system
 
 def use_buffers(node):
     threads = [ThreadPoolExecutor(1) for _ in range(8)]

@@ -6,8 +6,8 @@ import platform
 import pytest
 import redis
 
-from respkv.node.host.heap import HIGH_SECONDS, HeapTrimmer
-from respkv.system import system
+from respkv.base.system import system
+from respkv.server.node.host.heap import HIGH_SECONDS, HeapTrimmer
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 

@@ -3,9 +3,9 @@
 import pytest
 import redis
 
-from respkv.budget.resident import HostMemory
-from respkv.config import Config, ConfigError, read_config
-from respkv.node.host.memory_limit import MemoryLimit
+from respkv.base.config import Config, ConfigError, read_config
+from respkv.data.budget.resident import HostMemory
+from respkv.server.node.host.memory_limit import MemoryLimit
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster, SimulatedServer
 
 MIB = 1 << 20

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import redis
 
-from respkv.system import system
+from respkv.base.system import system
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 

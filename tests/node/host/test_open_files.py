@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 import redis
 
-from respkv.log.spares import SPARES_TARGET
-from respkv.node.host.open_files import RECORD_FILES_MIN
+from respkv.data.log.spares import SPARES_TARGET
+from respkv.server.node.host.open_files import RECORD_FILES_MIN
 from tests.harness.certificates import Authority
 from tests.harness.client import Client
 from tests.harness.ports import listening_port

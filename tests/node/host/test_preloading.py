@@ -13,7 +13,7 @@ import respkv
 from bench.cliffs.case import expand
 from bench.cliffs.commands import fixture_commands, fixtures_of
 from bench.cliffs.scenario import CASES
-from respkv.commands.table import TABLE, WRITE
+from respkv.data.commands.table import TABLE, WRITE
 from tests.harness.client import Client
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
@@ -157,7 +157,7 @@ def test_a_server_does_not_start_without_a_lua_file(path: str, tmp_path: Path) -
     server = ServerProcess(tmp_path / "data")
     server.source = tmp_path
     shutil.copytree(respkv.__path__[0], tmp_path / "respkv")
-    (tmp_path / "respkv" / "scripts" / path).unlink()
+    (tmp_path / "respkv/data/scripts" / path).unlink()
     log = failed_start(server)
     assert "cannot load the Lua sandbox" in log
     assert path in log

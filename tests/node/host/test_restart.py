@@ -12,11 +12,11 @@ from pathlib import Path
 import pytest
 import redis
 
-from respkv.entry import Entry
-from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.execution.replay import apply_entry
-from respkv.replica.snapshots.saved_states import IN_PROCESS_BYTES
-from respkv.wire.run import encode_command
+from respkv.base.entry import Entry
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.wire.run import encode_command
+from respkv.replication.replica.execution.replay import apply_entry
+from respkv.replication.replica.snapshots.saved_states import IN_PROCESS_BYTES
 from tests.harness.client import Client
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until

@@ -8,10 +8,10 @@ from contextlib import suppress
 import pytest
 import redis
 
-from respkv.clock import SeededRng
-from respkv.member.multiraft.cluster_file import Membership
-from respkv.simulation.faulty_disk import FaultyDisk, SimulatedCrash
-from respkv.simulation.machine import DIRECTORY
+from respkv.base.clock import SeededRng
+from respkv.server.member.multiraft.cluster_file import Membership
+from respkv.testing.simulation.faulty_disk import FaultyDisk, SimulatedCrash
+from respkv.testing.simulation.machine import DIRECTORY
 from tests.harness.ports import listening_port
 from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedReplicatedCluster
@@ -22,7 +22,7 @@ from tests.processes.injection.small_volume import small_volume, use_up
 @pytest.mark.slow
 @pytest.mark.parametrize("missing", ["", "cluster.respkv-journal", "rollback-guard"])
 def test_members_start_again_and_again_on_full_disks(missing, monkeypatch):
-    monkeypatch.setattr("respkv.simulation.machine.SEGMENT_BYTES", 256 << 10)
+    monkeypatch.setattr("respkv.testing.simulation.machine.SEGMENT_BYTES", 256 << 10)
     with SimulatedReplicatedCluster() as cluster:
         assert cluster.leader().call("SET", "order", "paid") == b"OK"
         cluster.advance(1)

@@ -5,13 +5,15 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
-from respkv.commands.common.glob import matcher
-from respkv.network.peer.publish_queue import (
+from respkv.data.commands.common.glob import matcher
+from respkv.data.wire.frames import BODY_BYTES_MAX, ChunkJoiner, FrameSplitter
+from respkv.data.wire.reply import Push, encode
+from respkv.server.network.peer.publish_queue import (
     PublicationQueue,
     decode_publications,
     encode_publication,
 )
-from respkv.pubsub.broker import (
+from respkv.server.pubsub.broker import (
     CHANNEL,
     KINDS,
     PATTERN,
@@ -21,9 +23,7 @@ from respkv.pubsub.broker import (
     Relay,
     Subscriptions,
 )
-from respkv.pubsub.pattern_index import PatternIndex
-from respkv.wire.frames import BODY_BYTES_MAX, ChunkJoiner, FrameSplitter
-from respkv.wire.reply import Push, encode
+from respkv.server.pubsub.pattern_index import PatternIndex
 
 names = st.text("ab", min_size=1, max_size=4).map(str.encode)
 patterns = st.one_of(

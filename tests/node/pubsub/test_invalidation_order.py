@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from respkv.keyspace.slots import slot_of
-from respkv.node.routing.reply_order import SEARCHED_MAX
+from respkv.data.keyspace.slots import slot_of
+from respkv.server.node.routing.reply_order import SEARCHED_MAX
 from tests.harness.client import Client
 from tests.harness.simulated import (
     SimulatedCluster,

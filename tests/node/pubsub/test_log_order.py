@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from respkv.keyspace.slots import slot_of
+from respkv.data.keyspace.slots import slot_of
 from tests.harness.client import Command
 from tests.node.frontend.placements import placed
 from tests.node.pubsub.listener import Listener

@@ -10,7 +10,7 @@ import pytest
 import redis
 import redis.asyncio
 
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
 from tests.harness.client import BytesClient
 from tests.harness.process import ServerProcess
 from tests.node.sessions import Sockets

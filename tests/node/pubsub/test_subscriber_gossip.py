@@ -5,8 +5,8 @@ from collections.abc import Callable
 
 import pytest
 
-from respkv.member.pubsub.subscriber_gossip import Report, SubscriberGossip
-from respkv.pubsub.broker import CHANNEL, KINDS, PATTERN, PubSub, Relay, Subscriptions
+from respkv.server.member.pubsub.subscriber_gossip import Report, SubscriberGossip
+from respkv.server.pubsub.broker import CHANNEL, KINDS, PATTERN, PubSub, Relay, Subscriptions
 
 NODES = (1, 2, 3)
 NAMES = (b"a", b"b", b"a*", b"*", b"x" * 40_000)

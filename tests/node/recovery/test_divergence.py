@@ -2,9 +2,9 @@
 
 import pytest
 
-from respkv.keyspace.snapshots.state import load_state
-from respkv.log.snapshot import read_snapshot
-from respkv.simulation.host import DIRECTORY
+from respkv.data.keyspace.snapshots.state import load_state
+from respkv.data.log.snapshot import read_snapshot
+from respkv.testing.simulation.host import DIRECTORY
 from tests.harness.simulated import SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
 from tests.node.recovery.faults import alarms

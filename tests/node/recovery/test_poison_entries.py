@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from respkv.log.apply_marks import NAME as MARKS
-from respkv.simulation.host import DIRECTORY
+from respkv.data.log.apply_marks import NAME as MARKS
+from respkv.testing.simulation.host import DIRECTORY
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster, SimulatedServer
 from tests.harness.wait import wait_until
 from tests.node.recovery.faults import MODES, alarms, faulty, pay

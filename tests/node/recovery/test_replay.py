@@ -4,7 +4,7 @@ from collections import Counter
 
 import pytest
 
-from respkv.replica.snapshots.threshold import REPLAY_MS
+from respkv.replication.replica.snapshots.threshold import REPLAY_MS
 from tests.harness.simulated import SimulatedReplicatedCluster, SimulatedServer
 from tests.harness.wait import wait_until
 from tests.node.recovery.faults import MODES, SLOW_MS, faulty

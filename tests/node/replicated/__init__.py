@@ -1,1 +1,1 @@
-"""Tests of `respkv.member.replicated`."""
+"""Tests of `respkv.server.member.replicated`."""

@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.replica.core.wave import WAVE_BYTES_MAX
+from respkv.replication.replica.core.wave import WAVE_BYTES_MAX
 from tests.harness.simulated import SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
 

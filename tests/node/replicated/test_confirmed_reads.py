@@ -1,6 +1,6 @@
 """A read that needs no ReadIndex round of its own still sees every acknowledged write."""
 
-from respkv.keyspace.snapshots.state import dump_state, load_state
+from respkv.data.keyspace.snapshots.state import dump_state, load_state
 from tests.harness.simulated import SimulatedReplicatedCluster
 
 

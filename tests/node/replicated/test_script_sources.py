@@ -2,8 +2,8 @@
 
 import pytest
 
-from respkv.replica.protocol.forward import Forward, decode_forward, encode_forward
-from respkv.replica.protocol.script_sources import SOURCES_BYTES_MAX, ScriptSources
+from respkv.replication.replica.protocol.forward import Forward, decode_forward, encode_forward
+from respkv.replication.replica.protocol.script_sources import SOURCES_BYTES_MAX, ScriptSources
 from tests.harness.simulated import SimulatedNode
 
 SOURCE = b"--" + b"x" * 20_000 + b"\nreturn redis.call('INCR', KEYS[1])"

@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.consensus.raft import BY_TRANSFER
+from respkv.replication.consensus.raft import BY_TRANSFER
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
 

@@ -113,7 +113,7 @@ def test_nothing_runs_behind_a_script_that_has_lost_two_leaders():
 
 
 def test_pipelined_scripts_at_a_follower_do_not_share_the_limit_of_one(group, monkeypatch):
-    monkeypatch.setattr("respkv.replica.core.executor.SCRIPT_BYTES_MAX", 6 << 20)
+    monkeypatch.setattr("respkv.replication.replica.core.executor.SCRIPT_BYTES_MAX", 6 << 20)
     node, subscriber = group.followers()[0], group.leader().raw_client()
     subscriber.call("SUBSCRIBE", "news")
     script = """

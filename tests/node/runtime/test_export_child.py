@@ -28,7 +28,7 @@ def build(
     (checkpoint,) = directory.glob("checkpoint-*")
     return subprocess.run(
         [
-            sys.executable, "-m", "respkv.node.export_child", str(server_pid), str(directory),
+            sys.executable, "-m", "respkv.server.node.export_child", str(server_pid), str(directory),
             "snapshot", checkpoint.name, target,
         ],
         stdout=output, stderr=subprocess.PIPE, check=False,

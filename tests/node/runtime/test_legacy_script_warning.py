@@ -11,11 +11,11 @@ from typing import Any
 
 import pytest
 
-from respkv.entry import Entry
-from respkv.log.filesystem import RealFileSystem
-from respkv.log.script_mark import IN_SERVER, IN_SNAPSHOT, ScriptMark, read_mark
-from respkv.log.wal import Wal
-from respkv.wire.run import encode_command
+from respkv.base.entry import Entry
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.data.log.script_mark import IN_SERVER, IN_SNAPSHOT, ScriptMark, read_mark
+from respkv.data.log.wal import Wal
+from respkv.data.wire.run import encode_command
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from respkv.log.files import DirectoryLocked
-from respkv.log.filesystem import RealFileSystem
+from respkv.data.log.files import DirectoryLocked
+from respkv.data.log.filesystem import RealFileSystem
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until

@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 import redis
 
-from respkv.clock import SeededRng
-from respkv.replica.snapshots import threshold
-from respkv.replica.snapshots.threshold import auto_log_bytes
-from respkv.simulation.faulty_disk import FaultyDisk
+from respkv.base.clock import SeededRng
+from respkv.replication.replica.snapshots import threshold
+from respkv.replication.replica.snapshots.threshold import auto_log_bytes
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedReplicatedCluster
 from tests.log.small_wal import open_wal

@@ -2,12 +2,12 @@
 
 import asyncio
 
-from respkv.clock import SeededRng
-from respkv.replica.client import Client
-from respkv.replica.log_writer import LogWriter
-from respkv.runtime.asyncio_runtime import AsyncioRuntime
-from respkv.runtime.fsync import Syncer
-from respkv.simulation.faulty_disk import FaultyDisk
+from respkv.base.clock import SeededRng
+from respkv.replication.replica.client import Client
+from respkv.replication.replica.log_writer import LogWriter
+from respkv.server.runtime.asyncio_runtime import AsyncioRuntime
+from respkv.server.runtime.fsync import Syncer
+from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import OneVoter
 
 

@@ -5,9 +5,9 @@ import random
 
 import pytest
 
-from respkv.keyspace.cache import miss_sample
-from respkv.server.cache_watch import MIB, WINDOW_SECONDS, WITHDRAWAL_WINDOWS, CacheWatch
-from respkv.system.cgroup import cgroup_memory_limits
+from respkv.base.system.cgroup import cgroup_memory_limits
+from respkv.data.keyspace.cache import miss_sample
+from respkv.server.daemon.cache_watch import MIB, WINDOW_SECONDS, WITHDRAWAL_WINDOWS, CacheWatch
 from tests.harness.client import Client
 from tests.harness.http_server import HttpServer
 from tests.harness.process import ServerProcess

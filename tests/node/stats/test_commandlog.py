@@ -1,6 +1,6 @@
 """COMMANDLOG records requests and replies with their size on the wire."""
 
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
 from tests.harness.long_threshold import lowered_threshold
 from tests.harness.simulated import SimulatedReplicatedCluster
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 import redis
 
-from respkv.node.stats.samples import PEAK_TICKS, Samples, Totals
+from respkv.server.node.stats.samples import PEAK_TICKS, Samples, Totals
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 

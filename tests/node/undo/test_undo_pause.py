@@ -5,8 +5,8 @@ from random import Random
 
 import pytest
 
-from respkv.replica.execution.undo import traits_of
-from respkv.simulation.world import SECOND
+from respkv.replication.replica.execution.undo import traits_of
+from respkv.testing.simulation.world import SECOND
 from tests.harness.simulated import SimulatedReplicatedCluster
 from tests.harness.sockets import let_pass
 from tests.harness.wait import wait_until

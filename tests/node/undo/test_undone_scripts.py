@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.replica.core.keyspace_state import UNDOING
+from respkv.replication.replica.core.keyspace_state import UNDOING
 from tests.cluster.split.splits import partitions_at, request_split, wait_for_split
 from tests.cluster.split.test_split import assert_filled, fill, one_partition
 from tests.harness.simulated import SimulatedReplicatedCluster, SimulatedServer
@@ -64,7 +64,7 @@ def test_only_the_call_with_the_script_fails(site, call):
 
 @pytest.mark.parametrize("limit", OTHER_LIMITS)
 def test_every_limit_undoes_the_script(limit, monkeypatch):
-    monkeypatch.setattr("respkv.replica.core.executor.SCRIPT_BYTES_MAX", 100_000)
+    monkeypatch.setattr("respkv.replication.replica.core.executor.SCRIPT_BYTES_MAX", 100_000)
     with SimulatedServer() as server:
         node, subscriber = server.leader(), server.leader().raw_client()
         node.call("RPUSH", "{a}due", *JOBS)

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from respkv.simulation.world import MILLISECOND, SECOND
+from respkv.testing.simulation.world import MILLISECOND, SECOND
 from tests.harness.client import Client, Command
 from tests.node.frontend.placements import Placement, placed
 

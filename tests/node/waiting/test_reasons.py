@@ -2,8 +2,8 @@
 
 import pytest
 
-from respkv.commands.table import AFTER_REPLIES, BLOCKING, DIVIDES, INDEXED, resolve
-from respkv.node.waiting.reasons import CANCEL, DISCARD, REASONS, RUN
+from respkv.data.commands.table import AFTER_REPLIES, BLOCKING, DIVIDES, INDEXED, resolve
+from respkv.server.node.waiting.reasons import CANCEL, DISCARD, REASONS, RUN
 from tests.node.waiting.scenarios import SCENARIOS, SECONDS
 from tests.node.waiting.stage import INCREMENT, READ, STEP, server_end, staged, succeeded
 

@@ -3,7 +3,7 @@
 from collections import Counter
 from random import Random
 
-from respkv.cluster.topology import DRAINED
+from respkv.replication.cluster.topology import DRAINED
 from tests.backup.tools import run
 from tests.cluster.membership.admin import address, stored_topology
 from tests.harness.local_cluster import LocalCluster, LocalNode

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from respkv.keyspace.cache.value_records import ATTACHED_ELEMENTS
+from respkv.data.keyspace.cache.value_records import ATTACHED_ELEMENTS
 
 _PADDING = [f"e{number}" for number in range(ATTACHED_ELEMENTS + 100)]
 _SIZE = len(_PADDING)

@@ -20,7 +20,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from pathlib import Path
 
-from respkv.keyspace.types.memory_estimate import KEYSPACE_BYTES
+from respkv.data.keyspace.types.memory_estimate import KEYSPACE_BYTES
 from tests.backup.deployment import Deployment
 from tests.backup.tools import Follow, events_in, restore_into, run, succeed
 from tests.cluster.membership.admin import address, kill_and_await_repair

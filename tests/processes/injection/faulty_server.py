@@ -16,11 +16,11 @@ import sys
 import time
 from pathlib import Path
 
+from respkv.base.config import Config
 from respkv.cli.server import server
-from respkv.config import Config
-from respkv.log.durable_end import MAPPED, STORED
-from respkv.log.filesystem import RealFileSystem
-from respkv.server.serve import serve
+from respkv.data.log.durable_end import MAPPED, STORED
+from respkv.data.log.filesystem import RealFileSystem
+from respkv.server.daemon.serve import serve
 from tests.processes.injection.failing_fsync import failing
 from tests.processes.injection.failing_reads import fail_reads
 from tests.processes.injection.full_disk import full_flag

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from respkv.log.spares import SPARES_TARGET
+from respkv.data.log.spares import SPARES_TARGET
 from tests.harness.wait import wait_until
 
 

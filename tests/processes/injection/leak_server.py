@@ -12,11 +12,11 @@ from collections import Counter
 from gc import collect
 from types import FrameType
 
-import respkv.server.commands  # noqa: F401 - declares LOLWUT
+import respkv.server.daemon.commands  # noqa: F401 - declares LOLWUT
 from respkv.cli.server import server
-from respkv.commands.table import Argv, lookup
-from respkv.frontend.client_session import ClientSession
-from respkv.scripts.preemption import Task
+from respkv.data.commands.table import Argv, lookup
+from respkv.data.scripts.preemption import Task
+from respkv.server.frontend.client_session import ClientSession
 
 # python-jsonpath drops this closure at once when it parses a filter, so it never gets old.
 OF_JSONPATH = "FilterExpression.cache_tree"

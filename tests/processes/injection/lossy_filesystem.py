@@ -20,8 +20,8 @@ from collections.abc import Callable, Iterator
 from functools import wraps
 from pathlib import Path
 
-from respkv.log.files import NOTHING_STAGED, File
-from respkv.log.filesystem import RealFileSystem
+from respkv.data.log.files import NOTHING_STAGED, File
+from respkv.data.log.filesystem import RealFileSystem
 
 # Journal layout: the applied position, the target path, then records of offset, size and data.
 # All-zero data is omitted, since a spare segment is 16 MiB of zeros.

@@ -12,10 +12,10 @@ import sys
 import time
 
 from respkv.cli.server import server
-from respkv.commands.table import Argv, lookup
-from respkv.keyspace.keyspace import Keyspace
-from respkv.node.host import watchdog
-from respkv.wire.reply import Reply
+from respkv.data.commands.table import Argv, lookup
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.wire.reply import Reply
+from respkv.server.node.host import watchdog
 
 
 def main(arguments: list[str]) -> int:

@@ -14,7 +14,7 @@ from typing import Any
 
 import respkv
 from respkv.cli.server import server
-from respkv.server.serve import serve
+from respkv.server.daemon.serve import serve
 
 REFUSED = "refused to load"
 _INSTALLED = (*respkv.__path__, *map(sysconfig.get_path, ("stdlib", "purelib", "platlib")))

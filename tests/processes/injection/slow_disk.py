@@ -3,8 +3,8 @@
 from collections.abc import Callable
 from pathlib import Path
 
+from respkv.data.log.files import FileSystem
 from respkv.embedded.full_disk import FullDisk, FullDiskFile
-from respkv.log.files import FileSystem
 from tests.harness.wait import wait_until
 
 

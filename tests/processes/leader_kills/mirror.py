@@ -6,16 +6,16 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
-from respkv.admin.feed import OLDEST, Cursor, Event
-from respkv.commands.common.blocking import is_blocking
-from respkv.commands.table import TABLE, Argv
-from respkv.migration.feed.client import FeedClient
-from respkv.migration.feed.destination import Destination
-from respkv.migration.feed.mirror import Mirror
-from respkv.migration.server import Server
-from respkv.remote.client import Refused, Unreachable
-from respkv.remote.router import Router
-from respkv.remote.target import Target
+from respkv.data.commands.common.blocking import is_blocking
+from respkv.data.commands.table import TABLE, Argv
+from respkv.tools.admin.feed import OLDEST, Cursor, Event
+from respkv.tools.migration.feed.client import FeedClient
+from respkv.tools.migration.feed.destination import Destination
+from respkv.tools.migration.feed.mirror import Mirror
+from respkv.tools.migration.server import Server
+from respkv.tools.remote.client import Refused, Unreachable
+from respkv.tools.remote.router import Router
+from respkv.tools.remote.target import Target
 from tests.backup.deployment import Deployment
 from tests.feed.calls import Calls
 from tests.harness.local_cluster import LocalCluster

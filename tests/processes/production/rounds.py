@@ -31,7 +31,7 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 
 from bench.harness import delays
-from respkv.replica.snapshots.threshold import CHECKPOINT_BYTES_MIN
+from respkv.replication.replica.snapshots.threshold import CHECKPOINT_BYTES_MIN
 from tests.backup.tools import Follow, restore_into, run, succeed
 from tests.cluster.membership.admin import address
 from tests.harness.local_replicated import LocalReplicated

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from random import Random
 from typing import Any
 
-from respkv.keyspace.type_table.table import payload_of
+from respkv.data.keyspace.type_table.table import payload_of
 from tests.search.model.documents import KEYS, TYPES, hash_value, json_value
 
 KINDS = ("HASH", "JSON")

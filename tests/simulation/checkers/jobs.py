@@ -1,14 +1,14 @@
 """Checks redelivery: no job on a key in `redeliver-keys` is lost, and only a fault doubles one.
 
 A job on any other key is never delivered twice, and is lost only to a pop without a reply.
-"Redelivery" in respkv/replica/DESIGN.md has the rules. Times are in microseconds.
+"Redelivery" in respkv/replication/replica/DESIGN.md has the rules. Times are in microseconds.
 """
 
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from respkv.simulation.world import MILLISECOND, SECOND
+from respkv.testing.simulation.world import MILLISECOND, SECOND
 from tests.simulation.checkers.observed import UNKNOWN
 
 REDELIVERED_KEYS = (b"queue:a", b"celery")  # by the default of the option

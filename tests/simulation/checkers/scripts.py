@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from itertools import combinations
 from typing import Any
 
-from respkv.scripts.lua_state import KILLED
+from respkv.data.scripts.lua_state import KILLED
 from tests.simulation.checkers.linearizability import ANONYMOUS, Loses, Operation
 
 State = Any  # of one slot's keys; None if they do not exist

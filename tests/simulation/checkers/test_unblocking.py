@@ -1,6 +1,6 @@
 """The CLIENT UNBLOCK checker: histories that it must reject, and ones that it must accept."""
 
-from respkv.commands.common.blocking import UNBLOCKED
+from respkv.data.commands.common.blocking import UNBLOCKED
 from tests.simulation.checkers.observed import Observed
 from tests.simulation.workloads.unblocking import Unblock, problem
 

@@ -2,11 +2,11 @@
 
 from typing import Any
 
-from respkv.errors import CommandError
-from respkv.keyspace.slots import SLOTS, Layout, tag_of
-from respkv.keyspace.snapshots.feed_streams import stream_name
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import World
+from respkv.base.errors import CommandError
+from respkv.data.keyspace.slots import SLOTS, Layout, tag_of
+from respkv.data.keyspace.snapshots.feed_streams import stream_name
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import World
 from tests.simulation.checkers.linearizability import Operation
 from tests.simulation.model.cluster import Cluster
 from tests.simulation.workloads.clients import SimulatedClient

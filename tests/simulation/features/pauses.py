@@ -7,8 +7,8 @@ partition voids it too.
 
 from typing import Any
 
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import MILLISECOND
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import MILLISECOND
 from tests.simulation.checkers.linearizability import Operation
 from tests.simulation.features.pipelines import KEY, READ
 from tests.simulation.model.cluster import Cluster

@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from respkv.errors import CommandError
-from respkv.simulation.violation import Violation
+from respkv.base.errors import CommandError
+from respkv.testing.simulation.violation import Violation
 from tests.simulation.checkers.linearizability import Operation
 from tests.simulation.model.cluster import Cluster
 from tests.simulation.workloads.clients import SimulatedClient

@@ -1,6 +1,6 @@
 """An operator sends SAVE and BGSAVE. The final checks compare each checkpoint with the log."""
 
-from respkv.simulation.world import MILLISECOND
+from respkv.testing.simulation.world import MILLISECOND
 from tests.simulation.model.cluster import Cluster
 from tests.simulation.workloads.clients import SimulatedClient
 from tests.simulation.workloads.keys import Call

@@ -11,13 +11,13 @@ from types import SimpleNamespace
 from typing import Any
 from unittest.mock import patch
 
-from respkv.keyspace import key_walk
-from respkv.search import definitions, documents, indexer
-from respkv.search.index import matching
-from respkv.search.index.fields import base
-from respkv.server.search import backpressure, drop, scheduler
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import MILLISECOND, SECOND
+from respkv.data.keyspace import key_walk
+from respkv.data.search import definitions, documents, indexer
+from respkv.data.search.index import matching
+from respkv.data.search.index.fields import base
+from respkv.server.daemon.search import backpressure, drop, scheduler
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import MILLISECOND, SECOND
 from tests.harness.long_threshold import lowered_threshold
 from tests.search.model.changes import KINDS
 from tests.search.workloads import NO_EXTRA, WATCHED, Changes, Counter, Scans

@@ -7,9 +7,9 @@ users and functions.
 
 from typing import Any
 
-from respkv.errors import CommandError
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import MILLISECOND, SECOND
+from respkv.base.errors import CommandError
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import MILLISECOND, SECOND
 from tests.simulation.model.cluster import HEAL_SECONDS, Cluster
 from tests.simulation.model.sender import Sender
 

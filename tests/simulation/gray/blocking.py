@@ -3,7 +3,7 @@
 All scenarios use replicated mode, where a call can be blocked at a node that is not the leader.
 """
 
-from respkv.simulation.world import MILLISECOND
+from respkv.testing.simulation.world import MILLISECOND
 from tests.simulation.gray.cluster import ELECTION_TIMEOUT_MS, GrayCluster, GrayNode, expect
 from tests.simulation.gray.probe import CLOSED
 

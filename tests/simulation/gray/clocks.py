@@ -2,7 +2,7 @@
 
 from functools import partial
 
-from respkv.simulation.host import WALL_AT_START_MS
+from respkv.testing.simulation.host import WALL_AT_START_MS
 from tests.simulation.gray.cluster import GrayCluster, expect
 from tests.simulation.gray.storage import write_until_snapshots
 

@@ -10,11 +10,11 @@ from typing import Any, TypeVar
 
 from hiredis import ReplyError
 
-from respkv.cluster.topology import METADATA
-from respkv.errors import CommittedEntryConflict
-from respkv.log.damage import ForeignDirectory
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import MILLISECOND
+from respkv.base.errors import CommittedEntryConflict
+from respkv.data.log.damage import ForeignDirectory
+from respkv.replication.cluster.topology import METADATA
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import MILLISECOND
 from tests.simulation.gray.probe import CLOSED, NO_REPLY, Probe
 from tests.simulation.model.cluster import Cluster, Shape
 from tests.simulation.model.node import SimulatedNode

@@ -6,10 +6,10 @@ from typing import Any
 
 import hiredis
 
-from respkv.simulation.machine import Machine
-from respkv.simulation.wire import Wire
-from respkv.simulation.world import MILLISECOND
-from respkv.wire.run import encode_command
+from respkv.data.wire.run import encode_command
+from respkv.testing.simulation.machine import Machine
+from respkv.testing.simulation.wire import Wire
+from respkv.testing.simulation.world import MILLISECOND
 
 CLOSED = "closed"  # in place of a reply: the connection has ended
 NO_REPLY = "no reply"  # in place of a reply: none came in time

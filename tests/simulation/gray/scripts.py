@@ -1,6 +1,6 @@
 """A script's entry that is overwritten on its leader, and commits all the same."""
 
-from respkv.consensus.raft import LEADER, Raft
+from respkv.replication.consensus.raft import LEADER, Raft
 from tests.simulation.gray.cluster import GrayCluster, GrayNode, expect
 from tests.simulation.gray.probe import CLOSED
 from tests.simulation.workloads.script_sources import MARK

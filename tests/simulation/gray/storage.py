@@ -4,8 +4,8 @@ import copy
 
 from hiredis import ReplyError
 
-from respkv.simulation.machine import LOG_CACHE_BYTES
-from respkv.simulation.machines import addresses_of
+from respkv.testing.simulation.machine import LOG_CACHE_BYTES
+from respkv.testing.simulation.machines import addresses_of
 from tests.harness.long_threshold import lowered_threshold
 from tests.simulation.gray.cluster import GrayCluster, GrayNode, expect
 from tests.simulation.gray.probe import CLOSED, NO_REPLY

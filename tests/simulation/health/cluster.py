@@ -3,9 +3,9 @@
 from collections.abc import Callable, Collection
 from itertools import combinations, permutations
 
-from respkv.admin.health import SECTIONS, failures_tolerated
-from respkv.cluster.info_parser import parse_info
-from respkv.cluster.topology import LEAVING, METADATA
+from respkv.replication.cluster.info_parser import parse_info
+from respkv.replication.cluster.topology import LEAVING, METADATA
+from respkv.tools.admin.health import SECTIONS, failures_tolerated
 from tests.simulation.gray.cluster import SETTLE_MS, GrayCluster, expect
 from tests.simulation.health.faults import DISABLING, FaultyNode
 from tests.simulation.health.writer import Writer

@@ -3,8 +3,8 @@
 from collections import deque
 from typing import TYPE_CHECKING
 
-from respkv.simulation.peers import Frame
-from respkv.simulation.world import MILLISECOND, SECOND
+from respkv.testing.simulation.peers import Frame
+from respkv.testing.simulation.world import MILLISECOND, SECOND
 from tests.simulation.gray.cluster import GrayNode
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ turns with the first fault. See "Lasting faults" in tests/README.md for the chec
 
 from itertools import combinations, groupby
 
-from respkv.cluster.health import LAGGING
+from respkv.replication.cluster.health import LAGGING
 from tests.simulation.gray.cluster import SETTLE_MS, expect
 from tests.simulation.health.cluster import HealthCluster
 from tests.simulation.health.faults import (

@@ -2,8 +2,8 @@
 
 from typing import TYPE_CHECKING, Any
 
-from respkv.errors import CommandError
-from respkv.simulation.world import MILLISECOND
+from respkv.base.errors import CommandError
+from respkv.testing.simulation.world import MILLISECOND
 from tests.simulation.gray.cluster import expect
 from tests.simulation.model.sender import Sender
 

@@ -4,16 +4,16 @@ from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, ExitStack
 from typing import Any
 
-from respkv.cluster.topology import Topology
-from respkv.consensus.raft import BY_TRANSFER, FOLLOWER
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.slots import Layout, slot_of
-from respkv.keyspace.snapshots.state import state_digest
-from respkv.replica.core.reads import LONG_ON_FOLLOWER
-from respkv.replica.replica import Replica
-from respkv.simulation.machines import Machines
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import MILLISECOND, SECOND, World
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.slots import Layout, slot_of
+from respkv.data.keyspace.snapshots.state import state_digest
+from respkv.replication.cluster.topology import Topology
+from respkv.replication.consensus.raft import BY_TRANSFER, FOLLOWER
+from respkv.replication.replica.core.reads import LONG_ON_FOLLOWER
+from respkv.replication.replica.replica import Replica
+from respkv.testing.simulation.machines import Machines
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import MILLISECOND, SECOND, World
 from tests.simulation.checkers.linearizability import explain
 from tests.simulation.model.connection import Client
 from tests.simulation.model.faults import Faults, profile_of

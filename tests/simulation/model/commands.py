@@ -4,10 +4,10 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import wraps
 
-from respkv.commands.table import Argv, Handler, lookup
-from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.execution import replay
-from respkv.wire.reply import Reply
+from respkv.data.commands.table import Argv, Handler, lookup
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.wire.reply import Reply
+from respkv.replication.replica.execution import replay
 
 WRITES = (b"SET", b"GETSET", b"INCR", b"INCRBY", b"DEL", b"HSET", b"RPUSH", b"LPUSH", b"XADD")
 

@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import hiredis
 
-import respkv.server.commands  # noqa: F401 - declares them
-from respkv.errors import CommandError
-from respkv.frontend.client_session import ClientSession
-from respkv.frontend.connection import Connection
-from respkv.replica.client import BlockedCallHandle, Item
-from respkv.simulation.world import MILLISECOND
-from respkv.wire.reply import NULL_ARRAY
-from respkv.wire.run import encode_command
+import respkv.server.daemon.commands  # noqa: F401 - declares them
+from respkv.base.errors import CommandError
+from respkv.data.wire.reply import NULL_ARRAY
+from respkv.data.wire.run import encode_command
+from respkv.replication.replica.client import BlockedCallHandle, Item
+from respkv.server.frontend.client_session import ClientSession
+from respkv.server.frontend.connection import Connection
+from respkv.testing.simulation.world import MILLISECOND
 from tests.simulation.checkers.aborts import Abort
 from tests.simulation.checkers.observed import Observed
 

@@ -2,17 +2,17 @@
 
 from typing import TYPE_CHECKING
 
-from respkv.log.damage import LogDamaged
-from respkv.log.recovery import recover
-from respkv.log.segment import segment_names
-from respkv.log.snapshot import CHECKPOINT_PREFIX, MIRROR_PREFIX, SNAPSHOT_PREFIX
-from respkv.log.wal import Wal
-from respkv.simulation.faulty_disk import FaultyDisk
-from respkv.simulation.host import DIRECTORY
-from respkv.simulation.machine import SEGMENT_BYTES
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import MILLISECOND, World
-from respkv.storage.volume import owner_of
+from respkv.data.log.damage import LogDamaged
+from respkv.data.log.recovery import recover
+from respkv.data.log.segment import segment_names
+from respkv.data.log.snapshot import CHECKPOINT_PREFIX, MIRROR_PREFIX, SNAPSHOT_PREFIX
+from respkv.data.log.wal import Wal
+from respkv.data.storage.volume import owner_of
+from respkv.testing.simulation.faulty_disk import FaultyDisk
+from respkv.testing.simulation.host import DIRECTORY
+from respkv.testing.simulation.machine import SEGMENT_BYTES
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import MILLISECOND, World
 
 if TYPE_CHECKING:
     from tests.simulation.model.node import SimulatedNode

@@ -2,9 +2,9 @@
 
 from typing import TYPE_CHECKING
 
-from respkv.member.multiraft.failure_detector import SILENT_TIMEOUTS
-from respkv.replica.replica import Replica
-from respkv.simulation.world import MILLISECOND, SECOND
+from respkv.replication.replica.replica import Replica
+from respkv.server.member.multiraft.failure_detector import SILENT_TIMEOUTS
+from respkv.testing.simulation.world import MILLISECOND, SECOND
 from tests.simulation.checkers.jobs import OUTAGE_MIN, SLACK, NodeHistory
 
 if TYPE_CHECKING:

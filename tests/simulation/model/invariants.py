@@ -3,20 +3,20 @@
 from typing import TYPE_CHECKING
 from zlib import crc32
 
-from respkv.cluster.topology import METADATA
-from respkv.consensus.configuration import Configuration, decode_configuration
-from respkv.consensus.entry_log import EntryLog
-from respkv.consensus.raft import LEADER
-from respkv.entry import COMMANDS, FORWARDED, Entry
-from respkv.keyspace.slots import SLOTS
-from respkv.log.partition import RecoveredPartition
-from respkv.log.recovery import recover
-from respkv.log.snapshot import INHERITED_INDEX
-from respkv.member.multiraft.cluster_file import FILE, _fields
-from respkv.replica.core.reads import LEASE_MS
-from respkv.replica.replica import Replica
-from respkv.simulation.faulty_disk import FaultyDisk
-from respkv.simulation.violation import Violation
+from respkv.base.entry import COMMANDS, FORWARDED, Entry
+from respkv.data.keyspace.slots import SLOTS
+from respkv.data.log.partition import RecoveredPartition
+from respkv.data.log.recovery import recover
+from respkv.data.log.snapshot import INHERITED_INDEX
+from respkv.replication.cluster.topology import METADATA
+from respkv.replication.consensus.configuration import Configuration, decode_configuration
+from respkv.replication.consensus.entry_log import EntryLog
+from respkv.replication.consensus.raft import LEADER
+from respkv.replication.replica.core.reads import LEASE_MS
+from respkv.replication.replica.replica import Replica
+from respkv.server.member.multiraft.cluster_file import FILE, _fields
+from respkv.testing.simulation.faulty_disk import FaultyDisk
+from respkv.testing.simulation.violation import Violation
 from tests.simulation.model.saved_states import Replay
 from tests.simulation.model.watched_replica import WatchedReplica
 

@@ -2,8 +2,8 @@
 
 from functools import partial
 
-from respkv.cluster.repair.plan import REDIRECT_MS
-from respkv.simulation.violation import Violation
+from respkv.replication.cluster.repair.plan import REDIRECT_MS
+from respkv.testing.simulation.violation import Violation
 
 
 def watch_moves(node):

@@ -4,26 +4,26 @@ import errno
 from collections.abc import Callable
 from typing import TYPE_CHECKING, cast
 
-from respkv.clock import SeededRng
-from respkv.cluster.join import Answer
-from respkv.cluster.topology import Topology
-from respkv.consensus.messages import TIMEOUT_NOW, VOTE, VOTE_REPLY, Message
-from respkv.errors import CommandError
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.local import Change
-from respkv.log.damage import ForeignDirectory, LogDamaged
-from respkv.log.segment import segment_names
-from respkv.replica.client import Client
-from respkv.replica.protocol.codec import PeerMessage
-from respkv.replica.protocol.forward import REFUSED, Forward, ForwardAnswer
-from respkv.replica.replica import Replica
-from respkv.replica.runtime import Notifier
-from respkv.simulation.faulty_disk import FaultyDisk, SimulatedCrash
-from respkv.simulation.machine import DIRECTORY, Machine
-from respkv.simulation.machines import addresses_of
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import MILLISECOND
-from respkv.storage.damage import RecordDamaged, Unreadable
+from respkv.base.clock import SeededRng
+from respkv.base.errors import CommandError
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.local import Change
+from respkv.data.log.damage import ForeignDirectory, LogDamaged
+from respkv.data.log.segment import segment_names
+from respkv.data.storage.damage import RecordDamaged, Unreadable
+from respkv.replication.cluster.join import Answer
+from respkv.replication.cluster.topology import Topology
+from respkv.replication.consensus.messages import TIMEOUT_NOW, VOTE, VOTE_REPLY, Message
+from respkv.replication.replica.client import Client
+from respkv.replication.replica.protocol.codec import PeerMessage
+from respkv.replication.replica.protocol.forward import REFUSED, Forward, ForwardAnswer
+from respkv.replication.replica.replica import Replica
+from respkv.replication.replica.runtime import Notifier
+from respkv.testing.simulation.faulty_disk import FaultyDisk, SimulatedCrash
+from respkv.testing.simulation.machine import DIRECTORY, Machine
+from respkv.testing.simulation.machines import addresses_of
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import MILLISECOND
 from tests.simulation.model.damage import check_zeroed_block
 from tests.simulation.model.moves import watch_moves
 from tests.simulation.model.poison_entries import PoisonCrash, PoisonMarks

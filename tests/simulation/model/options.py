@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-from respkv.simulation.world import MILLISECOND, SECOND
+from respkv.testing.simulation.world import MILLISECOND, SECOND
 
 if TYPE_CHECKING:
     from tests.simulation.model.cluster import Cluster

@@ -3,10 +3,10 @@
 from typing import TYPE_CHECKING, NamedTuple
 from zlib import crc32
 
-from respkv.log.apply_marks import APPLYING
-from respkv.replica.replica import Replica
-from respkv.simulation.faulty_disk import SimulatedCrash
-from respkv.simulation.world import MILLISECOND, SECOND
+from respkv.data.log.apply_marks import APPLYING
+from respkv.replication.replica.replica import Replica
+from respkv.testing.simulation.faulty_disk import SimulatedCrash
+from respkv.testing.simulation.world import MILLISECOND, SECOND
 
 if TYPE_CHECKING:
     from tests.simulation.model.cluster import Cluster

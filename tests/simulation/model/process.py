@@ -3,8 +3,8 @@
 from collections.abc import Callable
 from typing import Final
 
-from respkv.replica import recovery
-from respkv.scripts import engine
+from respkv.data.scripts import engine
+from respkv.replication.replica import recovery
 from tests.simulation.model.watched_replica import WatchedReplica
 
 ENGINE_GLOBALS: Final = vars(engine)

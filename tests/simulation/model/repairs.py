@@ -4,9 +4,9 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
-from respkv.cluster.topology import ACTIVE, METADATA, Topology
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import MILLISECOND
+from respkv.replication.cluster.topology import ACTIVE, METADATA, Topology
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import MILLISECOND
 
 if TYPE_CHECKING:
     from tests.simulation.model.cluster import Cluster

@@ -1,25 +1,25 @@
 """Checks of checkpoints: they hold what the log gives, are durable, and leave no files behind."""
 
-from respkv.entry import Entry
-from respkv.keyspace.cache.backing import Backing
-from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.local import NoNode
-from respkv.keyspace.slots import SLOTS, slot_of
-from respkv.keyspace.snapshots.feed_streams import own_names
-from respkv.keyspace.snapshots.state import dump_state, load_state, state_digest
-from respkv.log.snapshot import (
+from respkv.base.entry import Entry
+from respkv.data.keyspace.cache.backing import Backing
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.local import NoNode
+from respkv.data.keyspace.slots import SLOTS, slot_of
+from respkv.data.keyspace.snapshots.feed_streams import own_names
+from respkv.data.keyspace.snapshots.state import dump_state, load_state, state_digest
+from respkv.data.log.snapshot import (
     CHECKPOINT_PREFIX,
     SNAPSHOT_PREFIX,
     checkpoints,
     original_names,
     snapshots,
 )
-from respkv.replica.execution.replay import apply_entry
-from respkv.simulation.host import DIRECTORY
-from respkv.simulation.machine import Machine
-from respkv.simulation.violation import Violation
-from respkv.storage.manifest import read_manifest
-from respkv.storage.volume import copies_of, owner_of
+from respkv.data.storage.manifest import read_manifest
+from respkv.data.storage.volume import copies_of, owner_of
+from respkv.replication.replica.execution.replay import apply_entry
+from respkv.testing.simulation.host import DIRECTORY
+from respkv.testing.simulation.machine import Machine
+from respkv.testing.simulation.violation import Violation
 
 
 class Replay:

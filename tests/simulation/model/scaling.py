@@ -6,14 +6,14 @@ asks to join. At the end, the replicas must be exactly where the topology places
 
 from collections.abc import Sequence
 
-from respkv.cluster.replacements import joined_node_number
-from respkv.cluster.topology import ACTIVE, DRAINED, LEAVING, METADATA
-from respkv.errors import CommandError
-from respkv.log.snapshot import SNAPSHOT_PREFIX
-from respkv.simulation.host import PORT_BASE
-from respkv.simulation.machine import DIRECTORY
-from respkv.simulation.world import MILLISECOND, SECOND, Violation
-from respkv.wire.reply import Reply
+from respkv.base.errors import CommandError
+from respkv.data.log.snapshot import SNAPSHOT_PREFIX
+from respkv.data.wire.reply import Reply
+from respkv.replication.cluster.replacements import joined_node_number
+from respkv.replication.cluster.topology import ACTIVE, DRAINED, LEAVING, METADATA
+from respkv.testing.simulation.host import PORT_BASE
+from respkv.testing.simulation.machine import DIRECTORY
+from respkv.testing.simulation.world import MILLISECOND, SECOND, Violation
 from tests.simulation.model.cluster import Cluster, Shape
 from tests.simulation.model.node import SimulatedNode
 

@@ -2,9 +2,9 @@
 
 from typing import TYPE_CHECKING, Any
 
-from respkv.errors import CommandError
-from respkv.simulation.host import PORT_BASE
-from respkv.simulation.world import MILLISECOND, SECOND
+from respkv.base.errors import CommandError
+from respkv.testing.simulation.host import PORT_BASE
+from respkv.testing.simulation.world import MILLISECOND, SECOND
 from tests.simulation.model.connection import SimulatedConnection
 
 if TYPE_CHECKING:

@@ -3,11 +3,11 @@
 from functools import partial
 from typing import TYPE_CHECKING
 
-from respkv.entry import Entry
-from respkv.keyspace.slots import Layout
-from respkv.replica.replica import Replica
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import MILLISECOND
+from respkv.base.entry import Entry
+from respkv.data.keyspace.slots import Layout
+from respkv.replication.replica.replica import Replica
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import MILLISECOND
 
 if TYPE_CHECKING:
     from tests.simulation.model.cluster import Cluster

@@ -3,9 +3,9 @@
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from respkv.simulation.host import WALL_AT_START_MS
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import MILLISECOND, SECOND, World
+from respkv.testing.simulation.host import WALL_AT_START_MS
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import MILLISECOND, SECOND, World
 from tests.simulation.checkers.linearizability import Operation
 from tests.simulation.workloads.keys import Call
 

@@ -5,9 +5,9 @@ from typing import Any
 
 import hiredis
 
-from respkv.simulation.host import PORT_BASE
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import MILLISECOND, SECOND
+from respkv.testing.simulation.host import PORT_BASE
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import MILLISECOND, SECOND
 from tests.harness.client import NOT_RUN, Client
 from tests.harness.simulated import SimulatedCluster, SimulatedNode
 from tests.harness.sockets import let_pass

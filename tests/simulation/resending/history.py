@@ -8,8 +8,8 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import SECOND
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import SECOND
 
 LATE = "waited too long"
 

@@ -7,10 +7,10 @@ The seeds take turns with a standalone server, a leader, a follower and a node o
 
 from collections.abc import Callable
 
-from respkv.commands.table import Argv
-from respkv.keyspace.keyspace import Keyspace
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import MILLISECOND, SECOND
+from respkv.data.commands.table import Argv
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import MILLISECOND, SECOND
 from tests.harness.simulated import SimulatedNode
 from tests.simulation.resending import history
 from tests.simulation.resending.client import FORMS, ResendingClient

@@ -5,9 +5,9 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TypeVar
 
-from respkv.commands.table import Argv
-from respkv.keyspace.keyspace import Keyspace
-from respkv.simulation.world import MILLISECOND, SECOND
+from respkv.data.commands.table import Argv
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.testing.simulation.world import MILLISECOND, SECOND
 from tests.harness.simulated import (
     SimulatedCluster,
     SimulatedNode,

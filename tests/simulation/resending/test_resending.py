@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.simulation.violation import Violation
+from respkv.testing.simulation.violation import Violation
 from tests.simulation.resending import history
 from tests.simulation.resending.history import Attempt
 from tests.simulation.resending.scenarios import kind_of, scenario_of

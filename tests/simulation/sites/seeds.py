@@ -18,8 +18,8 @@ import sys
 from contextlib import suppress
 from functools import partial
 
-from respkv.errors import NOTHING_CHANGED
-from respkv.simulation.violation import Violation
+from respkv.base.errors import NOTHING_CHANGED
+from respkv.testing.simulation.violation import Violation
 from tests.simulation.runs import run_seeds
 from tests.simulation.sites.two_sites import (
     BRIEF,

@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from respkv.cluster.replacements import joined_node_number
-from respkv.simulation.machines import addresses_of
+from respkv.replication.cluster.replacements import joined_node_number
+from respkv.testing.simulation.machines import addresses_of
 from tests.simulation.sites.two_sites import TwoSites, node_id, parsed
 
 MODES = pytest.mark.parametrize("factor", [0, 2], ids=["replicated", "cluster"])

@@ -2,8 +2,8 @@
 
 import pytest
 
-from respkv.errors import LogFailed
-from respkv.replica.snapshots.damage_recovery import INSTALLED_PER_BYTE
+from respkv.base.errors import LogFailed
+from respkv.replication.replica.snapshots.damage_recovery import INSTALLED_PER_BYTE
 from tests.replica.test_redelivery import items, take
 from tests.simulation.runs import run_seed
 from tests.simulation.sites.seeds import Drill

@@ -3,7 +3,7 @@
 import json
 from contextlib import suppress
 
-from respkv.simulation.host import PORT_BASE
+from respkv.testing.simulation.host import PORT_BASE
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 from tests.harness.sockets import let_pass
 

@@ -3,11 +3,11 @@
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from respkv.commands.table import lookup
-from respkv.keyspace.keyspace import Keyspace
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import World
-from respkv.wire.reply import NULL_ARRAY
+from respkv.data.commands.table import lookup
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.wire.reply import NULL_ARRAY
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import World
 from tests.simulation.checkers.appends import anomalies
 from tests.simulation.checkers.linearizability import Operation
 from tests.simulation.model.connection import SimulatedConnection

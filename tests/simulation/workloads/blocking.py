@@ -3,8 +3,8 @@
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from respkv.keyspace.keyspace import Keyspace
-from respkv.simulation.world import World
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.testing.simulation.world import World
 from tests.simulation.checkers.observed import Observed
 from tests.simulation.workloads.keys import Call
 from tests.simulation.workloads.queues import Queues

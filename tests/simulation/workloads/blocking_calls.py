@@ -4,9 +4,9 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, cast
 
-from respkv.errors import CommandError
-from respkv.simulation.world import MILLISECOND, World
-from respkv.wire.reply import NULL_ARRAY
+from respkv.base.errors import CommandError
+from respkv.data.wire.reply import NULL_ARRAY
+from respkv.testing.simulation.world import MILLISECOND, World
 from tests.simulation.checkers.linearizability import Operation
 from tests.simulation.checkers.observed import UNKNOWN, Observed
 from tests.simulation.model.connection import SimulatedConnection

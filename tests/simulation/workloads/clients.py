@@ -4,11 +4,11 @@ from collections import deque
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
-from respkv.errors import CommandError
-from respkv.scripts.lua_state import KILLED
-from respkv.simulation.host import PORT_BASE
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import MILLISECOND
+from respkv.base.errors import CommandError
+from respkv.data.scripts.lua_state import KILLED
+from respkv.testing.simulation.host import PORT_BASE
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import MILLISECOND
 from tests.simulation.checkers.linearizability import Operation
 from tests.simulation.checkers.observed import Observed
 from tests.simulation.model.connection import SimulatedConnection

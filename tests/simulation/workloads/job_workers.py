@@ -5,8 +5,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from respkv.errors import CommandError
-from respkv.simulation.world import MILLISECOND, SECOND
+from respkv.base.errors import CommandError
+from respkv.testing.simulation.world import MILLISECOND, SECOND
 from tests.simulation.checkers.jobs import OTHER_KEY, REDELIVERED_KEYS, JobHistory, Pop
 from tests.simulation.checkers.observed import UNKNOWN
 from tests.simulation.model.connection import SimulatedConnection

@@ -2,8 +2,8 @@
 
 from typing import TYPE_CHECKING, Any
 
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import MILLISECOND, SECOND
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import MILLISECOND, SECOND
 from tests.simulation.checkers.jobs import JobHistory, NodeHistory
 from tests.simulation.model.fault_log import FaultLog
 from tests.simulation.model.sender import Sender

@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING
 
 from hiredis import ReplyError
 
-from respkv.errors import CommandError
-from respkv.keyspace.counters import counter_of
-from respkv.keyspace.keyspace import Keyspace
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import MILLISECOND, World
-from respkv.wire.reply import NULL_ARRAY
+from respkv.base.errors import CommandError
+from respkv.data.keyspace.counters import counter_of
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.wire.reply import NULL_ARRAY
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import MILLISECOND, World
 from tests.simulation.checkers.aborts import Abort, is_justified, write_intervals
 from tests.simulation.checkers.linearizability import UNKNOWN, Operation
 from tests.simulation.model.connection import SimulatedConnection

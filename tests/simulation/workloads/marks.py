@@ -8,12 +8,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from respkv.commands.table import lookup
-from respkv.errors import CommandError
-from respkv.keyspace.keyspace import Keyspace
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import World
-from respkv.wire.run import Argv
+from respkv.base.errors import CommandError
+from respkv.data.commands.table import lookup
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.wire.run import Argv
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import World
 from tests.simulation.checkers.linearizability import UNKNOWN, Operation
 from tests.simulation.model.connection import SimulatedConnection
 from tests.simulation.workloads import script_sources as sources

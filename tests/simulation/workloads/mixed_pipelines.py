@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING, Any
 
 from hiredis import ReplyError
 
-from respkv.commands.table import lookup
-from respkv.errors import CommandError
-from respkv.keyspace.keyspace import Keyspace
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import MILLISECOND
-from respkv.wire.run import Argv
+from respkv.base.errors import CommandError
+from respkv.data.commands.table import lookup
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.wire.run import Argv
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import MILLISECOND
 from tests.simulation.checkers.linearizability import Operation
 from tests.simulation.model.connection import SimulatedConnection
 from tests.simulation.resending.history import LATE, Attempt, check_no_hole, check_replies

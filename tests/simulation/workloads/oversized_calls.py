@@ -7,9 +7,9 @@ are checked as mixed pipelines are, but most are sent alone, as workers send the
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import SECOND
-from respkv.wire.run import Argv
+from respkv.data.wire.run import Argv
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import SECOND
 from tests.simulation.checkers.linearizability import Operation
 from tests.simulation.model.cluster import QUIET_SECONDS
 from tests.simulation.resending.history import Attempt

@@ -2,8 +2,8 @@
 
 from typing import TYPE_CHECKING
 
-from respkv.errors import CommandError
-from respkv.simulation.world import World
+from respkv.base.errors import CommandError
+from respkv.testing.simulation.world import World
 from tests.simulation.checkers.linearizability import Operation
 from tests.simulation.model.connection import SimulatedConnection
 from tests.simulation.workloads import script_sources as sources

@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 
 from hiredis import ReplyError
 
-from respkv.commands.table import lookup
-from respkv.keyspace.keyspace import Keyspace
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import World
-from respkv.wire.run import Argv
+from respkv.data.commands.table import lookup
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.wire.run import Argv
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import World
 from tests.simulation.checkers.observed import Observed
 from tests.simulation.checkers.queues import Element, History, QueueCall, Step, problem
 from tests.simulation.workloads.blocking_calls import call_of, timeout_ms

@@ -6,7 +6,7 @@ addresses and other per-node state. The last argument is the length of a busy lo
 
 from hashlib import sha1
 
-from respkv.wire.run import Argv
+from respkv.data.wire.run import Argv
 from tests.simulation.checkers.scripts import AMOUNT_MAX, COUNT_MAX, MANY_CALLS
 
 BUSY_LOOP = b"for _ = 1, ARGV[#ARGV] do end\n"

@@ -4,8 +4,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from respkv.simulation.world import World
-from respkv.wire.run import Argv
+from respkv.data.wire.run import Argv
+from respkv.testing.simulation.world import World
 from tests.simulation.checkers.linearizability import Operation
 from tests.simulation.checkers.scripts import EFFECTS, Failure
 from tests.simulation.workloads import script_sources as sources

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any
 
 from hiredis import ReplyError
 
-from respkv.commands.table import lookup
-from respkv.errors import CommandError
-from respkv.keyspace.keyspace import Keyspace
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import World
+from respkv.base.errors import CommandError
+from respkv.data.commands.table import lookup
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import World
 from tests.simulation.checkers.linearizability import Operation, explain
 from tests.simulation.checkers.scripts import Failure, losing_elements, with_anonymous_tokens
 from tests.simulation.checkers.scripts import step as step_of_scripts

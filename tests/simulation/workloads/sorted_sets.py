@@ -3,9 +3,9 @@
 from collections.abc import Callable
 from functools import partial
 
-from respkv.keyspace.keyspace import Keyspace
-from respkv.simulation.violation import Violation
-from respkv.wire.run import Argv
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.wire.run import Argv
+from respkv.testing.simulation.violation import Violation
 from tests.simulation.checkers.queues import Element, History, Step
 from tests.simulation.checkers.sorted_sets import SortedHistory
 from tests.simulation.workloads.blocking_calls import timeout_ms

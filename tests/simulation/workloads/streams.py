@@ -3,10 +3,10 @@
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
-from respkv.commands.table import lookup
-from respkv.keyspace.keyspace import Keyspace
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import World
+from respkv.data.commands.table import lookup
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import World
 from tests.simulation.checkers.observed import Observed
 from tests.simulation.checkers.streams import problem
 from tests.simulation.workloads.blocking_calls import call_of, timeout_ms

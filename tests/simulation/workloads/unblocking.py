@@ -8,9 +8,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from respkv.commands.common.blocking import UNBLOCKED
-from respkv.simulation.violation import Violation
-from respkv.simulation.world import World
+from respkv.data.commands.common.blocking import UNBLOCKED
+from respkv.testing.simulation.violation import Violation
+from respkv.testing.simulation.world import World
 from tests.simulation.checkers.linearizability import Operation
 from tests.simulation.checkers.observed import Observed
 from tests.simulation.model.connection import SimulatedConnection

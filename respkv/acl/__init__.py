@@ -1,5 +1,0 @@
-"""Access control lists (ACL): users, rules and permission checks, as in Redis 7.0."""
-
-from respkv.acl import commands
-
-__all__ = ["commands"]

@@ -1,0 +1,1 @@
+"""What every layer uses: options, errors, time, the log entry and the operating system."""

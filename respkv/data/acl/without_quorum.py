@@ -1,0 +1,38 @@
+"""Commands that a node serves without confirming its ACL with a leader.
+
+They neither reveal nor change data, and operators need them most when quorum is lost.
+"""
+
+from itertools import pairwise
+from typing import Final
+
+from respkv.data.acl.user import DEFAULT
+from respkv.data.commands.table import Argv, Command
+
+_NAMES: Final = frozenset(
+    b"""
+    PING ECHO TIME QUIT RESET SELECT READONLY READWRITE ASKING MULTI DISCARD UNWATCH
+    UNSUBSCRIBE PUNSUBSCRIBE SUNSUBSCRIBE ACL|WHOAMI ACL|CAT ACL|GENPASS ACL|HELP
+    CLIENT|ID CLIENT|INFO CLIENT|GETNAME CLIENT|SETNAME CLIENT|SETINFO CLIENT|REPLY CLIENT|LIST
+    COMMAND COMMAND|COUNT COMMAND|DOCS COMMAND|INFO INFO ROLE SENTINEL LASTSAVE
+    SLOWLOG|LEN LATENCY|LATEST LATENCY|HISTOGRAM
+    CLUSTER|INFO CLUSTER|NODES CLUSTER|SLOTS CLUSTER|SHARDS CLUSTER|LINKS CLUSTER|MYID CLUSTER|KEYSLOT
+    RESPKV.FORM RESPKV.PROBE RESPKV.CLUSTER RESPKV.SEMANTICS RESPKV.TAKEOVER
+    SCRIPT|KILL FUNCTION|KILL FUNCTION|STATS SHUTDOWN
+    """.split()
+)
+
+
+def allowed_without_quorum(command: Command, argv: Argv) -> bool:
+    """Return whether the node's last known ACL is sufficient to authorize this call."""
+    return command.name in _NAMES or (command.name == b"RESPKV.MEMBERS" and len(argv) == 1)
+
+
+def needs_current_acl(command: Command, argv: Argv) -> bool:
+    """Return whether a command concerns ACL users, and so needs the latest committed ACL."""
+    names: list[bytes] = []
+    if command.name == b"AUTH" and len(argv) > 2:
+        names = argv[1:2]
+    elif command.name == b"HELLO":
+        names = [name for word, name in pairwise(argv) if word.upper() == b"AUTH"]
+    return command.name[:4] == b"ACL|" or any([name != DEFAULT for name in names])

@@ -1,0 +1,43 @@
+"""The data commands. Importing this package fills the command table."""
+
+import respkv.data.commands.bitmaps
+import respkv.data.commands.common.blocking
+import respkv.data.commands.conditional_writes
+import respkv.data.commands.deliveries
+import respkv.data.commands.generic.cluster_scan
+import respkv.data.commands.generic.databases
+import respkv.data.commands.generic.dump_restore
+import respkv.data.commands.generic.expire
+import respkv.data.commands.generic.imports
+import respkv.data.commands.generic.keys
+import respkv.data.commands.generic.objects
+import respkv.data.commands.generic.once
+import respkv.data.commands.generic.restores
+import respkv.data.commands.generic.scan
+import respkv.data.commands.generic.sort
+import respkv.data.commands.geo.basic
+import respkv.data.commands.geo.search
+import respkv.data.commands.hashes.basic
+import respkv.data.commands.hashes.expire
+import respkv.data.commands.hyperloglog.basic
+import respkv.data.commands.increx
+import respkv.data.commands.internal
+import respkv.data.commands.lists
+import respkv.data.commands.sets
+import respkv.data.commands.streams.append
+import respkv.data.commands.streams.entries
+import respkv.data.commands.streams.feed
+import respkv.data.commands.streams.groups
+import respkv.data.commands.streams.idempotency
+import respkv.data.commands.streams.idle_claims
+import respkv.data.commands.streams.info
+import respkv.data.commands.streams.nack
+import respkv.data.commands.streams.pending
+import respkv.data.commands.streams.reads
+import respkv.data.commands.streams.references
+import respkv.data.commands.streams.seen_times
+import respkv.data.commands.strings
+import respkv.data.commands.zsets.algebra
+import respkv.data.commands.zsets.basic
+import respkv.data.commands.zsets.pops
+import respkv.data.commands.zsets.ranges  # noqa: F401

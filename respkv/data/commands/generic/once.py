@@ -1,0 +1,204 @@
+"""RESPKV.ONCE client ticket command...: runs a command unless it has run; see replica/DESIGN.md."""
+
+from functools import partial
+from hashlib import sha1
+from typing import Final
+from zlib import crc32
+
+from respkv.base.errors import CommandError, InvariantViolation, NoScript, Refused, RelayedError
+from respkv.base.semantics import ANSWER_SEMANTICS, PARTS_SEMANTICS
+from respkv.data.commands.common.effects import run_logged
+from respkv.data.commands.common.lost_values import lost_error, spread_loss
+from respkv.data.commands.generic.once_replies import settled, with_17_digits
+from respkv.data.commands.key_specs import KeySpec
+from respkv.data.commands.table import (
+    FAST,
+    INTERNAL,
+    READONLY,
+    SCRIPT,
+    WRITE,
+    Argv,
+    Command,
+    Handler,
+    command,
+    lookup,
+    resolve_logged,
+)
+from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.positions.requests import (
+    ONCE_WORDS,
+    Kept,
+    deserialize,
+    serialize,
+    size_of,
+)
+from respkv.data.storage.damage import RecordLost
+from respkv.data.wire.reply import EncodedReply, Reply, encode, is_error
+from respkv.data.wire.streamed_reply import is_long
+
+REPLY_COMMAND: Final = b"RESPKV.REPLY"
+NOTE_COMMAND: Final = b"RESPKV.NOTE"
+# A script can return any error text, also that of a refusal. A client asks for the mark through
+# its id, because older releases accept that too.
+MARKED_ID_SUFFIX: Final = b"!mark"
+SCRIPT_MARK: Final = b" (from script)"
+REPLY_BYTES_MAX: Final = 2 << 20  # by `size_of`, which counts both RESP versions
+_TOO_LARGE_LINE: Final = b"-ONCEREPLY the command has run, but its reply was too large to keep\r\n"
+_TOO_LARGE: Final = (_TOO_LARGE_LINE, _TOO_LARGE_LINE)
+_crc32: Final = crc32  # compiled code would look it up each time
+_recallers: Final[dict[bytes, Handler]] = {}  # by error line
+_last_wrapped: Final[list[Command]] = []
+
+
+def _key_positions(argv: Argv) -> list[int]:
+    call = argv[ONCE_WORDS:]
+    return [ONCE_WORDS + at for spec in resolve_logged(call).specs for at in spec.find(call)]
+
+
+@command(name="RESPKV.ONCE", arity=-4, flags=WRITE | INTERNAL | FAST, group="internal",
+         specs=(KeySpec("", (0, 0, 0), unknown=True, finder=_key_positions),))  # fmt: skip
+def once(keyspace: Keyspace, argv: Argv) -> Reply:
+    """Return the stored reply, or else run the command and store its reply."""
+    call = argv[ONCE_WORDS:]
+    is_logged = keyspace.context.applying
+    checksum = _crc32(b"\0".join(call)) if is_logged else checksum_of(call)
+    result = keyspace.requests.find(argv[1], argv[2], checksum)
+    if result is not None:
+        return revived(result.reply)
+    called = _wrapped_command(call[0])
+    position = keyspace.context.position
+    try:
+        reply = called.handler(keyspace, call)
+        if is_logged and keyspace.context.semantics >= PARTS_SEMANTICS:
+            reply = settled(reply)
+    except CommandError as error:
+        reply = error.without_frames()
+    except RecordLost as loss:
+        if is_logged:
+            spread_loss(keyspace, call)
+        reply = lost_error(loss)
+    if is_error(reply):
+        error_type = RelayedError if isinstance(reply, RelayedError) else CommandError
+        is_marked = called.flags & SCRIPT != 0 and argv[1].endswith(MARKED_ID_SUFFIX)
+        if isinstance(reply, NoScript):
+            # Once it is stored, a delayed attempt cannot run after the client has loaded the script.
+            is_refusal = not is_marked
+        else:
+            is_refusal = keyspace.context.position == position and _is_refusal(keyspace, reply)
+            if is_marked and not is_refusal:
+                reply = error_type(reply.text + SCRIPT_MARK)
+        if is_logged or not is_refusal:
+            remember(keyspace, argv, checksum, bounded(kept(keyspace, reply)), is_logged)
+        raise error_type(reply.text)
+    if is_logged or reply is not None or call[0] != NOTE_COMMAND:
+        remember(keyspace, argv, checksum, bounded(kept(keyspace, reply)), is_logged)
+    return reply
+
+
+def _wrapped_command(name: bytes) -> Command:
+    """Look up a command. Pipelines repeat one, and comparing its name is cheaper than hashing it."""
+    if not _last_wrapped or _last_wrapped[0].name != name:
+        found = lookup(name)
+        if found is None:
+            raise InvariantViolation(f"unknown command in RESPKV.ONCE: {name!r}")
+        _last_wrapped.clear()
+        _last_wrapped.append(found)
+    return _last_wrapped[0]
+
+
+def recaller(refusal: bytes) -> Handler:
+    """Return a read that answers a repeat, and refuses a new call with this error line.
+
+    It is the same handler each time, because statistics are kept by handler.
+    """
+    return _recallers.setdefault(refusal, partial(_recall, refusal))
+
+
+def _recall(refusal: bytes, keyspace: Keyspace, argv: Argv) -> Reply:
+    result = keyspace.requests.find(argv[1], argv[2], checksum_of(argv[ONCE_WORDS:]))
+    if result is None:
+        raise CommandError(refusal)
+    return revived(result.reply)
+
+
+def _is_refusal(keyspace: Keyspace, error: CommandError) -> bool:
+    if isinstance(error, Refused):
+        return True
+    effects = keyspace.context.effects
+    return effects is not None and effects.growth_refusal != b"" and error.text.startswith(b"OOM ")
+
+
+@command(name="RESPKV.REPLY", arity=5, flags=WRITE | INTERNAL, group="internal")
+def store_reply(keyspace: Keyspace, argv: Argv) -> Reply:
+    """Store a reply, or return the one that is stored. Arguments: client, ticket, checksum, reply."""
+    checksum = int(argv[3])
+    result = keyspace.requests.find(argv[1], argv[2], checksum)
+    if result is not None:
+        return revived(result.reply)
+    remember(keyspace, argv, checksum, deserialize(argv[4]), True)
+    return None
+
+
+@command(name="RESPKV.NOTE", arity=-2, flags=READONLY | INTERNAL, group="internal", keys=(1, 1, 1),
+         access="not_key")  # fmt: skip
+def note(keyspace: Keyspace, argv: Argv) -> Reply:
+    """NOTE routing-key [text]: reply with the text. Inside RESPKV.ONCE, the first text wins.
+
+    The HTTP process keeps what it knows of an Idempotency-Key this way. It needs no permission.
+    """
+    return argv[2] if len(argv) > 2 else None
+
+
+def checksum_of(call: Argv) -> int:
+    """Return a number that is equal for a call and its repeats, be they EVAL or EVALSHA."""
+    name = call[0].upper()
+    if name.startswith(b"EVALSHA"):
+        call = [call[1].lower(), *call[2:]]
+    elif name.startswith(b"EVAL"):
+        call = [sha1(call[1], usedforsecurity=False).hexdigest().encode(), *call[2:]]
+    elif name == NOTE_COMMAND:
+        call = [name]
+    return _crc32(b"\0".join(call))
+
+
+def remember(keyspace: Keyspace, argv: Argv, checksum: int, reply: Kept, is_logged: bool) -> None:
+    """Store the reply for the client and the ticket in argv[1:3].
+
+    Unless the command `is_logged`, the other replicas get it as an effect.
+    """
+    if is_logged:
+        unix_ms = keyspace.now_ms + keyspace.clock_offset_ms
+        keyspace.requests.store(
+            checksum, reply, keyspace.now_ms, unix_ms, keyspace.context.semantics
+        )
+    else:
+        run_logged(keyspace, [REPLY_COMMAND, argv[1], argv[2], b"%d" % checksum, serialize(reply)])
+
+
+def kept(keyspace: Keyspace, reply: Reply) -> Kept:
+    """Return a reply in a form that is immutable, and independent of the RESP version."""
+    if reply is None or isinstance(reply, (bytes, str)) or type(reply) is int:
+        return reply
+    if isinstance(reply, bytearray):
+        return bytes(reply)
+    if is_long(reply):
+        return _TOO_LARGE
+    if keyspace.context.semantics < ANSWER_SEMANTICS:
+        reply = with_17_digits(reply)
+    return encode(reply, 2), encode(reply, 3)
+
+
+def bounded(reply: Kept) -> Kept:
+    """Return a kept reply, or an error in its place if it is too large."""
+    return reply if size_of(reply) <= REPLY_BYTES_MAX else _TOO_LARGE
+
+
+def revived(reply: Kept) -> Reply:
+    """Reverse `kept`."""
+    if isinstance(reply, list):
+        return [revived(each) for each in reply]
+    if not isinstance(reply, tuple):
+        return reply
+    if reply[0].startswith(b"-"):
+        return RelayedError(reply[0][1:-2])
+    return EncodedReply(reply[0], reply[1])

@@ -1,0 +1,5 @@
+"""Lua scripting: EVAL, EVALSHA, FUNCTION and FCALL."""
+
+from respkv.data.scripts import commands, functions
+
+__all__ = ["commands", "functions"]

@@ -1,5 +1,0 @@
-"""Lua scripting: EVAL, EVALSHA, FUNCTION and FCALL."""
-
-from respkv.scripts import commands, functions
-
-__all__ = ["commands", "functions"]

@@ -1,0 +1,62 @@
+"""CLIENT LIST, INFO and KILL: list and close connections."""
+
+from typing import Final
+
+from respkv.base.errors import CommandError
+from respkv.data.commands.table import ADMIN, CONNECTION, LOADING, NOSCRIPT, STALE, VARIES, command
+from respkv.data.wire.reply import OK, Reply, Verbatim
+from respkv.data.wire.run import Argv
+from respkv.server.frontend.client_session import ClientSession
+from respkv.server.node.clients.client_filters import ClientFilters
+from respkv.server.node.clients.client_info import describe
+from respkv.server.node.clients.session import Session
+
+_ALWAYS: Final = CONNECTION | NOSCRIPT | LOADING | STALE
+
+
+@command(name="CLIENT|INFO", arity=2, flags=_ALWAYS, group="connection", tips=VARIES)
+def client_info(session: ClientSession, argv: Argv) -> Reply:
+    """Describe this connection in one line."""
+    return Verbatim((describe(session, session.node.turn_time) + "\n").encode())
+
+
+@command(name="CLIENT|LIST", arity=-2, flags=_ALWAYS | ADMIN, group="connection", tips=VARIES)
+def client_list(session: ClientSession, argv: Argv) -> Reply:
+    """Describe each matching connection in one line."""
+    chosen = _matching(session, argv)
+    return Verbatim(
+        "".join([describe(client, session.node.turn_time) + "\n" for client in chosen]).encode()
+    )
+
+
+def _matching(session: ClientSession, argv: Argv) -> list[Session]:
+    node = session.node
+    filters = ClientFilters(argv, node.turn_time, node.config["databases"], node.users.names())
+    return [client for client in node.clients.values() if filters.match(client, session)]
+
+
+@command(name="CLIENT|KILL", arity=-3, flags=_ALWAYS | ADMIN, group="connection")
+def client_kill(session: ClientSession, argv: Argv) -> Reply:
+    """Close connections, by address or by filters."""
+    if len(argv) == 3:
+        found = [c for c in session.node.clients.values() if c.peer.encode() == argv[2]]
+        if not found:
+            raise CommandError(b"ERR No such client")
+        _close(found[0], session)
+        return OK
+    chosen = _matching(session, argv)
+    for client in chosen:
+        _close(client, session)
+    return len(chosen)
+
+
+def _close(client: Session, caller: ClientSession) -> None:
+    if client is caller:
+        caller.stop_requests()
+        caller.node.call_soon(caller.quit)  # after its own reply
+    else:
+        node = caller.node
+        node.close_soon(client)
+        # Commit the cancellation first, so no later push serves it.
+        if client.submitted_call is not None:
+            node.replica.answer_after_batch(caller)

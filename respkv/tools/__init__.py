@@ -1,0 +1,1 @@
+"""Clients of the nodes: administration, backups, the HTTP API and migration."""
