@@ -24,16 +24,16 @@ import hiredis
 import respkv.server.daemon.commands  # noqa: F401  (declares the commands of connections as well)
 from respkv.base.errors import CommandError
 from respkv.data.commands.table import INTERNAL, TABLE, resolve
-from tests.commands.cases import command_cases, session_scripts
-from tests.commands.comparison import comparable
-from tests.commands.reference import Argv, Server, split
-from tests.commands.sessions import replies
+from tests.data.commands.cases import command_cases, session_scripts
+from tests.data.commands.comparison import comparable
+from tests.data.commands.reference import Argv, Server, split
+from tests.data.commands.sessions import replies
 from tests.harness.client import BytesClient
 from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
-from tests.node.clients.test_long_scripts import FOR_EVER, begin
-from tests.node.sessions import SCRIPTS, play
+from tests.server.node.clients.test_long_scripts import FOR_EVER, begin
+from tests.server.node.sessions import SCRIPTS, play
 
 Compared = Iterator[tuple[Argv, object, object]]  # a call, and the reply of each build
 

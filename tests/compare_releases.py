@@ -25,7 +25,7 @@ from respkv.data.keyspace.keyspace import Keyspace
 from respkv.data.keyspace.snapshots.chunk_format import Digest
 from respkv.data.keyspace.snapshots.state import dump_state, state_digest
 from respkv.replication.replica.execution.replay import apply_entry
-from tests.commands.reference import Argv, Ours
+from tests.data.commands.reference import Argv, Ours
 from tests.fuzz.commands_search import LARGE_BYTES, Search
 from tests.harness.releases import semantics_of, unpack
 

@@ -15,9 +15,9 @@ from pathlib import Path
 from respkv.base.clock import SeededRng
 from respkv.data.keyspace.rdb.payload import seal
 from respkv.data.keyspace.rdb.versions import REDIS_7_0, REDIS_7_2, REDIS_8_8, REDIS_8_10, VALKEY_9
-from tests.commands.generated_calls import COMMANDS, JSON_COMMANDS, CallGenerator
-from tests.commands.reference import Argv
-from tests.commands.test_every_command import is_deterministic
+from tests.data.commands.generated_calls import COMMANDS, JSON_COMMANDS, CallGenerator
+from tests.data.commands.reference import Argv
+from tests.data.commands.test_every_command import is_deterministic
 from tests.harness.client import Client
 from tests.harness.process import ServerProcess
 from tests.harness.releases import unpack

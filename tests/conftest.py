@@ -20,9 +20,9 @@ pytest_plugins = [
     "pytester",
     "tests.tiers.plugin",
     "tests.tiers.shared_caches",
-    "tests.accelerator.fixtures",
+    "tests.data.accelerator.fixtures",
 ]
-pytest.register_assert_rewrite("tests.commands.comparison")
+pytest.register_assert_rewrite("tests.data.commands.comparison")
 prefer_unpacked()
 # Every run tries the same examples. `--hypothesis-profile search` draws new ones.
 settings.register_profile(

@@ -8,8 +8,8 @@ import pytest
 
 from tests.ageing import workloads
 from tests.ageing.site import Site
-from tests.cluster.split.splits import partitions_at, shard, split
 from tests.harness.wait import wait_until
+from tests.replication.cluster.split.splits import partitions_at, shard, split
 
 pytestmark = pytest.mark.system
 

@@ -9,7 +9,7 @@ import struct
 from respkv.base.clock import SeededRng
 from respkv.data.commands.table import BLOCKING
 from tests.ageing.site import Site
-from tests.commands.generated_calls import COMMANDS, JSON_COMMANDS, CallGenerator
+from tests.data.commands.generated_calls import COMMANDS, JSON_COMMANDS, CallGenerator
 from tests.harness.client import Client
 from tests.harness.local_cluster import LocalNode, reset
 from tests.harness.ports import listening_port

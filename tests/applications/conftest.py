@@ -12,10 +12,10 @@ import redis
 import redis.asyncio
 from redis.asyncio.cluster import RedisCluster as AsyncRedisCluster
 
-from tests.cluster.conftest import local_cluster, shared_local_cluster
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
+from tests.replication.cluster.conftest import local_cluster, shared_local_cluster
 
 __all__ = ["local_cluster", "shared_local_cluster"]
 

@@ -11,7 +11,6 @@ from respkv.cli.dev_certificates import DevCertificates
 from respkv.data.log.apply_marks import DIVERGED, ApplyMarks
 from respkv.data.log.filesystem import RealFileSystem
 from respkv.tools.admin.dev_state import DevError
-from tests.backup.tools import create, fail, restore_into, succeed
 from tests.harness.client import Client
 from tests.harness.dev_cluster import free_ports
 from tests.harness.dev_cluster import respkv as run_respkv
@@ -19,6 +18,7 @@ from tests.harness.ports import listening_port
 from tests.harness.process import ServerProcess
 from tests.harness.simulated import DIRECTORY, SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
+from tests.tools.backup.tools import create, fail, restore_into, succeed
 
 HEX = "0123456789abcdef"
 NAMES = [

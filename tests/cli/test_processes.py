@@ -22,9 +22,9 @@ from respkv.cli.server import parse_arguments
 from respkv.data.log.damage import ForeignDirectory
 from respkv.data.log.filesystem import RealFileSystem
 from respkv.server.member.multiraft.cluster_file import Membership
-from tests.cluster.membership.topologies import topology_of
 from tests.harness.dev_cluster import environment, free_ports, is_alive, respkv
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
+from tests.replication.cluster.membership.topologies import topology_of
 
 CLUSTER = "--cluster-enabled yes --processes"
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import redis
 
-from tests.commands.reference import Reference
+from tests.data.commands.reference import Reference
 from tests.harness.ports import listening_port
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS

@@ -11,9 +11,9 @@ import pytest
 import redis
 
 from respkv.cli.wal import wal
-from tests.backup.tools import logged_writes
 from tests.harness.dev_cluster import respkv
 from tests.harness.process import ServerProcess
+from tests.tools.backup.tools import logged_writes
 
 pytestmark = pytest.mark.system
 

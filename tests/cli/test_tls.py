@@ -13,7 +13,7 @@ import pytest
 from tests.harness.certificates import Authority
 from tests.harness.dev_cluster import DevCluster, free_ports
 from tests.harness.process import ServerProcess
-from tests.node.tls import TlsServer
+from tests.server.node.tls import TlsServer
 
 pytestmark = pytest.mark.system
 

@@ -11,8 +11,8 @@ import pytest
 import redis
 
 import respkv
-from tests.backup.tools import create, restore_into
 from tests.harness.wait import wait_until
+from tests.tools.backup.tools import create, restore_into
 
 pytestmark = pytest.mark.system
 

@@ -19,9 +19,9 @@ from respkv.base.errors import NeedsUpgrade
 from respkv.data.commands.table import CONNECTION, INTERNAL, SCRIPT, TABLE, Command
 from respkv.data.keyspace.rdb.payload import body_bytes, seal
 from respkv.data.keyspace.rdb.primitives import pack_length
-from tests.commands.generated_calls import ALL_KEYS, CallGenerator
-from tests.commands.generic.listpacks import pack_listpack
-from tests.commands.reference import Argv, Ours
+from tests.data.commands.generated_calls import ALL_KEYS, CallGenerator
+from tests.data.commands.generic.listpacks import pack_listpack
+from tests.data.commands.reference import Argv, Ours
 from tests.fuzz.crash_search import ChildSearch
 from tests.harness.long_threshold import lowered_threshold
 

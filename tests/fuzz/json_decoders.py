@@ -10,7 +10,7 @@ from math import nextafter
 from random import Random
 from typing import Final
 
-from tests.commands.reference import Ours
+from tests.data.commands.reference import Ours
 
 # A NUL byte ends the input for the Lua decoder, and makes the native one decline it.
 COMPARE: Final = rb"""

@@ -11,7 +11,7 @@ import sys
 from collections.abc import Iterator
 from typing import Final
 
-from tests.commands.reference import Ours
+from tests.data.commands.reference import Ours
 from tests.fuzz.crash_search import ChildSearch
 
 CALLS_PER_SCRIPT: Final = 50

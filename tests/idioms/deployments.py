@@ -8,7 +8,7 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.commands.reference import VALKEY, Reference
+from tests.data.commands.reference import VALKEY, Reference
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.ports import listening_port

@@ -16,12 +16,14 @@ from typing import Final
 
 import respkv.server.daemon.commands  # noqa: F401  (declares the commands of connections as well)
 from respkv.data.commands.table import lookup
-from tests.commands.comparison import parse
-from tests.commands.reference import REDIS_8, VALKEY, Reference
+from tests.data.commands.comparison import parse
+from tests.data.commands.reference import REDIS_8, VALKEY, Reference
 from tests.manual.generated import ROOT, print_or_write
 
 PAGE: Final = ROOT / "docs" / "commands.md"
-TESTS: Final = [ROOT / "tests" / name for name in ("acl", "cluster", "commands", "node")]
+TESTS: Final = [
+    ROOT / "tests" / name for name in ("data/acl", "data/commands", "replication/cluster", "server")
+]
 BEGIN: Final = "<!-- commands begin: python -m tests.manual.command_table --write -->"
 END: Final = "<!-- commands end -->"
 GROUPS: Final = (

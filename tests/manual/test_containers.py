@@ -24,8 +24,8 @@ from tests.harness.ports import listening_port
 from tests.harness.process import Process, ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, until, wait_until
 from tests.manual.image import Image
-from tests.node.tls import AT_ONCE
 from tests.processes.injection.full_disk import full_flag, make_full
+from tests.server.node.tls import AT_ONCE
 
 pytestmark = pytest.mark.system
 

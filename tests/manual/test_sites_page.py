@@ -13,12 +13,12 @@ import redis
 from redis.cluster import ClusterNode
 from redis.sentinel import Sentinel
 
-from tests.cluster.tls import TlsCluster
 from tests.harness.certificates import Authority
 from tests.harness.fault_proxy import FaultProxy
 from tests.harness.ports import listening_port
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.manual.test_cluster_examples import examples_in, pattern_of
+from tests.replication.cluster.tls import TlsCluster
 
 pytestmark = pytest.mark.system
 

@@ -9,8 +9,8 @@ from tests.harness.certificates import Authority
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
-from tests.node.tls import TlsServer
 from tests.node_client.scripts import HERE, run_script
+from tests.server.node.tls import TlsServer
 
 pytestmark = pytest.mark.ecosystem
 

@@ -12,7 +12,7 @@ BUGS = [
                 "client, writer in reversed(self._waiting.items()):",
             )
         ],
-        test="tests/node/admission/test_queue.py::test_the_oldest_go_first",
+        test="tests/server/node/admission/test_queue.py::test_the_oldest_go_first",
     ),
     PlantedBug(
         "admission: a closed client is dropped",

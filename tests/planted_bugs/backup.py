@@ -2,8 +2,8 @@
 
 from tests.planted_bugs.bug import PlantedBug
 
-FOLLOW = "tests/backup/test_follow.py::"
-UNDO = "tests/backup/test_undo.py::"
+FOLLOW = "tests/tools/backup/test_follow.py::"
+UNDO = "tests/tools/backup/test_undo.py::"
 
 BUGS = [
     PlantedBug(

@@ -13,7 +13,7 @@ BUGS = [
         "in-flight blocking call is not cancelled",
         "replication/replica/core/blocking.py",
         [("replica.log_internal(self._cancel_command, call.token, reason)", "pass")],
-        test="tests/cluster/failover/test_gone_consumers.py::"
+        test="tests/replication/cluster/failover/test_gone_consumers.py::"
         "test_a_client_that_closes_before_its_call_commits",
     ),
     PlantedBug(

@@ -2,7 +2,7 @@
 
 from tests.planted_bugs.bug import PlantedBug
 
-_EVENTS = "tests/node/pubsub/test_expiry_events.py::"
+_EVENTS = "tests/server/node/pubsub/test_expiry_events.py::"
 
 BUGS = [
     PlantedBug(

@@ -4,10 +4,10 @@ from tests.planted_bugs.bug import PlantedBug
 
 _FEED = "tests.simulation --with feed scaling"
 
-GAPS = "tests/node/pubsub/test_gaps.py::"
-QUIET = "tests/node/pubsub/test_quiet.py::"
-COUNTS = "tests/node/replicated/test_subscriber_counts.py::"
-ORDER = "tests/node/pubsub/test_invalidation_order.py::"
+GAPS = "tests/server/node/pubsub/test_gaps.py::"
+QUIET = "tests/server/node/pubsub/test_quiet.py::"
+COUNTS = "tests/server/node/replicated/test_subscriber_counts.py::"
+ORDER = "tests/server/node/pubsub/test_invalidation_order.py::"
 
 BUGS = [
     PlantedBug(
@@ -32,7 +32,7 @@ BUGS = [
         "an automatic split overlooks a new feed",
         "server/member/split/leader.py",
         [("self._is_automatic and replica.keyspace.has_feed", "False")],
-        test="tests/feed/test_split.py::test_turning_it_on_stops_an_automatic_split_that_has_begun",
+        test="tests/data/feed/test_split.py::test_turning_it_on_stops_an_automatic_split_that_has_begun",
     ),
     PlantedBug(
         "a missing message number goes unnoticed",
@@ -85,13 +85,13 @@ BUGS = [
         "log order: a message overtakes another client's held one",
         "server/node/routing/reply_order.py",
         [("last = self.log_order.last(source.partition)", "last = None")],
-        test="tests/node/pubsub/test_log_order.py",
+        test="tests/server/node/pubsub/test_log_order.py",
     ),
     PlantedBug(
         "log order: two clients wait for each other's messages",
         "server/node/routing/reply_order.py",
         [("if first.reply_order is reply_order:", "if False:")],
-        test="tests/node/pubsub/test_log_order.py",
+        test="tests/server/node/pubsub/test_log_order.py",
     ),
     PlantedBug(
         "a snapshot hides keyspace events",

@@ -79,7 +79,7 @@ BUGS = [
                 "committed = self.commit_index",
             )
         ],
-        test="tests/cluster/membership/test_rollback.py::"
+        test="tests/replication/cluster/membership/test_rollback.py::"
         "test_the_only_node_with_acknowledged_writes_stops_and_keeps_them",
     ),
     PlantedBug(

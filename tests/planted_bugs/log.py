@@ -30,7 +30,7 @@ BUGS = [
                 "fds = [file.fd]",
             )
         ],
-        test="tests/node/runtime/test_failing_fsync.py::"
+        test="tests/server/node/runtime/test_failing_fsync.py::"
         "test_a_directory_stays_locked_while_a_killed_servers_helper_writes_to_it",
     ),
     PlantedBug(
@@ -106,14 +106,14 @@ BUGS = [
         "segment with a zeroed first block taken for a spare",
         "data/log/segment.py",
         [("segment.stray_lsn = _newest_batch(data, path)[0]", "segment.stray_lsn = 0")],
-        test="tests/log/recovery/test_lost_blocks.py::"
+        test="tests/data/log/recovery/test_lost_blocks.py::"
         "test_intact_batches_show_that_a_file_without_a_header_is_no_spare",
     ),
     PlantedBug(
         "zeroed last block taken for a torn tail",
         "data/log/recovery.py",
         [("        self._verify_end(end_lsn, end_segment)\n", "")],
-        test="tests/log/recovery/test_lost_blocks.py::test_lost_blocks_are_harmless_or_refused",
+        test="tests/data/log/recovery/test_lost_blocks.py::test_lost_blocks_are_harmless_or_refused",
     ),
     PlantedBug(
         "stale fsync completion after truncation",
@@ -129,7 +129,7 @@ BUGS = [
             "if written is not None and written.index >= ready.entries[0].index:",
             "if False:",
         ),
-        test="tests/consensus/test_pipelining.py::"
+        test="tests/replication/consensus/test_pipelining.py::"
         "test_a_sync_of_entries_that_were_replaced_proves_nothing",
     ),
     PlantedBug(
@@ -156,14 +156,14 @@ BUGS = [
         "appendfsync everysec without a warning",
         "server/node/host/option_warnings.py",
         [('if policy != "always":', 'if policy == "no":')],
-        test="tests/cluster/membership/test_option_warnings.py::"
+        test="tests/replication/cluster/membership/test_option_warnings.py::"
         "test_config_set_appendfsync_logs_what_is_lost",
     ),
     PlantedBug(
         "overwritten entry is read back from disk",
         "data/log/entry_index.py",
         [(" and self._offset_of(index) == offset:", ":")],
-        test="tests/log/test_reading_back.py",
+        test="tests/data/log/test_reading_back.py",
     ),
     PlantedBug(
         "a start does not sync a copied directory",

@@ -4,7 +4,7 @@ from tests.planted_bugs.bug import GROWTH, PlantedBug
 
 _SPLITS = "tests.simulation --splits --seconds 36"
 _REPAIRS = "tests.simulation --repairs --seconds 45"
-_FINISH = "tests/cluster/split/test_finish.py::"
+_FINISH = "tests/replication/cluster/split/test_finish.py::"
 
 BUGS = [
     PlantedBug(
@@ -28,7 +28,7 @@ BUGS = [
             "        return len(set(self.voters) ^ set(other.voters)) <= 1\n",
             "        return True\n",
         ),
-        test="tests/consensus/test_reconfiguration.py",
+        test="tests/replication/consensus/test_reconfiguration.py",
     ),
     PlantedBug(
         "re-added member forgets its former log",
@@ -39,7 +39,7 @@ BUGS = [
                 "own_end = (self.log.last_term, self.log.last_index)",
             )
         ],
-        test="tests/consensus/test_membership.py",
+        test="tests/replication/consensus/test_membership.py",
     ),
     PlantedBug(
         "joint configuration is never left",
@@ -56,7 +56,7 @@ BUGS = [
             "(number in self.wanted and self.others.get(number) == 0)",
             "number in self.wanted",
         ),
-        test="tests/cluster/membership/test_topology.py::"
+        test="tests/replication/cluster/membership/test_topology.py::"
         "test_a_released_replica_that_is_wanted_again_counts_only_after_its_deletion",
     ),
     PlantedBug(
@@ -99,30 +99,30 @@ BUGS = [
         "repair: many nodes have vanished",
         "replication/cluster/repair/plan.py",
         [("len(zones) > 1 and count * MANY_SHARE >= len(topology.active())", "False")],
-        test="tests/cluster/repair/test_plan.py::test_repair_is_held_back",
+        test="tests/replication/cluster/repair/test_plan.py::test_repair_is_held_back",
     ),
     PlantedBug(
         "repair: a lost replica is only dropped",
         "replication/cluster/planner.py",
         [("ZONES_MIN if group == METADATA else topology.replication_factor", "0")],
-        test="tests/cluster/repair/test_plan.py::test_repair_is_held_back",
+        test="tests/replication/cluster/repair/test_plan.py::test_repair_is_held_back",
     ),
     PlantedBug(
         "planner: a live voter goes while a dead one stays",
         "replication/consensus/reconfiguration.py",
         [("rank(at) < rank(gone)", "False")],
-        test="tests/consensus/test_reconfiguration.py",
+        test="tests/replication/consensus/test_reconfiguration.py",
     ),
     PlantedBug(
         "planner: a destination's room is promised twice",
         "replication/cluster/planner.py",
         [("self._room[number][kind] -= needed", "pass")],
-        test="tests/cluster/placement/test_planner.py",
+        test="tests/replication/cluster/placement/test_planner.py",
     ),
     PlantedBug(
         "planner: a cancelled move is not completed",
         "replication/cluster/planner.py",
         [("placement.wanted or topology.is_misplaced(group)", "placement.wanted")],
-        test="tests/cluster/placement/test_planner.py",
+        test="tests/replication/cluster/placement/test_planner.py",
     ),
 ]

@@ -13,7 +13,7 @@ BUGS = [
         "packed value is changed after it was unpacked",
         "data/commands/lists.py",
         [("source if key == source_key else _lookup_any(", "_lookup_any(")],
-        test="tests/keyspace/test_packing.py::test_a_list_that_gets_hot_while_it_rotates_stays_whole",
+        test="tests/data/keyspace/test_packing.py::test_a_list_that_gets_hot_while_it_rotates_stays_whole",
     ),
     PlantedBug(
         "log cache is never evicted",
@@ -25,7 +25,7 @@ BUGS = [
         "EVAL scripts are never evicted",
         "data/scripts/cache.py",
         [("if len(self._evictable) > EVAL_SCRIPTS_MAX:", "if False:")],
-        test="tests/cluster/test_caches.py",
+        test="tests/replication/cluster/test_caches.py",
     ),
     PlantedBug(
         "closed blocked client is never freed",

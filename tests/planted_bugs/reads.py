@@ -2,9 +2,9 @@
 
 from tests.planted_bugs.bug import PlantedBug
 
-_PAIR_ROUNDS = "tests/consensus/test_pair_rounds.py::"
-_PIPELINES = "tests/node/frontend/test_pipelines.py::"
-_MESSAGES = "tests/node/frontend/test_held_messages.py::"
+_PAIR_ROUNDS = "tests/replication/consensus/test_pair_rounds.py::"
+_PIPELINES = "tests/server/node/frontend/test_pipelines.py::"
+_MESSAGES = "tests/server/node/frontend/test_held_messages.py::"
 
 BUGS = [
     PlantedBug(
@@ -23,7 +23,7 @@ BUGS = [
         "KEYS omits the slots that their new master has just omitted",
         "server/node/routing/fan_out.py",
         [("            self._wanted += self._lost\n", "")],
-        test="tests/cluster/routing/test_fan_out.py::"
+        test="tests/replication/cluster/routing/test_fan_out.py::"
         "test_keys_misses_nothing_if_a_client_repeats_it_only_where_it_failed",
     ),
     PlantedBug(
@@ -49,14 +49,14 @@ BUGS = [
         "read round confirmed for a follower's earlier process",
         "server/member/multiraft/partitions.py",
         [("self._starts << 40", "0")],
-        test="tests/cluster/routing/test_read_rounds.py::"
+        test="tests/replication/cluster/routing/test_read_rounds.py::"
         "test_a_restarted_follower_ignores_the_read_index_of_its_last_process",
     ),
     PlantedBug(
         "follower read before the read index is applied",
         "replication/replica/core/read_index_queue.py",
         [("confirmed.read_index = read_index", "confirmed.read_index = 0")],
-        test="tests/node/replicated/test_stale_reads.py",
+        test="tests/server/node/replicated/test_stale_reads.py",
     ),
     PlantedBug(
         "round confirms a read that arrived later",
@@ -89,14 +89,14 @@ BUGS = [
             ("while not self.is_ahead:", "while self.state.speculation is None:"),
             ("done_serial or self.state.is_lost:", "done_serial:"),
         ],
-        test="tests/cluster/failover/test_dirty_reads.py::"
+        test="tests/replication/cluster/failover/test_dirty_reads.py::"
         "test_a_read_confirmed_after_an_uncommitted_script_is_not_dirty",
     ),
     PlantedBug(
         "scripts start during the submission that seals their batch",
         "replication/replica/core/base.py",
         [("self.leading_term and not in_flush:", "self.leading_term and False:")],
-        test="tests/replica/test_speculative_execution.py::"
+        test="tests/replication/replica/test_speculative_execution.py::"
         "test_a_batch_cut_within_its_turn_is_not_seen_before_its_sync",
     ),
     PlantedBug(
@@ -127,7 +127,7 @@ BUGS = [
         "lease read on a leader that lags behind its commit index",
         "replication/replica/core/reads.py",
         [(" and self.applied_index >= self.raft.commit_bound", "")],
-        test="tests/node/replicated/test_confirmed_reads.py::"
+        test="tests/server/node/replicated/test_confirmed_reads.py::"
         "test_a_lease_read_waits_for_a_write_that_a_follower_has_acknowledged",
     ),
     PlantedBug(
@@ -185,7 +185,7 @@ BUGS = [
         "pipeline: a forwarded message overtakes a held one",
         "replication/replica/core/forwarding.py",
         [("if would_overtake(self._proposals.sealed, batch, sent.clients):", "if False:")],
-        test="tests/node/replicated/test_message_order.py::"
+        test="tests/server/node/replicated/test_message_order.py::"
         "test_a_message_with_a_write_does_not_overtake_those_without",
     ),
     PlantedBug(

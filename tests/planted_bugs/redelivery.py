@@ -3,7 +3,7 @@
 from tests.planted_bugs.bug import PlantedBug
 
 _SEEDS = "tests redelivery"
-_TESTS = "tests/replica/test_redelivery.py::"
+_TESTS = "tests/replication/replica/test_redelivery.py::"
 _CONFIRMATIONS = "replication/replica/core/confirmations.py"
 
 
@@ -56,7 +56,7 @@ BUGS = [
         "redelivery: an unwritten reply confirms",
         _CONFIRMATIONS,
         [("if reached_bytes < _end_of(pops[0], delivery):", "if False:")],
-        test="tests/node/frontend/test_closing_consumers.py"
+        test="tests/server/node/frontend/test_closing_consumers.py"
         "::test_a_close_in_the_middle_of_the_reply_loses_no_job",
     ),
     _bug("a close that crosses the reply confirms", "if token in unreceived:", "if False:"),

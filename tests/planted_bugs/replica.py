@@ -4,7 +4,7 @@ from tests.planted_bugs.bug import PlantedBug
 
 POISON = "replication/replica/execution/poison_entries.py"
 
-_EXACT = "tests/watch/test_exact.py::"
+_EXACT = "tests/data/watch/test_exact.py::"
 
 BUGS = [
     PlantedBug(
@@ -31,7 +31,7 @@ BUGS = [
                 "if False:\n                continue",
             ),
         ],
-        test="tests/node/replicated/test_delayed_forwards.py",
+        test="tests/server/node/replicated/test_delayed_forwards.py",
     ),
     PlantedBug(
         "WATCH evaluated at proposal",
@@ -151,7 +151,7 @@ BUGS = [
         "recovery: a script's effects are replayed without a pause",
         "replication/replica/execution/replay.py",
         [("transaction.time_slice = self._time_slice", "pass")],
-        test="tests/node/recovery/test_replay.py::test_a_replay_pauses_between_slow_commands",
+        test="tests/server/node/recovery/test_replay.py::test_a_replay_pauses_between_slow_commands",
     ),
     PlantedBug(
         "recovery: a paused entry is readable",
@@ -162,7 +162,7 @@ BUGS = [
                 "return self.state.value != COMMITTED and not self.state.replay",
             )
         ],
-        test="tests/node/recovery/test_replay.py::test_no_read_sees_a_part_of_a_paused_entry",
+        test="tests/server/node/recovery/test_replay.py::test_no_read_sees_a_part_of_a_paused_entry",
     ),
     PlantedBug(
         "recovery: a reboot counts as proof that nothing was answered",
@@ -173,7 +173,7 @@ BUGS = [
                 "        cells = self.marks = marks.cells\n        cells[PASSED] %= UNBOUNDED\n",
             )
         ],
-        test="tests/node/recovery/test_poison_entries.py::"
+        test="tests/server/node/recovery/test_poison_entries.py::"
         "test_an_acknowledged_entry_waits_for_more_memory",
     ),
     PlantedBug(
@@ -191,7 +191,7 @@ BUGS = [
             "        self.poison.needs_bound and self.poison.find_bound(False)\n"
             "        self.log_clock.marks, self._persist_divergence =",
         ),
-        test="tests/node/recovery/test_poison_entries.py::"
+        test="tests/server/node/recovery/test_poison_entries.py::"
         "test_a_leader_that_answered_before_its_own_sync_does_not_consent_after_a_reboot",
     ),
     PlantedBug(
@@ -203,7 +203,7 @@ BUGS = [
                 "self.halted_before:",
             )
         ],
-        test="tests/node/recovery/test_poison_entries.py::"
+        test="tests/server/node/recovery/test_poison_entries.py::"
         "test_a_node_that_has_consented_does_not_apply_the_entry_after_a_reboot",
     ),
     PlantedBug(
@@ -220,14 +220,14 @@ BUGS = [
         "recovery: a failed node sends its replies",
         "server/frontend/output.py",
         [(" or self._node.runtime.has_failed", "")],
-        test="tests/node/recovery/test_poison_entries.py::"
+        test="tests/server/node/recovery/test_poison_entries.py::"
         "test_a_new_entry_that_ends_every_node_is_unanswered_and_skipped",
     ),
     PlantedBug(
         "recovery: a failed node goes on applying",
         "server/runtime/node_runtime.py",
         [("self.has_failed = self.is_closed = True", "self.has_failed = True")],
-        test="tests/node/recovery/test_poison_entries.py::"
+        test="tests/server/node/recovery/test_poison_entries.py::"
         "test_a_failed_node_applies_nothing_while_it_winds_down",
     ),
     PlantedBug(
@@ -239,7 +239,7 @@ BUGS = [
                 "        try:\n            pass",
             )
         ],
-        test="tests/node/recovery/test_divergence.py::test_a_divergence_survives_a_reboot",
+        test="tests/server/node/recovery/test_divergence.py::test_a_divergence_survives_a_reboot",
     ),
     PlantedBug(
         "recovery: lazy free empties a value that is in use",

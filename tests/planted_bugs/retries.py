@@ -90,6 +90,6 @@ BUGS = [
         "late: a pipeline goes on behind a late write",
         "replication/replica/core/late_writes.py",
         [("client.mark_late()", "pass")],
-        test="tests/node/clients/test_late_writes.py::test_nothing_runs_behind_a_late_write",
+        test="tests/server/node/clients/test_late_writes.py::test_nothing_runs_behind_a_late_write",
     ),
 ]

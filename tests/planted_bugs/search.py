@@ -5,8 +5,8 @@ from functools import partial
 from tests.planted_bugs.bug import PlantedBug
 
 _simulated = partial(PlantedBug, simulation="tests.simulation --with search --seconds 40")
-_modelled = partial(PlantedBug, test="tests/search/test_model.py")
-_paused = partial(PlantedBug, test="tests/search/test_long_searches.py")
+_modelled = partial(PlantedBug, test="tests/data/search/test_model.py")
+_paused = partial(PlantedBug, test="tests/data/search/test_long_searches.py")
 
 BUGS = [
     _simulated(
@@ -83,7 +83,7 @@ BUGS = [
         "search: the leader's clock expires no document",
         "data/search/indexer.py",
         [("            raise LogTimeBehind", "            pass")],
-        test="tests/search/test_consistency.py::test_expired_keys_and_fields_are_not_found_before_the_sweep",
+        test="tests/data/search/test_consistency.py::test_expired_keys_and_fields_are_not_found_before_the_sweep",
     ),
     _paused(
         "search: the index changes under a paused search",
@@ -104,13 +104,13 @@ BUGS = [
         "search: a saved index keeps deleted documents",
         "data/search/index/index.py",
         [("in unconfirmed & self._documents.ids:", "in unconfirmed & BitMap():")],
-        test="tests/search/test_saved.py::test_a_saved_index_of_other_documents_answers_like_a_new_one",
+        test="tests/data/search/test_saved.py::test_a_saved_index_of_other_documents_answers_like_a_new_one",
     ),
     PlantedBug(
         "search: a forwarded search has all permissions",
         "replication/replica/execution/forwarded_results.py",
         [("user and flags & AS_USER", "user and flags & SCRIPT")],
-        test="tests/search/test_permissions.py::test_a_search_needs_all_prefixes",
+        test="tests/data/search/test_permissions.py::test_a_search_needs_all_prefixes",
     ),
     _simulated(
         "search: a JSON write with a query is not logged",
@@ -141,7 +141,7 @@ BUGS = [
         "search: a rejected document keeps files alive",
         "data/search/index/documents.py",
         [("else str(error)", "else error")],
-        test="tests/search/test_engine.py::"
+        test="tests/data/search/test_engine.py::"
         "test_a_rejected_document_does_not_keep_the_objects_of_its_caller_alive",
     ),
     _modelled(
@@ -173,12 +173,12 @@ BUGS = [
         "json: a change has no event",
         "data/modules/json/decorators.py",
         [("if editor.has_changed:", "if False:")],
-        test="tests/feed/test_mirror.py",
+        test="tests/data/feed/test_mirror.py",
     ),
     PlantedBug(
         "json: a change of the same size keeps the old text",
         "data/modules/json/value.py",
         [('version.text = b""', 'version.text = b"" if growth else version.text')],
-        test="tests/modules/json/test_commands.py::test_replies_and_effects",
+        test="tests/data/modules/json/test_commands.py::test_replies_and_effects",
     ),
 ]

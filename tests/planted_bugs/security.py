@@ -2,7 +2,7 @@
 
 from tests.planted_bugs.bug import REVOKING, PlantedBug
 
-_CONDITIONAL = "tests/cluster/security/test_conditional_commands.py::"
+_CONDITIONAL = "tests/replication/cluster/security/test_conditional_commands.py::"
 _MISSED = _CONDITIONAL + "test_a_node_that_missed_a_change_runs_nothing_for_the_old_login"
 
 BUGS = [
@@ -51,7 +51,7 @@ BUGS = [
         "fast path trusts the ACL of a stale replica",
         "server/node/node.py",
         [("            and replica.is_current()\n", "")],
-        test="tests/cluster/security/test_users.py::"
+        test="tests/replication/cluster/security/test_users.py::"
         "test_a_cut_off_node_does_not_rely_on_its_last_confirmation_of_the_acl",
     ),
     PlantedBug(
@@ -64,21 +64,21 @@ BUGS = [
         "node joins without the password",
         "replication/cluster/authentication.py",
         [("(theirs, own) in _OPENING", "False")],
-        test="tests/cluster/security/test_passwords.py::"
+        test="tests/replication/cluster/security/test_passwords.py::"
         "test_a_node_cannot_ask_to_join_until_it_has_a_password",
     ),
     PlantedBug(
         "member restarts without its password",
         "server/member/membership/member_options.py",
         [("raise ForeignDirectory(NO_PASSWORD)", "pass")],
-        test="tests/cluster/security/test_passwords.py::"
+        test="tests/replication/cluster/security/test_passwords.py::"
         "test_a_password_is_introduced_and_changed_node_by_node_but_not_lost",
     ),
     PlantedBug(
         "empty aclfile opens the server",
         "data/acl/file.py",
         [("return not self._words", "return False")],
-        test="tests/acl/test_empty_file.py",
+        test="tests/data/acl/test_empty_file.py",
     ),
     PlantedBug(
         "a confirmation skips a replica that is ahead",
@@ -89,7 +89,7 @@ BUGS = [
                 "committed_users for replica in self._replicas() if not replica.is_ahead]",
             )
         ],
-        test="tests/cluster/security/test_users.py::"
+        test="tests/replication/cluster/security/test_users.py::"
         "test_a_new_leader_knows_the_last_deletion_while_it_has_uncommitted_scripts",
     ),
 ]

@@ -2,7 +2,7 @@
 
 from tests.planted_bugs.bug import PlantedBug
 
-_TESTS = "tests/cluster/settings/"
+_TESTS = "tests/replication/cluster/settings/"
 
 BUGS = [
     PlantedBug(

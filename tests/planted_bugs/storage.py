@@ -3,10 +3,10 @@
 from tests.planted_bugs.bug import PlantedBug
 
 POWER_LOSS = (
-    "tests/storage/test_keyspace.py::"
+    "tests/data/storage/test_keyspace.py::"
     "test_a_power_loss_at_any_file_operation_leaves_the_state_at_a_checkpoint"
 )
-SCAN_ORDER = "tests/storage/test_scan_order.py::"
+SCAN_ORDER = "tests/data/storage/test_scan_order.py::"
 
 BUGS = [
     PlantedBug(
@@ -41,19 +41,19 @@ BUGS = [
         "pages: a leaf is freed while it has items",
         "data/keyspace/paged/tree.py",
         [("            if high - low == count:", "            if high - low >= count - 1 > 0:")],
-        test="tests/storage/test_paged.py::test_random_calls",
+        test="tests/data/storage/test_paged.py::test_random_calls",
     ),
     PlantedBug(
         "pages: a checkpoint misses a changed page",
         "data/keyspace/cache/subtables.py",
         [("        if cached.dirty_in != self.epoch:", "        if False:")],
-        test="tests/storage/test_paged.py::test_random_calls",
+        test="tests/data/storage/test_paged.py::test_random_calls",
     ),
     PlantedBug(
         "pages: compaction deletes the records of a new copy",
         "data/storage/store.py",
         [("            self.compacted_tables.append(table)", "            pass")],
-        test="tests/storage/test_paged.py::test_a_copy_that_is_made_during_a_compaction_keeps_its_records",
+        test="tests/data/storage/test_paged.py::test_a_copy_that_is_made_during_a_compaction_keeps_its_records",
     ),
     PlantedBug(
         "storage: manifest before its records are synced",
@@ -87,7 +87,7 @@ BUGS = [
         "storage: a burst deletes a checkpoint's file",
         "data/storage/compaction.py",
         [("file.is_being_saved or ", "")],
-        test="tests/storage/test_store.py::test_a_burst_keeps_the_files_of_written_and_running_checkpoints",
+        test="tests/data/storage/test_store.py::test_a_burst_keeps_the_files_of_written_and_running_checkpoints",
     ),
     PlantedBug(
         "storage: a lookup takes an outdated record",
@@ -108,13 +108,13 @@ BUGS = [
                 "        raise self._damaged(offset, failure.why)\n",
             )
         ],
-        test="tests/node/test_read_errors.py::test_a_replay_gives_up_nothing_that_it_cannot_read",
+        test="tests/server/node/test_read_errors.py::test_a_replay_gives_up_nothing_that_it_cannot_read",
     ),
     PlantedBug(
         "scan: a replaced key stays at the end",
         "data/keyspace/keyspace.py",
         [("self.database.keep_origin(cached)", "True")],
-        test="tests/cluster/routing/test_replaced_keys.py::test_a_key_that_is_replaced_is_returned",
+        test="tests/replication/cluster/routing/test_replaced_keys.py::test_a_key_that_is_replaced_is_returned",
     ),
     PlantedBug(
         "scan: a page within an entry follows the positions",
@@ -144,14 +144,14 @@ BUGS = [
         "a damaged leader stays although a majority needs its snapshot",
         "replication/replica/snapshots/scrubber.py",
         [(" or raft.majority_needs_snapshot()", "")],
-        test="tests/cluster/failover/test_damaged_data.py::"
+        test="tests/replication/cluster/failover/test_damaged_data.py::"
         "test_a_damaged_leader_gives_way_if_a_power_loss_has_left_the_others_behind_its_log",
     ),
     PlantedBug(
         "a damaged leader asks for a witness",
         "server/member/multiraft/witnesses.py",
         [("if not manager.is_intact():", "if False:")],
-        test="tests/cluster/failover/test_damaged_data.py::"
+        test="tests/replication/cluster/failover/test_damaged_data.py::"
         "test_a_damaged_leader_gives_way_if_one_node_is_behind_its_log_and_one_has_other_writes",
     ),
 ]

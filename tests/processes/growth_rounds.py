@@ -11,10 +11,10 @@ import random
 from collections.abc import Callable
 from typing import Final
 
-from tests.cluster.membership.admin import node_id
 from tests.harness.local_cluster import LocalNode
 from tests.processes.faults import Fault, FaultContext
 from tests.processes.membership import logged, output_of, run_from_command_line, start_admin_command
+from tests.replication.cluster.membership.admin import node_id
 
 MOVING_SECONDS: Final = 1.0  # the fault comes within this time of the request
 

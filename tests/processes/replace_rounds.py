@@ -11,10 +11,10 @@ import shutil
 import subprocess
 from typing import Final
 
-from tests.cluster.membership.admin import node_id
 from tests.harness.local_cluster import LocalNode
 from tests.processes.faults import Fault, FaultContext
 from tests.processes.membership import logged, output_of, run_from_command_line, start_admin_command
+from tests.replication.cluster.membership.admin import node_id
 
 COPYING_SECONDS: Final = 0.4  # the second fault comes within this time of the replacement
 SAVED_BY_SECONDS: Final = 150.0

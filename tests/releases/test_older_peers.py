@@ -4,11 +4,11 @@ import json
 
 import pytest
 
-from tests.cluster.membership.admin import wait_for_log
 from tests.harness.dev_cluster import respkv
 from tests.harness.local_cluster import replies_of
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.releases import unpack
+from tests.replication.cluster.membership.admin import wait_for_log
 
 pytestmark = pytest.mark.system
 ADVICE = "runs a release before 0.8.0; upgrade it to 0.8.0 first"

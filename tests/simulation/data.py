@@ -12,7 +12,7 @@ import respkv.server.daemon.commands  # noqa: F401 - declares EVAL
 from respkv.base.errors import CommandError
 from respkv.data.commands.table import Argv, keys_of, resolve
 from respkv.testing.simulation.world import World
-from tests.commands.generated_calls import CallGenerator
+from tests.data.commands.generated_calls import CallGenerator
 from tests.harness.long_threshold import lowered_threshold
 from tests.simulation.checkers.linearizability import Operation
 from tests.simulation.model.cluster import Cluster

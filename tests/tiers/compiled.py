@@ -70,7 +70,7 @@ def main() -> None:
     if arguments.wheel:
         extract_library(arguments.wheel)
     elif arguments.accelerator:
-        from tests.accelerator.library import build  # it imports the engine
+        from tests.data.accelerator.library import build  # it imports the engine
 
         build(PACKAGE / "data/scripts", "-O2")
     elif not arguments.remove:

@@ -10,10 +10,10 @@ from packaging.version import Version
 
 from tests.applications.clients.programs import build_drivers
 from tests.applications.search.packages import install_search_libraries, installed
-from tests.backup.store.seaweedfs import MISSING, find_weed
 from tests.harness.reference_programs import unpack_reference
 from tests.manual.generated import ROOT
-from tests.migration.sources import REDIS_6, REDIS_7, program_of
+from tests.tools.backup.store.seaweedfs import MISSING, find_weed
+from tests.tools.migration.sources import REDIS_6, REDIS_7, program_of
 
 DEBIAN_PACKAGES = {  # by tier: a program or a pattern of files, and the package that has it
     "reference": {"openssl": "openssl"},
@@ -74,7 +74,7 @@ def fetch_for(tier: str) -> None:
                 raise SystemExit("that command failed, so no test was run")
         build_drivers()
         install_search_libraries()
-        installed(ROOT / "tests/retries/requirements-monitoring.txt")
+        installed(ROOT / "tests/client/requirements-monitoring.txt")
 
 
 def _require_toolchains() -> None:

@@ -23,33 +23,39 @@ TIERS = {
 RETRIED_TIERS = ("system", "ecosystem")
 REFERENCE_FIXTURE = "redis_programs"  # any test that uses it, even indirectly, is in `reference`
 # In the system tier these run first: started last, they would leave the other workers idle for minutes.
-LONGEST_TESTS = ("tests/backup/", "tests/processes/", "tests/cluster/", "tests/cli/", "tests/http/")
+LONGEST_TESTS = (
+    "tests/tools/backup/",
+    "tests/processes/",
+    "tests/replication/cluster/",
+    "tests/cli/",
+    "tests/tools/http/",
+)
 # Collecting these takes seconds in every worker, so the other tiers leave them out.
-SLOW_SYSTEM_FILES = ("tests/http/test_openapi.py",)
+SLOW_SYSTEM_FILES = ("tests/tools/http/test_openapi.py",)
 # These import libraries that the extra `test-default` lacks, so the default and slow tiers leave them out.
 FILES_WITH_LIBRARIES = (
     *SLOW_SYSTEM_FILES,
     "tests/applications/",
-    "tests/cluster/failover/test_clients.py",
-    "tests/http/api/test_proxy.py",
-    "tests/http/dashboard/test_changing_cluster.py",
-    "tests/http/dashboard/test_cluster_pages.py",
-    "tests/http/dashboard/test_editing.py",
-    "tests/http/dashboard/test_looking.py",
-    "tests/http/dashboard/test_server_pages.py",
-    "tests/http/test_command.py",
-    "tests/retries/test_libraries.py",
+    "tests/replication/cluster/failover/test_clients.py",
+    "tests/tools/http/api/test_proxy.py",
+    "tests/tools/http/dashboard/test_changing_cluster.py",
+    "tests/tools/http/dashboard/test_cluster_pages.py",
+    "tests/tools/http/dashboard/test_editing.py",
+    "tests/tools/http/dashboard/test_looking.py",
+    "tests/tools/http/dashboard/test_server_pages.py",
+    "tests/tools/http/test_command.py",
+    "tests/client/test_libraries.py",
 )
 PURE_TIERS = ("default", "slow")  # they need no other programs, and no other clients
 
 # The skips that CI accepts, besides `NeedsMicromamba`. Each depends on the machine.
 ALLOWED_SKIPS = {
-    "tests/backup/store/test_s3.py": "SeaweedFS is missing: install micromamba, or put weed (conda-forge: seaweedfs) on the PATH",
+    "tests/tools/backup/store/test_s3.py": "SeaweedFS is missing: install micromamba, or put weed (conda-forge: seaweedfs) on the PATH",
     "tests/deploy/test_chart.py": "helm is missing: install micromamba, or put helm on the PATH",
     "tests/deploy/test_hosts.py": "network namespaces are not allowed here, or ip (iproute2) is missing",
-    "tests/log/test_direct.py": "this file system takes no direct writes",
-    "tests/node/frontend/test_limits.py": "mounting a file system is not allowed here",
-    "tests/cluster/routing/test_two_networks.py": "network namespaces are not allowed here, or ip (iproute2) is missing",
+    "tests/data/log/test_direct.py": "this file system takes no direct writes",
+    "tests/server/node/frontend/test_limits.py": "mounting a file system is not allowed here",
+    "tests/replication/cluster/routing/test_two_networks.py": "network namespaces are not allowed here, or ip (iproute2) is missing",
 }
 TIMEOUTS = (
     TimedOut,

@@ -1,7 +1,7 @@
 """Parameters of Redis and Valkey that have no effect here, but are validated, stored and reported.
 
 A line has the name, the kind (with its choices or its range), `=` and the default. Where the two
-servers differ, it follows one of them (tests/node/test_config_parameters.py).
+servers differ, it follows one of them (tests/server/node/test_config_parameters.py).
 
 Ignoring a parameter must give nobody more rights, and no write less durability, than upstream.
 Otherwise it is implemented, or refused in `unsupported_directives.py`.

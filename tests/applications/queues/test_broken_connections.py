@@ -14,9 +14,9 @@ from tests.applications.queues.application import (
     Application,
     add_to_tasks,
 )
+from tests.client.lossy_proxy import LossyProxy
 from tests.harness.wait import wait_until
-from tests.migration.sources import VALKEY, Source
-from tests.retries.lossy_proxy import LossyProxy
+from tests.tools.migration.sources import VALKEY, Source
 
 pytestmark = pytest.mark.ecosystem
 also_on_valkey = pytest.mark.parametrize("server", ["a follower", VALKEY], indirect=True)

@@ -4,10 +4,10 @@ from collections import Counter
 from random import Random
 
 from respkv.replication.cluster.topology import DRAINED
-from tests.backup.tools import run
-from tests.cluster.membership.admin import address, stored_topology
 from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.wait import wait_until
+from tests.replication.cluster.membership.admin import address, stored_topology
+from tests.tools.backup.tools import run
 
 REPLICATION_FACTOR = 3
 HEALTHY_SECONDS_MAX = 120  # a node that keeps failing must first be stable for 30 s

@@ -21,10 +21,6 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 
 from respkv.data.keyspace.types.memory_estimate import KEYSPACE_BYTES
-from tests.backup.deployment import Deployment
-from tests.backup.tools import Follow, events_in, restore_into, run, succeed
-from tests.cluster.membership.admin import address, kill_and_await_repair
-from tests.cluster.tls import TlsCluster
 from tests.harness.certificates import Authority
 from tests.harness.cluster import ReplicatedCluster
 from tests.harness.local_cluster import LocalNode
@@ -34,6 +30,10 @@ from tests.processes.features_together.moves import Operator
 from tests.processes.features_together.paged import COLLECTIONS
 from tests.processes.features_together.writer import CREATE_INDEX, CREATE_USER, Writer
 from tests.processes.leader_kills.loop import ROUND_SECONDS_MAX, begin_bursts
+from tests.replication.cluster.membership.admin import address, kill_and_await_repair
+from tests.replication.cluster.tls import TlsCluster
+from tests.tools.backup.deployment import Deployment
+from tests.tools.backup.tools import Follow, events_in, restore_into, run, succeed
 
 WRITERS = len(COLLECTIONS)
 FIRST_PARTITIONS, PARTITIONS_MAX = 2, 8

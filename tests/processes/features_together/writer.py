@@ -10,9 +10,9 @@ import pytest
 import redis
 
 import respkv
-from tests.cluster.tls import TlsCluster
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.processes.features_together.paged import COLLECTIONS, Call
+from tests.replication.cluster.tls import TlsCluster
 
 CREATE_USER = "ACL SETUSER app on >secret ~app:* +@all -@admin -@dangerous"
 CREATE_INDEX = "FT.CREATE counts ON JSON PREFIX 1 app: SCHEMA $.key AS key TAG $.n AS n NUMERIC"

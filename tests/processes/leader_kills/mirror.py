@@ -16,14 +16,14 @@ from respkv.tools.migration.server import Server
 from respkv.tools.remote.client import Refused, Unreachable
 from respkv.tools.remote.router import Router
 from respkv.tools.remote.target import Target
-from tests.backup.deployment import Deployment
-from tests.feed.calls import Calls
+from tests.data.feed.calls import Calls
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
-from tests.migration.data import content
-from tests.migration.sources import VALKEY
 from tests.processes.leader_kills.loop import KEY, ROUND_SECONDS_MAX
+from tests.tools.backup.deployment import Deployment
+from tests.tools.migration.data import content
+from tests.tools.migration.sources import VALKEY
 
 PREFIX = KEY + b"/"
 COUNTER = PREFIX + b"count"

@@ -32,8 +32,6 @@ from pathlib import Path
 
 from bench.harness import delays
 from respkv.replication.replica.snapshots.threshold import CHECKPOINT_BYTES_MIN
-from tests.backup.tools import Follow, restore_into, run, succeed
-from tests.cluster.membership.admin import address
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
@@ -41,6 +39,8 @@ from tests.idioms.overload import Overload, overloaded
 from tests.processes.load.usage import megabytes_in, usages
 from tests.processes.production.idioms import Idioms
 from tests.processes.production.queues import JOB_BYTES, PROGRAMS, RATE, JobQueue
+from tests.replication.cluster.membership.admin import address
+from tests.tools.backup.tools import Follow, restore_into, run, succeed
 
 RTT_MS, SYNC_MS = 1, 1.5
 # The share of each phase in the run.

@@ -15,14 +15,14 @@ from itertools import combinations_with_replacement
 from pathlib import Path
 from signal import SIG_DFL, SIGCONT, SIGHUP, SIGINT, SIGKILL, SIGSTOP, SIGTERM, signal
 
-from tests.backup.deployment import Deployment
-from tests.backup.tools import create, restore_into, succeed
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.process import Process, ServerProcess
 from tests.harness.reference_programs import unpack_reference
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
-from tests.migration.sources import REDIS_7, Source
-from tests.migration.tools import LiveImport
+from tests.tools.backup.deployment import Deployment
+from tests.tools.backup.tools import create, restore_into, succeed
+from tests.tools.migration.sources import REDIS_7, Source
+from tests.tools.migration.tools import LiveImport
 
 SHARE_A_BACKUP = ("create", "follow", "prune", "restore", "export-backup", "export")
 SHARE_A_TARGET = ("restore", "import-file", "import-live", "cut-over")

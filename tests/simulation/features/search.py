@@ -18,9 +18,9 @@ from respkv.data.search.index.fields import base
 from respkv.server.daemon.search import backpressure, drop, scheduler
 from respkv.testing.simulation.violation import Violation
 from respkv.testing.simulation.world import MILLISECOND, SECOND
+from tests.data.search.model.changes import KINDS
+from tests.data.search.workloads import NO_EXTRA, WATCHED, Changes, Counter, Scans
 from tests.harness.long_threshold import lowered_threshold
-from tests.search.model.changes import KINDS
-from tests.search.workloads import NO_EXTRA, WATCHED, Changes, Counter, Scans
 from tests.simulation.model.cluster import HEAL_SECONDS, Cluster
 from tests.simulation.model.node import SimulatedNode
 from tests.simulation.workloads.clients import DataClient, SimulatedClient

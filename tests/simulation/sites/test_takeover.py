@@ -4,7 +4,7 @@ import pytest
 
 from respkv.base.errors import LogFailed
 from respkv.replication.replica.snapshots.damage_recovery import INSTALLED_PER_BYTE
-from tests.replica.test_redelivery import items, take
+from tests.replication.replica.test_redelivery import items, take
 from tests.simulation.runs import run_seed
 from tests.simulation.sites.seeds import Drill
 from tests.simulation.sites.two_sites import TwoSites, consent_to, is_complete, node_id, parsed

@@ -2,7 +2,7 @@
 
 Later an import can fail, as during a reinstallation or without a free descriptor, and the node would
 have to stop. The tools share these modules and must start fast, so the imports stay lazy there.
-`tests/node/host/test_preloading.py` fails if a command loads anything else.
+`tests/server/node/host/test_preloading.py` fails if a command loads anything else.
 """
 
 from importlib import import_module

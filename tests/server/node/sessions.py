@@ -1,0 +1,59 @@
+"""Scripts of several connections, which are played on redis-server and on respkv."""
+
+import contextlib
+import re
+from collections.abc import Callable
+from pathlib import Path
+
+from tests.data.commands.prose import without_prose
+from tests.data.commands.reference import split
+from tests.harness.client import BytesClient
+
+Sockets = tuple[Path, Path]
+# Each reference lists one built-in module in HELLO.
+_OWN_MODULE = re.compile(rb"(\$7\r\nmodules\r\n)\*1\r\n.*?\$4\r\nargs\r\n", re.S)
+SCRIPTS = [
+    script
+    for name in ("node_scripts.txt", "users_scripts.txt")
+    for script in (Path(__file__).parent / name).read_text().split("\n\n")
+]
+
+
+def play(open_one: Callable[[], BytesClient], script: str, resp: int) -> list[tuple[str, bytes]]:
+    """Run each `connection> command` line and return the replies; lines with # are comments.
+
+    PUSHES returns the messages pushed to the connection. $ID is the id of the first connection, and
+    $FREE is an unused id.
+    """
+    replies: list[tuple[str, bytes]] = []
+    with contextlib.ExitStack() as stack:
+        connections: dict[str, BytesClient] = {}
+
+        def connect(name: str) -> BytesClient:
+            connection = connections[name] = open_one()
+            stack.callback(connection.close)
+            if resp == 3:
+                connection.call([b"HELLO", b"3"])
+            return connection
+
+        first = connect("1")
+        first.call([b"FLUSHALL"])
+        number = int(first.call([b"CLIENT", b"ID"])[1:])
+        for line in script.strip().splitlines():
+            if line.startswith("#"):
+                continue
+            name, _, text = line.partition("> ")
+            connection = connections.get(name.strip()) or connect(name.strip())
+            argv = split(text.replace("$ID", str(number)).replace("$FREE", str(number + 1000)))
+            if text == "PUSHES":
+                reply = b""
+                answer = connection.call([b"PING"])
+                while answer != b"+PONG\r\n":
+                    reply += answer
+                    answer = connection.reply()
+            else:
+                reply = _OWN_MODULE.sub(rb"\1", without_prose(connection.call(argv)))
+            if "CLIENT" in script:
+                reply = re.sub(rb"(?<![$*~>])\b%d\b" % number, b"<ID>", reply)
+            replies.append((line, reply))
+    return replies

@@ -1,0 +1,77 @@
+"""A logout, an outage or another user's login gives nobody more access."""
+
+import pytest
+import redis
+
+from respkv.tools.http.backend.connection import Login
+from respkv.tools.http.backend.sessions import SESSIONS_MAX, Sessions
+from tests.harness.http_server import HttpServer
+from tests.harness.process import ServerProcess
+from tests.harness.wait import wait_until
+from tests.tools.http.api.conftest import ADMIN, run
+
+pytestmark = pytest.mark.system
+
+
+def test_an_outage_does_not_admit_users_who_were_shut_out(tmp_path):
+    with (
+        ServerProcess(tmp_path / "data") as server,
+        redis.Redis(port=server.port) as node,
+        HttpServer(server.port) as process,
+        process.client() as http,
+    ):
+        node.execute_command("ACL SETUSER", "admin", "on", ">secret", "+@all")
+        node.execute_command("ACL SETUSER", "gone", "on", ">pw", "+info")
+        node.execute_command("ACL SETUSER", "default", "-info")
+        assert http.get("/browse").status_code == 200  # its poll of the nodes is denied
+        assert "deny" not in http.get("/status", auth=ADMIN).json()["reason"]
+        assert http.get("/history", auth=("gone", "pw")).status_code == 200
+        assert http.get("/history", auth=ADMIN).status_code == 200
+        node.acl_deluser("gone")
+        wait_until(lambda: any(entry["username"] == "gone" for entry in node.acl_log()))
+        server.process.kill()
+        server.process.wait()
+        assert http.get("/history", auth=ADMIN).status_code == 200
+        assert http.get("/history", auth=("gone", "pw")).status_code == 503
+        assert http.get("/history").status_code == 503
+
+
+def test_the_overview_of_a_cluster_needs_permission_to_list_its_nodes(http_cluster):
+    with http_cluster.client() as http:
+        try:
+            for rule, status in (("+info", 403), ("+cluster|nodes", 200)):
+                http.post("/command", json=["ACL", "SETUSER", "viewer", "on", ">pw", rule])
+                assert http.get("/overview", auth=("viewer", "pw")).status_code == status
+        finally:
+            http.post("/command", json=["ACL", "DELUSER", "viewer"])
+
+
+def test_a_stream_ends_at_logout_although_default_needs_no_password(http_standalone):
+    with http_standalone.client() as http:
+        http.post("/command", json=["ACL", "SETUSER", "viewer", "on", ">pw", "+info"])
+        try:
+            http.post("/session", json={"user": "viewer", "password": "pw"})
+            with http.stream("GET", "/events") as stream:
+                assert http.delete("/session").status_code == 204
+                assert all(number < 60 for number, _ in enumerate(stream.iter_lines()))
+        finally:
+            http.cookies.clear()
+            http.post("/command", json=["ACL", "DELUSER", "viewer"])
+
+
+def test_enabling_a_user_again_does_not_revive_its_sessions(locked):
+    run(locked, "ACL", "SETUSER", "paused", "on", ">pw")
+    begun = locked.post("/session", json={"user": "paused", "password": "pw"})
+    cookie = {"Cookie": begun.headers["Set-Cookie"].partition(";")[0]}
+    locked.cookies.clear()
+    run(locked, "ACL", "SETUSER", "paused", "off")
+    wait_until(lambda: locked.get("/session", headers=cookie).status_code == 401)
+    run(locked, "ACL", "SETUSER", "paused", "on")
+    assert locked.get("/session", headers=cookie).status_code == 401
+
+
+def test_many_sessions_of_one_user_do_not_end_those_of_another():
+    sessions, admin = Sessions(), Login(b"admin", b"secret")
+    token = sessions.begin(admin)
+    others = [sessions.begin(Login(b"script", b"pw")) for _ in range(SESSIONS_MAX)]
+    assert (sessions.find(token), sessions.find(others[0])) == (admin, None)
