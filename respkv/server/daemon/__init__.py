@@ -1,1 +1,1 @@
-"""The server: assembles a node, runs its process, and has the commands about both."""
+"""The process of a server: assembles a node, runs it, and has the commands about both."""
