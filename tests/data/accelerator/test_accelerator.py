@@ -107,7 +107,7 @@ def test_scripts_run_in_any_installation_and_info_says_how(
 ) -> None:
     package = tmp_path / "respkv"
     shutil.copytree(Path(respkv.__file__).parent, package, ignore=shutil.ignore_patterns("*.so"))
-    installed = package / "scripts" / accelerator_library.name
+    installed = package / "data/scripts" / accelerator_library.name
     if library == "built":
         shutil.copy(accelerator_library, installed)
     elif library == "damaged":
