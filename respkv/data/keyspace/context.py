@@ -5,16 +5,16 @@ from typing import Final
 
 from respkv.base.semantics import SEMANTICS
 
-# The modes of `CommandContext.enter`. Who runs the command; none for a read that needs no entry:
+# The modes of `CommandContext.enter`. At most one runner; a read that needs no entry has none.
 IN_BATCH: Final = 1  # a committed batch, which may include reads, for the clients of this node
 IN_REPLAY: Final = 2  # an entry that another process has run, and answered
-IN_SPECULATION: Final = 4  # a batch that is not committed yet
+IN_SPECULATION: Final = 4  # a batch that is not committed yet; handlers test `effects`
 IN_FORWARDED_SPECULATION: Final = 8  # the same for a follower, so the entry gets the replies
-# What the command is a part of. A transaction may have scripts.
+# What the command is a part of, under any runner: a transaction, a script, or a script in the former.
 IN_TRANSACTION: Final = 16
 IN_SCRIPT: Final = 32  # it begins READING
 IN_LEGACY_SCRIPT: Final = 64  # it must reply as in release 0.1.0
-# What it does. Of the first two, the last one entered counts.
+# What it does. READING and WRITING override each other, and may nest in any mode.
 READING: Final = 128  # it must not change the state
 WRITING: Final = 256  # it is in the log
 FINISHING: Final = 512  # it has had an effect: no estimate may stop it, and all else must undo it
