@@ -10,7 +10,8 @@ import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from bench.faults.lost_writes import WRITERS, Writers
+from bench.faults.failover import Writers
+from bench.faults.lost_writes import WRITERS
 from bench.harness.bench import Bench
 from bench.harness.client import Client
 from bench.harness.processes import Build, server_environment

@@ -18,7 +18,7 @@ from typing import Any, Final, NamedTuple
 
 from bench.applications.scenarios import REPLICATED, STANDALONE
 from bench.cpu.scenarios import CONTROL
-from bench.faults.lost_writes import CUT_OFF, KILLED, WITH_WAIT
+from bench.faults.failover import CUT_OFF, KILLED, WITH_WAIT
 from bench.faults.site_loss import TAKEOVER
 from bench.harness.bench import Bench
 from bench.json_documents import TEXT
