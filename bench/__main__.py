@@ -34,6 +34,7 @@ from bench.cliffs.scenario import cliffs
 from bench.cluster import cluster
 from bench.cpu.scenarios import CONTROL, script_cpu, unit_cpu
 from bench.elements import elements
+from bench.faults.lost_jobs import lost_jobs
 from bench.faults.lost_writes import lost_writes
 from bench.faults.site_loss import site_loss
 from bench.fixtures import fixtures
@@ -97,6 +98,7 @@ SCENARIOS = {
     "backup": backup,
     "migration": migration,
     "lost-writes": lost_writes,
+    "lost-jobs": lost_jobs,
     "site-loss": site_loss,
     "overload": overload,
     LATENCY: latency,
