@@ -53,7 +53,7 @@ RUNS = {
 
 
 def main() -> int:
-    """Run the benchmarks, and rewrite the tables and plots; return 1 if anything failed."""
+    """Run the benchmarks, and rewrite the tables, phrases and plots; return 1 if anything failed."""
     parser = argparse.ArgumentParser(prog="python -m bench.publish", description=__doc__)
     parser.add_argument("runs", nargs="*", metavar="RUN", help=f"default: {', '.join(RUNS)}")
     parser.add_argument(

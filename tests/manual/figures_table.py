@@ -1,7 +1,7 @@
-"""Generates the tables and plots of docs/performance.md and README.md from bench/results.
+"""Generates the figures of docs/performance.md and README.md from bench/results.
 
-python -m tests.manual.figures_table           prints the tables
-python -m tests.manual.figures_table --write   writes the tables into their pages, and redraws the plots
+python -m tests.manual.figures_table           prints the tables and phrases
+python -m tests.manual.figures_table --write   writes them into their pages, and redraws the plots
 
 A row gives a figure of a stored run a label for readers. `python -m bench.publish` repeats the runs.
 """
@@ -9,6 +9,7 @@ A row gives a figure of a stored run a label for readers. `python -m bench.publi
 import argparse
 import functools
 import json
+import re
 import statistics
 import sys
 from collections.abc import Callable, Iterable, Sequence
@@ -59,7 +60,7 @@ class Cell(NamedTuple):
         figures = {figure["name"]: figure for figure in _results(self.run)["figures"]}
         return dict(figures[self.figure])
 
-    def median(self) -> float:
+    def value(self) -> float:
         """Return the median over the rounds."""
         rounds = self.stored()["rounds"][self.build]
         assert len(rounds) >= ROUNDS_MIN, (
@@ -74,10 +75,11 @@ class Ratio(NamedTuple):
     run: str
     figure: str
     better: Callable[[Iterable[float]], float] = max
+    peers: Sequence[str] = (REDIS, VALKEY)
 
-    def median(self) -> float:
+    def value(self) -> float:
         """Return the ratio of the medians."""
-        respkv, *peers = (cell.median() for cell in _compared(self.run, self.figure))
+        respkv, *peers = (cell.value() for cell in _compared(self.run, self.figure, self.peers))
         return respkv / self.better(peers)
 
 
@@ -90,6 +92,36 @@ class Table(NamedTuple):
     rows: dict[str, Sequence[Cell | Ratio]]
     plot_title: str = ""  # if set, the table is also drawn; all rows must have the same unit
     marks_winners: bool = False  # if set, the best number of each row is bold
+
+
+class Phrase(NamedTuple):
+    """Words of a page's prose, in which `{}` stands for the range of some ratios.
+
+    The words around it are the marker, so they must be on one line, and occur only once.
+    """
+
+    page: Path
+    words: str
+    ratios: Sequence[Ratio]
+
+    def text(self) -> str:
+        """Return the words with the current figures."""
+        values = [ratio.value() for ratio in self.ratios]
+        ends = dict.fromkeys(f"{value:.1f}" for value in (min(values), max(values)))
+        return self.words.format(" to ".join(ends))
+
+    def pattern(self) -> re.Pattern[str]:
+        """Return what matches the words with any figures."""
+        return re.compile(r"[\d.]+(?: to [\d.]+)?".join(map(re.escape, self.words.split("{}"))))
+
+    def write(self) -> int:
+        """Update the figures in the page; return 1 unless it has the words exactly once."""
+        text, count = self.pattern().subn(self.text(), self.page.read_text())
+        if count != 1:
+            print(f"{self.page.name} must have {self.words!r} once, on one line", file=sys.stderr)
+            return 1
+        self.page.write_text(text)
+        return 0
 
 
 def _compared(run: str, figure: str, peers: Sequence[str] = (REDIS, VALKEY)) -> list[Cell]:
@@ -107,10 +139,6 @@ def _three_nodes(figure: str) -> list[Cell]:
     replicated, cluster = _modes(figure)
     peers = [replicated._replace(build=peer) for peer in (REDIS, VALKEY, ETCD)]
     return [replicated, cluster, *peers]
-
-
-def _element(kind: str) -> list[Cell]:
-    return _compared("elements", f"memory of an element: {kind}, 1,000,000", [VALKEY])
 
 
 def _rows(
@@ -147,6 +175,10 @@ def _cpu(workload: str) -> Ratio:
 
 def _replicated(workload: str) -> Ratio:
     return Ratio("applications-replicated", REPLICATED.label(workload))
+
+
+def _replicated_cpu(workload: str) -> Ratio:
+    return Ratio("applications-replicated", f"CPU per unit: {REPLICATED.label(workload)}", min)
 
 
 def _leader_cpu(workload: str) -> Ratio:
@@ -216,6 +248,19 @@ _MISSES: Final = Table(
             "HGETALL, HSET and EXPIRE beyond respkv's cache": "HGETALL, HSET and EXPIRE",
         },
     ),
+)
+_ELEMENTS: Final = _rows(
+    "elements",
+    "memory of an element: {}, 1,000,000",
+    {
+        "bytes per hash field": "hash",
+        "bytes per set member (string)": "set of strings",
+        "bytes per set member (integer)": "set of integers",
+        "bytes per sorted set member": "sorted set",
+        "bytes per list item": "list",
+        "bytes per stream entry": "stream",
+    },
+    [VALKEY],
 )
 _TLS: Final = "rate of SET at -P 1 by TLS"
 TABLES: Final = {
@@ -387,14 +432,7 @@ TABLES: Final = {
             },
             [VALKEY],
         )
-        | {
-            "bytes per hash field": _element("hash"),
-            "bytes per set member (string)": _element("set of strings"),
-            "bytes per set member (integer)": _element("set of integers"),
-            "bytes per sorted set member": _element("sorted set"),
-            "bytes per list item": _element("list"),
-            "bytes per stream entry": _element("stream"),
-        },
+        | _ELEMENTS,
     ),
     "large": Table(
         PAGE,
@@ -462,6 +500,22 @@ TABLES: Final = {
         ),
     ),
 }
+PHRASES: Final = {
+    "cpu": Phrase(
+        README,
+        "needs {} times the CPU",
+        [cpu(name) for cpu in (_cpu, _replicated_cpu) for name in WORKLOADS],
+    ),
+    "rate": Phrase(README, "serve {} times their rate", [_replicated(name) for name in WORKLOADS]),
+    "elements": Phrase(
+        README,
+        "take {} times Valkey's memory",
+        [Ratio(own.run, own.figure, min, [VALKEY]) for own, _ in _ELEMENTS.values()],
+    ),
+    "replicated-cpu": Phrase(
+        PAGE, "together take {} times the CPU time", [_replicated_cpu(name) for name in WORKLOADS]
+    ),
+}
 
 
 def begin(name: str) -> str:
@@ -493,8 +547,8 @@ def _with_winner(row: Sequence[Cell | Ratio]) -> list[str]:
     """Return a row's numbers with the best in bold."""
     own = Cell(row[0].run, row[0].figure)
     better = max if Figure(own.figure, own.stored()["unit"]).is_higher_better else min
-    best = _number(better(cell.median() for cell in row))
-    texts = [_number(cell.median()) for cell in row]
+    best = _number(better(cell.value() for cell in row))
+    texts = [_number(cell.value()) for cell in row]
     return [f"**{text}**" if text == best else text for text in texts]
 
 
@@ -516,7 +570,7 @@ def markdown(name: str) -> str:
         texts = (
             _with_winner(cells)
             if table.marks_winners
-            else [_number(cell.median()) for cell in cells]
+            else [_number(cell.value()) for cell in cells]
         )
         lines.append(f"| {label} | {' | '.join(texts)} |")
     if table.plot_title:
@@ -529,7 +583,7 @@ def svg(table: Table) -> str:
     left, longest_bar, step = 150, 430, 18  # pixels
     names = table.columns[1:]
     colors = [*RESPKV_COLORS[: sum(name.startswith(PURE) for name in names)], *PEER_COLORS]
-    largest = max(cell.median() for cells in table.rows.values() for cell in cells)
+    largest = max(cell.value() for cells in table.rows.values() for cell in cells)
     shapes = [f'<text x="10" y="22" font-size="14">{escape(table.plot_title)}</text>']
     y = 32
     for label, cells in table.rows.items():
@@ -537,11 +591,11 @@ def svg(table: Table) -> str:
         shapes.append(f'<text x="10" y="{y}" font-weight="bold">{escape(label)}</text>')
         for name, color, cell in zip(names, colors, cells, strict=False):
             y += step
-            width = round(longest_bar * cell.median() / largest)
+            width = round(longest_bar * cell.value() / largest)
             shapes += [
                 f'<text x="{left - 8}" y="{y}" text-anchor="end">{escape(name)}</text>',
                 f'<rect x="{left}" y="{y - 11}" width="{width}" height="14" fill="{color}"/>',
-                f'<text x="{left + width + 6}" y="{y}">{_number(cell.median())}</text>',
+                f'<text x="{left + width + 6}" y="{y}">{_number(cell.value())}</text>',
             ]
         y += step // 3
     return "\n".join(
@@ -561,18 +615,21 @@ def plots() -> dict[Path, str]:
 
 
 def main() -> int:
-    """Print the tables, or write tables and plots; return 1 if a page lacks a marker."""
+    """Print the tables and phrases, or write them and the plots; return 1 if a page lacks a marker."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--write", action="store_true")
     if not parser.parse_args().write:
-        print("\n\n".join(map(markdown, TABLES)))
+        print("\n\n".join([*map(markdown, TABLES), *map(Phrase.text, PHRASES.values())]))
         return 0
     PLOTS.mkdir(exist_ok=True)
     for path, content in plots().items():
         path.write_text(content)
     return max(
-        replace_between(table.page, begin(name), markdown(name), END)
-        for name, table in TABLES.items()
+        *[
+            replace_between(table.page, begin(name), markdown(name), END)
+            for name, table in TABLES.items()
+        ],
+        *map(Phrase.write, PHRASES.values()),
     )
 
 
