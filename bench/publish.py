@@ -28,6 +28,7 @@ _APPLICATIONS = f"{_PEERS} {_WORKLOADS} --log-share 0.25 --minutes 3"
 RUNS = {
     # Election timeouts are random, so the pause needs more rounds.
     "lost-writes": "lost-writes --builds 'valkey-server,respkv compiled' --rounds 9",
+    "lost-jobs": "lost-jobs --builds 'valkey-server,respkv compiled' --rounds 9",
     "site-loss": f"site-loss {_ALONE}",
     "zones": f"latency --rtt-ms 1 --sync-ms 1.5 {_PEERS}",
     "backlog": f"backlog {_PEERS} --keys {BACKLOG_JOBS}",

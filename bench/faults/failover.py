@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import random
 import time
 from collections.abc import Callable, Iterator, Sequence
 
@@ -36,7 +37,7 @@ class Writers:
         self.acknowledged: list[bytes] = []
         self.first_success: dict[int, float] = {}  # by port
         self._command = command
-        self._pause_seconds = pause_seconds  # of each writer after a write
+        self._pause_seconds = pause_seconds  # of each writer after a write, on average
         self._numbers = itertools.count()
         self._wait = [[b"WAIT", b"1", b"0"]] if waits else []
 
@@ -51,8 +52,10 @@ class Writers:
                     if all([self._reply(client, port) for _ in commands]):
                         self.acknowledged.append(number)
                         self.first_success.setdefault(port, time.monotonic())
-                    if self._pause_seconds:
-                        time.sleep(self._pause_seconds)
+                    if (
+                        self._pause_seconds
+                    ):  # random, or group commits would keep the writers in step
+                        time.sleep(random.uniform(0, 2 * self._pause_seconds))
             time.sleep(POLL_SECONDS)
 
     def lost_at(self, port: int) -> int:

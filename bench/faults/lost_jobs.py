@@ -38,8 +38,8 @@ from tests.harness.wait import wait_until
 FOLLOWER_KILLED = "follower killed"
 QUEUE = b"queue:jobs"
 PRODUCERS, WORKERS = 16, 18  # each of respkv's nodes gets as many workers
-# The producers' pause and a job's duration. Both are long beside a commit, so that all servers get
-# nearly the same load: up to 400 jobs a second, which keep up to 12 workers busy.
+# The producers' mean pause and a job's duration. Both are long beside a commit, so that all servers
+# get nearly the same load: up to 400 jobs a second, which keep up to 12 workers busy.
 PUSH_SECONDS, JOB_SECONDS = 0.04, 0.03
 
 
