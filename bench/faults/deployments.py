@@ -29,6 +29,7 @@ class RespkvFailover(ReplicatedNodes):
         if proxy is not None:
             for number, node in enumerate(self.nodes):
                 node.argv += ["--cluster-announce-bus-port", str(proxy.ports[number])]
+                node.argv += ["--report-cluster", "slots"]  # `ids` needs CLUSTER MYID
                 proxy.targets[number] = node.peer_port
 
     def start(self) -> None:
