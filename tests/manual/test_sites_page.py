@@ -120,6 +120,9 @@ def drill(sites, east, west):
     sites.follow("Take over")
     wait_until(lambda: [count_through_errors(client, key) for key in keys] == [2] * len(keys))
     assert [client.incr(key) for key in keys] == [3] * len(keys)
+    wait_until(lambda: "alarm_leader_zones" in west.info("respkv"))
+    sites.follow("Leader zones after a takeover")
+    wait_until(lambda: "alarm_leader_zones" not in west.info("respkv"))
 
     for _ in range(2):
         east.launch()
@@ -135,5 +138,8 @@ def drill(sites, east, west):
     east.launch()
     wait_until(lambda: json.loads(west.call("RESPKV.MEMBERS"))["waiting"])
     sites.follow("Failback")
+    wait_until(has_no_problems)
+    assert leads_nothing(east)
+    sites.follow("Choose the leading site")
     wait_until(lambda: leads_nothing(west) and has_no_problems())
     wait_until(lambda: [count_through_errors(client, key) for key in keys] == [3] * len(keys))
