@@ -15,8 +15,7 @@ from tests.manual.pages import DOCS
 README = ROOT / "README.md"
 INDEX = DOCS / "README.md"
 MANUAL = set(DOCS.rglob("*.md"))
-WORD_BUDGETS = {"README.md": 800, "docs/guarantees.md": 1_200, "docs/**/*.md": 55_000}
-BUDGET_TOLERANCE = 1.05
+WORD_BUDGETS = {"README.md": 840, "docs/guarantees.md": 1_260, "docs/**/*.md": 52_000}
 
 
 def git_lines(*arguments: str) -> list[str]:
@@ -75,7 +74,7 @@ def test_links_that_leave_the_site_lead_to_the_commit_or_to_a_copy(tmp_path, mon
 def test_pages_stay_within_their_word_budgets(pattern: str) -> None:
     """Words are counted as by `wc -w`. To save some, say each thing once: never compress."""
     words = sum(len(page.read_text().split()) for page in ROOT.glob(pattern))
-    assert 0 < words <= WORD_BUDGETS[pattern] * BUDGET_TOLERANCE
+    assert 0 < words <= WORD_BUDGETS[pattern]
 
 
 def test_the_python_reference_is_current() -> None:
