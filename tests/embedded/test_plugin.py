@@ -189,8 +189,9 @@ def test_run_passes_although_the_compiled_library_and_the_dependencies_are_broke
 ):
     package = pytester.path / "site" / "respkv"
     shutil.copytree(Path(respkv.__file__).with_name("testing"), package / "testing")
-    for name in ("__init__.py", "compiled.py"):
-        shutil.copy(Path(respkv.__file__).with_name(name), package)
+    (package / "base").mkdir()
+    for name in ("__init__.py", "base/__init__.py", "base/compiled.py"):
+        shutil.copy(Path(respkv.__file__).parent / name, package / name)
     (package / (LIBRARY + EXTENSION_SUFFIXES[0])).write_text("for another machine")
     (package.parent / "redis.py").write_text("raise ImportError")
     monkeypatch.setenv("PYTHONPATH", str(package.parent))

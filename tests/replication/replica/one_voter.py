@@ -3,9 +3,9 @@
 from collections.abc import Callable
 from typing import Any
 
-from respkv import commands  # noqa: F401  (importing it declares them)
 from respkv.base.clock import Clock, SeededRng
 from respkv.base.steps import Steps, failure_of, finish
+from respkv.data import commands  # noqa: F401  (importing it declares them)
 from respkv.data.commands.table import resolve
 from respkv.data.log.wal import Wal
 from respkv.data.wire.run import encode_command

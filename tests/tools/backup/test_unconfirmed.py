@@ -123,7 +123,7 @@ def test_they_outlive_an_expired_list_and_leave_another_type_alone(source, targe
     assert lists_of(target) == {(0, b"queue:a"): [b"1"], (0, b"queue:b"): b"text"}
 
 
-def test_every_rdb_file_has_them(target, take, tmp_path):
+def test_every_rdb_file_has_them(target, take, tmp_path, redis_programs):
     with ServerProcess(tmp_path / "data", "--save-rdb-file", "yes") as server:
         source = Deployment(server)
         fill(source, take)
@@ -163,6 +163,7 @@ def test_many_return_to_a_paged_list_and_a_save_leaves_no_other_file(target, tak
         take(source, "BLMPOP 0 1 queue:a LEFT COUNT 15000", "BLMPOP 0 1 queue:a RIGHT COUNT 9000")
         source.call("BGREWRITEAOF")
         wait_until(lambda: source.info("aof_rewrite_in_progress") == "0")
+        wait_until(lambda: source.info("compactions") != "0")  # of the pops; it begins a file
         records = set(server.directory.glob("records-*"))
         source.call("SAVE")
         assert set(server.directory.glob("records-*")) <= records

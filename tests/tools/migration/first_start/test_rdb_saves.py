@@ -393,8 +393,8 @@ def test_each_node_saves_when_the_whole_deployment_stops(nodes, is_together):
         assert node.ask(b"STRLEN a") == b":1\r\n"
     for node in nodes if is_together else ():
         node.process.terminate()
-    for node in nodes:
-        assert node.stop() == 0
+    for node in nodes:  # a second signal could reach a process that is already exiting
+        assert (node.process.wait(WAIT_TIMEOUT_SECONDS) if is_together else node.stop()) == 0
         assert strings_in(node.directory / "dump.rdb") == {"a": "3"}
 
 
