@@ -89,10 +89,9 @@ def test_sequences_of_commands(
     served.clear()
     ours = Ours() if through == "handlers" else served
     for argv in sequence:
-        expected, reply = reference.call(argv, resp), ours.call(argv, resp)
-        if argv[0] in (b"PTTL", b"TTL"):
-            expected, reply = expected[:6], reply[:6]
-        assert reply == expected, argv
+        size = 6 if argv[0] in (b"PTTL", b"TTL") else None
+        expected = [each[:size] for each in reference.replies(argv, resp)]
+        assert ours.call(argv, resp)[:size] in expected, argv
     for db in (b"0", b"1", b"2"):
         assert ours.call([b"SELECT", db], resp) == reference.call([b"SELECT", db], resp)
         for key in (b"a", b"b", b"c", b""):
