@@ -55,6 +55,6 @@ def test_swagger_sends_requests_through_the_proxy(proxy):
             page.goto(f"{address}/docs")
             page.get_by_text("Run a Redis command").click()
             page.locator(".try-out__btn").click()
-            with page.expect_response(f"{address}/command") as sent:
+            with page.expect_response(f"{address}/command?db=0") as sent:
                 page.locator(".execute").click()
             assert sent.value.status == 200
