@@ -3,6 +3,7 @@
 import os
 import re
 import signal
+import sys
 from pathlib import Path
 
 from respkv.replication.replica.snapshots.saved_states import IN_PROCESS_BYTES
@@ -16,6 +17,15 @@ EXPOSURE_MAX = 20  # on systemd-analyze's scale, where 100 is a service without 
 OPTIONAL_FAMILIES = {"AF_NETLINK"}
 # Each thread has its own file: in a shared one, the lines of two services would be mixed.
 _TRACE = ("strace", "--follow-forks", "--output-separately", "--output=/tmp/trace")
+# MemoryDenyWriteExecute, as systemd sets it from Linux 6.3 on: prctl(PR_SET_MDWE, 1).
+_DENY = (
+    "import ctypes, os, sys; ctypes.CDLL(None).prctl(65, *map(ctypes.c_ulong, (1, 0, 0, 0))); "
+    "os.execvp(sys.argv[1], sys.argv[1:])"
+)
+# At the import of ctypes, libffi asks for this page. If it is refused, it maps a temporary file.
+_OPTIONAL_PAGE = (
+    "mmap(NULL, 4096, PROT_READ|PROT_WRITE|PROT_EXEC, MAP_PRIVATE|MAP_ANONYMOUS, -1, 0)"
+)
 
 
 def _system_calls(name: str) -> set[str]:
@@ -46,12 +56,14 @@ def _check_trace(trace: str, service: Service) -> None:
     families = set(re.findall(r"\bsocket\((\w+)", trace)) - OPTIONAL_FAMILIES
     assert families <= set(service.unit["RestrictAddressFamilies"][0].split())
     refused = r"PROT_WRITE\|PROT_EXEC|mprotect\(.*PROT_EXEC|CLONE_NEW|\bshm(?:get|at)\("
-    assert re.findall(rf"^.*(?:{refused}).*$", trace, re.MULTILINE) == []
+    assert (
+        re.findall(rf"^.*(?:{refused}).*$", trace.replace(_OPTIONAL_PAGE, ""), re.MULTILINE) == []
+    )
     print(f"the sandbox allows all {len(used)} system calls that were traced", flush=True)
 
 
 def run(directory: Path) -> None:
-    deployment = Deployment(directory, _TRACE)
+    deployment = Deployment(directory, (sys.executable, "-c", _DENY, *_TRACE))
     host = deployment.nodes[0]
     (verify_backup,) = step("5. Back up")
     with deployment.client_of(host) as client:

@@ -139,6 +139,6 @@ def test_a_restore_knows_every_command_that_acl_rules_may_name() -> None:
     names = "import {}; from respkv.data.acl.selector import all_names; print(sorted(all_names()))"
     tool, server = (
         subprocess.check_output([sys.executable, "-c", names.format(f"respkv.{module}")])
-        for module in ("backup.history.cut", "server.serve")
+        for module in ("tools.backup.history.cut", "server.daemon.serve")
     )
     assert tool == server
