@@ -142,7 +142,9 @@ class Worker(Caller):
         world, habit = self.world, self._habit
         is_pipeline = habit == "pipelines" or (habit == "gives up" and world.happens(300))
         length = world.between(2, 4) if is_pipeline else 1
-        calls = [self._new_pop(connection.node.id, WAIT_MS_MAX // length) for _ in range(length)]
+        calls: list[tuple[Pop | None, list[bytes]]] = [
+            self._new_pop(connection.node.id, WAIT_MS_MAX // length) for _ in range(length)
+        ]
         self._calls += length
         if is_pipeline and world.happens(500):
             calls.insert(world.rng.below(length + 1), (None, REPORT))
