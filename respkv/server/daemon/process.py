@@ -103,6 +103,7 @@ class Process(LifeCycle):
             ),
             saved_indexes=SavedIndexes(runtime, directory),
         )
+        self._listeners: list[ClientPorts | SentinelPort] = []  # they need the node
         super().__init__(config, environment)
         node, storage = self.node, runtime.storage
         node.certificates.on_loaded = self._http.read_certificates
@@ -119,6 +120,7 @@ class Process(LifeCycle):
             storage.budget, time.monotonic, time.thread_time, self._memory_for_cache
         )
         self._sentinel = SentinelPort(node)
+        self._listeners += self._ports, self._sentinel
         self._rdb_saver = RdbSaver(node)
         self._last_save: asyncio.Task[None] | None = None
 
@@ -140,9 +142,11 @@ class Process(LifeCycle):
         return self._rdb_saver if self._rdb_saver.is_enabled else None
 
     def on_config_changed(self) -> None:
-        """Also apply the log level, the limit of open files and the HTTP options."""
+        """Also apply the log level, the limit of open files, keepalives and the HTTP options."""
         apply_log_level(self._config)
         self._divide_descriptors()
+        for listener in self._listeners:
+            listener.keep_alive()
         super().on_config_changed()
         self._http.changed()
 

@@ -56,7 +56,7 @@ class Connection:
     def connection_made(self, transport: asyncio.Transport) -> None:
         """Accept a new client, or send the reason for refusing it and close."""
         node, session, socket = self._node, self.session, self.session.socket
-        socket.open(transport, self.accepted_from, node.config["tcp-keepalive"])
+        socket.open(transport, self.accepted_from)
         session.output.open()
         session.reset_authentication()  # not earlier: a password may be set during a TLS handshake
         refusal = node.accept_client(session, socket.is_local)

@@ -15,7 +15,6 @@ from typing import Any, Final
 from respkv.base.system import system
 from respkv.server.network.addresses import (
     is_loopback_client,
-    keep_alive,
     local_address,
     remote_address,
 )
@@ -43,7 +42,7 @@ class ClientSocket:
         self.may_hide_close = False  # it may have filled up during a long stall
         self._unread_bytes = 0  # the most that `unread_ms` applies to
 
-    def open(self, transport: Any, accepted_from: object, keepalive_seconds: int) -> None:
+    def open(self, transport: Any, accepted_from: object) -> None:
         """Take over a new connection."""
         self.transport = transport
         path = transport.get_extra_info("sockname")
@@ -53,8 +52,6 @@ class ClientSocket:
         self.local = f"{path}:0" if is_unix else f"{local[0]}:{local[1]}"
         self.is_tls = transport.get_extra_info("ssl_object") is not None
         self.is_local = is_unix or is_loopback_client(peer[0])
-        if not is_unix:
-            keep_alive(transport, keepalive_seconds)
 
     def advance(self, state: int) -> None:
         """Enter a state, unless the socket is beyond it."""

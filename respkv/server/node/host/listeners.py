@@ -68,6 +68,12 @@ class ClientPorts:
             self._ports[key].listen(config["bind"].split(), key[0])
         for key in self._ports.keys() - wanted.keys():
             self._ports.pop(key).close()
+        self.keep_alive()
+
+    def keep_alive(self) -> None:
+        """Apply `tcp-keepalive` to new connections."""
+        for listening in self._ports.values():
+            listening.keep_alive(self._config["tcp-keepalive"])
 
     def _other_use(self, port: int) -> str:
         """Return which other option already uses a port, or "" if none does."""

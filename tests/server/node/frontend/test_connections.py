@@ -1,7 +1,9 @@
 """Connections compared with redis-server: pipelines, CLIENT REPLY, slow readers and INFO."""
 
 import contextlib
+import re
 import socket
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -180,6 +182,23 @@ def test_a_client_that_does_not_read_is_closed_at_its_limit(tmp_path: Path, limi
             slow.sendall(b"GET big\r\n" * 20)
             wait_until(lambda: client.info("clients")["connected_clients"] == 1)
         assert client.strlen("big") == 1_000_000  # other clients are unaffected
+
+
+def test_new_connections_follow_tcp_keepalive(tmp_path: Path) -> None:
+    def timer_after(*setting: str) -> str:
+        """Return the server's timer for a new connection, as `ss` shows it."""
+        if setting:
+            assert server.ask(" ".join(["CONFIG SET", *setting]).encode()) == b"+OK\r\n"
+        with socket.create_connection(("127.0.0.1", server.port)) as client:
+            words = "ss", "-Htno", f"sport = :{server.port} dport = :{client.getsockname()[1]}"
+            wait_until(lambda: subprocess.check_output(words))
+            return subprocess.check_output(words, text=True)
+
+    with ServerProcess(tmp_path / "data") as server:
+        assert re.search("keepalive,[45]min", timer_after())
+        assert re.search("keepalive,(19|20)min", timer_after("tcp-keepalive", "1200"))
+        assert re.search("keepalive,(19|20)min", timer_after("bind", "127.0.0.1"))
+        assert "keepalive" not in timer_after("tcp-keepalive", "0")
 
 
 def test_config_rewrite_preserves_comments_and_its_output_is_readable(tmp_path: Path) -> None:

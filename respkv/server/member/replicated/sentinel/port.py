@@ -43,6 +43,11 @@ class SentinelPort:
         config = self._node.config
         port = config["sentinel-port"]
         self._ports.listen(config["bind"].split() if port else [], port)
+        self.keep_alive()
+
+    def keep_alive(self) -> None:
+        """Apply `tcp-keepalive` to new connections."""
+        self._ports.keep_alive(self._node.config["tcp-keepalive"])
 
     def close(self) -> None:
         """Stop listening."""

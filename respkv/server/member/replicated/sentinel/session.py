@@ -32,7 +32,6 @@ from respkv.server.member.replicated.sentinel.subcommands import (
 from respkv.server.member.replicated.sentinel.subscriptions import Subscriptions
 from respkv.server.network.addresses import (
     is_loopback_client,
-    keep_alive,
     local_address,
     remote_address,
 )
@@ -99,7 +98,6 @@ class SentinelSession:
             self._send(CommandError(refusal))
             transport.close()
             return
-        keep_alive(transport, config["tcp-keepalive"])
         self._sessions[self._id] = self
 
     def _refusal(self) -> bytes:
