@@ -52,9 +52,8 @@ class Writers:
                     if all([self._reply(client, port) for _ in commands]):
                         self.acknowledged.append(number)
                         self.first_success.setdefault(port, time.monotonic())
-                    if (
-                        self._pause_seconds
-                    ):  # random, or group commits would keep the writers in step
+                    if self._pause_seconds:
+                        # Random, or group commits would keep the writers in step.
                         time.sleep(random.uniform(0, 2 * self._pause_seconds))
             time.sleep(POLL_SECONDS)
 

@@ -39,7 +39,7 @@ def stale_percent(node: Node) -> float:
 
 
 def _estimates(node: Node) -> list[tuple[int, int, float, int]]:
-    """Return each database with deadlines: its number, their TTLs' sum, how many passed, and all."""
+    """Return (database, sum of TTLs in ms, expired keys, keys with a TTL); the middle two are sampled."""
     replicas, now_ms = node.reported_replicas(), node.runtime.now_ms()
     estimates: list[tuple[int, int, float, int]] = []
     for replica in replicas:
