@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import Final
 
 from respkv.base.steps import Waits
+from respkv.replication.consensus.election_timer import TICK_MS
 from respkv.replication.replica.outages import STALL_MS
 from respkv.replication.replica.replica import Replica
 from respkv.server.node.clients.session import Session
@@ -21,13 +22,15 @@ class Stalls:
     """Maintains `Runtime.awake_ms`.
 
     A stall is a long turn, a freeze, or both. The process was frozen for the part in which it
-    neither ran nor waited for a CPU.
+    neither ran nor waited for a CPU. Freezes less than a tick apart are one, because the node has had
+    no time to get rid of the writes that waited.
     """
 
     def __init__(self, runtime: NodeRuntime, clients: dict[int, Session]) -> None:
         self._runtime = runtime
         self._clients = clients
         self._runnable_ms = 0  # at the last check
+        self._freeze: tuple[int, int] | None = None  # when the last one began and ended
         self._recent_ms: list[int] = []  # when the stalls began whose connections are being set up
         self._read_ahead_bytes = 0  # since the last moment at which no client was read ahead
         self._readers = 0
@@ -46,10 +49,14 @@ class Stalls:
         if now_ms - before_ms < STALL_MS:
             return
         frozen_from_ms = min(before_ms + self._runnable_ms - runnable_ms, now_ms)
+        if now_ms - frozen_from_ms >= STALL_MS:
+            if self._freeze is not None and frozen_from_ms - self._freeze[1] < TICK_MS:
+                frozen_from_ms = self._freeze[0]
+            self._freeze = frozen_from_ms, now_ms
         runtime.freezes.add(frozen_from_ms, now_ms)
         for replica in replicas():
             if replica.leads:
-                replica.outages.leader_stalls.add(before_ms, now_ms)
+                replica.outages.leader_stalls.add(min(before_ms, frozen_from_ms), now_ms)
             else:
                 replica.outages.add(frozen_from_ms, now_ms)
         is_long = now_ms - before_ms >= min(runtime.delayed_ms, runtime.late_ms)

@@ -79,6 +79,24 @@ def test_an_abandoned_write_does_not_come_back(fault, closes):
                 assert is_refusal(client.replies(len(WRITES.get(key, "1")))[-1]), key
 
 
+@pytest.mark.parametrize("running_seconds", [0, 0.002])
+def test_two_freezes_in_a_row_count_as_one(running_seconds):
+    with SimulatedReplicatedCluster() as group:
+        node, begin, end = freeze_leader(group)
+        other, client = next(each for each in group.nodes if each is not node), connect(node)
+        begin()
+        client.send("SET", "k", "old")
+        group.advance(3.6)
+        end()
+        group.advance(running_seconds)
+        begin()
+        group.advance(4)
+        assert other.call("SET", "k", "new") == b"OK"
+        end()
+        group.advance(3)
+        assert other.call("GET", "k") == b"new"
+
+
 @pytest.mark.parametrize("has_script", [False, True])
 def test_a_late_batch_keeps_the_writes_of_the_clients_that_still_wait(has_script):
     with SimulatedReplicatedCluster("--late-write-ms", "250") as group:
