@@ -320,6 +320,11 @@ def encode_into(reply: Reply, resp: int, parts: list[bytes]) -> None:
         parts.append(INTEGERS[number] if 0 <= number < SMALL_INTEGERS else b":%d\r\n" % number)
     elif reply is None:
         parts.append(NULL_RESP2 if resp == 2 else NULL_RESP3)
+    elif isinstance(reply, bool):
+        if resp == 2:
+            parts.append(b":1\r\n" if reply else b":0\r\n")
+        else:
+            parts.append(b"#t\r\n" if reply else b"#f\r\n")
     elif isinstance(reply, str):
         known = _COMMON_STATUSES.get(reply)
         if known is None:
@@ -352,11 +357,6 @@ def encode_into(reply: Reply, resp: int, parts: list[bytes]) -> None:
         parts.append(b"*%d\r\n" % (2 * len(reply)) if resp == 2 else b"%%%d\r\n" % len(reply))
         for entry in reply.items():
             encode_items(entry, resp, parts)
-    elif isinstance(reply, bool):
-        if resp == 2:
-            parts.append(b":1\r\n" if reply else b":0\r\n")
-        else:
-            parts.append(b"#t\r\n" if reply else b"#f\r\n")
     elif isinstance(reply, DoubleText):
         parts.append(_double(reply.text, resp))
     elif isinstance(reply, NullArray):

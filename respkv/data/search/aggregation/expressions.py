@@ -8,7 +8,8 @@ from typing import Final
 from respkv.base.errors import CommandError
 from respkv.data.search.aggregation import functions
 from respkv.data.search.aggregation.rows import Row
-from respkv.data.search.aggregation.values import Stored, Value
+from respkv.data.search.aggregation.stored import Stored
+from respkv.data.search.aggregation.values import Value
 from respkv.data.search.arguments import invalid, quoted, unsupported
 from respkv.data.search.query.words import WORD, unescape
 

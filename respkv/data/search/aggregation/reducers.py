@@ -19,8 +19,6 @@ from respkv.data.search.arguments import (
 )
 
 SAMPLE_MAX: Final = 1_000
-# A result may be a `Stored` number, which compiled code would copy if its type were `float`.
-_as_number: Final[Callable[[Value], Value]] = as_number
 
 
 class Reducer:
@@ -45,18 +43,17 @@ class _Statistic(Reducer):
         super().__init__(held)
         self._name = name
         self._sum = self._mean = self._squares = 0.0
-        self._low: Value = math.inf
-        self._high: Value = -math.inf
+        self._sign = 1.0 if name == "MIN" else -1.0 if name == "MAX" else 0.0
+        self._least = math.inf  # of the numbers times `_sign`
+        self._extreme: Value = math.copysign(math.inf, self._sign)
 
     def add(self, value: Value, by: Value) -> None:
-        if (found := _as_number(value)) is not None:
+        if (found := as_number(value)) is not None:
             number: float = found
             self._count += 1
             self._sum += number
-            if found < self._low:
-                self._low = found
-            if found > self._high:
-                self._high = found
+            if self._sign and self._sign * number < self._least:
+                self._least, self._extreme = self._sign * number, found
             distance = number - self._mean
             self._mean += distance / self._count
             self._squares += distance * (number - self._mean)
@@ -68,7 +65,7 @@ class _Statistic(Reducer):
             return self._sum / self._count if self._count else math.nan
         if self._name == "SUM":
             return self._sum
-        return self._low if self._name == "MIN" else self._high
+        return self._extreme
 
 
 class _Distinct(Reducer):
@@ -94,7 +91,7 @@ class _Quantile(Reducer):
         self._numbers = SortedList()  # sorting them at the end would be one long step
 
     def add(self, value: Value, by: Value) -> None:
-        number = _as_number(value)
+        number = as_number(value)
         if number is not None and not math.isnan(number):
             self._held.add(size_of_value(number))
             self._numbers.add(number)

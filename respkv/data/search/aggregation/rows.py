@@ -47,4 +47,4 @@ class Held:
 
 
 def size_of_row(row: Row) -> int:
-    return sum(map(size_of_value, row.values()), 200)
+    return 200 + sum([size_of_value(value) for value in row.values()])

@@ -1,6 +1,6 @@
 """The stages of a pipeline. Each turns chunks of rows into chunks of rows."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from heapq import merge
 from itertools import islice, product
@@ -97,8 +97,8 @@ class Group(Stage):
         held, step = Held(), max(_STEP_PARTS // (1 + len(self.reducers)), 1)
         for count, columns in chunks:
             grouped = [columns[name] for name in self.fields]
-            has_lists = any([tuple in map(type, column) for column in grouped])
-            keys: list[Value] = list(zip(*grouped, strict=True)) if grouped else [()] * count
+            has_lists = any([_has_list(column) for column in grouped])
+            keys = _keys(grouped, count)
             places: list[int] = []
             members: list[list[Reducer]] = []  # the group of each of `places`
             for at in range(count):
@@ -107,7 +107,7 @@ class Group(Stage):
                     places.append(at)
                     members.append(group)
                     continue
-                for key in product(*[_choices(value) for value in keys[at]]):
+                for key in self._expanded(keys[at]):
                     if len(places) >= step:
                         self._reduce(columns, places, members, held)
                         places, members = [], []
@@ -122,6 +122,12 @@ class Group(Stage):
         keys = list(groups)
         for start in range(0, len(keys), CHUNK_ROWS // 8):
             yield [self._row(key, groups.pop(key)) for key in keys[start : start + CHUNK_ROWS // 8]]
+
+    def _expanded(self, key: Value) -> Iterable[Value]:
+        """Return the keys of all groups that a row belongs to."""
+        if len(self.fields) == 1:
+            return _choices(key)
+        return product(*[_choices(value) for value in key])
 
     def _reduce(
         self,
@@ -138,13 +144,24 @@ class Group(Stage):
                 group[number].add(values[at] if values else None, others[at] if others else None)
         self.held_bytes = held.size
 
-    def _row(self, key: tuple[Value, ...], reducers: list[Reducer]) -> Row:
+    def _row(self, key: Value, reducers: list[Reducer]) -> Row:
         row: Row = {}
         for at, name in enumerate(self.fields):
-            row[name] = key[at]
+            row[name] = key if len(self.fields) == 1 else key[at]
         for at, name in enumerate(self.reducers):
             row[name] = reducers[at].result()
         return row
+
+
+def _keys(columns: list[list[Value]], count: int) -> list[Value]:
+    """Return each row's key: a tuple of its values, or else the only one."""
+    if len(columns) == 1:
+        return columns[0]
+    return list(zip(*columns, strict=True)) if columns else [()] * count
+
+
+def _has_list(column: list[Value]) -> bool:
+    return any(type(value) is tuple for value in column)
 
 
 def _choices(value: Value) -> tuple[Value, ...]:

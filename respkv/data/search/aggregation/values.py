@@ -1,36 +1,29 @@
-"""The values in a row: null, a number, a string, or a list of those."""
+"""The values in a row: null, a number, a string, or a list of those.
+
+Compiled code turns a `Stored` into a plain float wherever its type is known to be `float`.
+"""
 
 from math import isfinite, isnan
 from typing import Any, TypeAlias
 
+from respkv.data.search.aggregation.stored import Numbers, Stored
 from respkv.data.search.arguments import invalid, number_or_nan, quoted
 
 Value: TypeAlias = Any  # None, a float, bytes, or a tuple of values
 
 
-class Stored(float):
-    """A number that was not computed. It is printed with all its digits."""
-
-    __slots__ = ()
-
-
-class Numbers(bytes):
-    """A JSON array of numbers, as text. Arithmetic and sorting take its first number."""
-
-    first: float
-
-
-def as_number(value: Value) -> float | None:
+def as_number(value: Value) -> Value:
     """Return the number that a value is or spells, or None."""
     if isinstance(value, bytes):
         if isinstance(value, Numbers):
             return value.first
         number = number_or_nan(value)
         return None if isnan(number) else number
-    return value if isinstance(value, float) else None
+    is_number = isinstance(value, float)
+    return value if is_number else None
 
 
-def require_number(value: Value) -> float:
+def require_number(value: Value) -> Value:
     number = as_number(value)
     if number is None:
         shown = quoted(value) if isinstance(value, bytes) else "a list"
@@ -47,10 +40,11 @@ def as_string(value: Value) -> bytes:
 
 def printed(value: Value) -> Any:
     """Return a value as a reply has it. As in Redis, a computed fraction has 12 digits."""
+    is_stored = type(value) is Stored
     if isinstance(value, float):
         if isfinite(value) and value.is_integer() and abs(value) < 2**63:
             return b"%d" % value
-        return float.__repr__(value).encode() if type(value) is Stored else b"%.12g" % value
+        return repr(value).encode() if is_stored else b"%.12g" % value
     if isinstance(value, Numbers):
         return bytes(value)
     return list(map(printed, value)) if isinstance(value, tuple) else value
@@ -69,5 +63,5 @@ def size_of_value(value: Value) -> int:
     """Return about the memory of a value."""
     if isinstance(value, tuple):
         stride = 1 + len(value) // 256  # a long list is sampled
-        return 60 + stride * sum(map(size_of_value, value[::stride]))
+        return 60 + stride * sum([size_of_value(each) for each in value[::stride]])
     return 60 + (len(value) if isinstance(value, bytes) else 0)

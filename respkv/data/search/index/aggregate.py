@@ -11,7 +11,7 @@ from respkv.data.modules.json.paths import Path, compile_paths
 from respkv.data.modules.json.value import print_json
 from respkv.data.search.aggregation.request import KEY, SCORE, Aggregation
 from respkv.data.search.aggregation.rows import CHUNK_ROWS, Chunks, Columns, Row, Rows
-from respkv.data.search.aggregation.values import Numbers, Stored
+from respkv.data.search.aggregation.stored import Numbers, Stored
 from respkv.data.search.arguments import invalid, number_or_nan, quoted
 from respkv.data.search.documents import Load, Source, View, select_fields, size_of, view_for
 from respkv.data.search.index.documents import Documents, content_of, loaded

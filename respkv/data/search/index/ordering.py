@@ -40,10 +40,9 @@ def select_page(
         kept = ranks >= nth_smallest(ranks, start)
         skipped = len(ids) - int(np.count_nonzero(kept))
         ids, ranks, start, stop = ids[kept], ranks[kept], start - skipped, stop - skipped
-    if not criteria:
-        return _sort(context, keys, ids[ranks <= high], criteria)[start:stop]
-    if np.count_nonzero(ranks <= high) <= _SORTED_WHOLE_MAX + stop - start:
-        return _sort(context, keys, ids[ranks <= high], criteria)[start:stop]
+    first = ids[ranks <= high]
+    if not criteria or len(first) <= _SORTED_WHOLE_MAX + stop - start:
+        return _sort(context, keys, first, criteria)[start:stop]
     # Any number of documents may tie at either end of the page. The next criterion selects there.
     low = ranks.min()
     page = select_page(context, keys, ids[ranks == low], criteria[1:], start, stop)

@@ -7,7 +7,7 @@ from typing import Any
 
 import numpy as np
 
-from respkv.data.search.aggregation.values import Stored
+from respkv.data.search.aggregation.stored import Stored
 from respkv.data.search.arguments import number_or_nan
 from respkv.data.search.index.fields.base import (
     FieldIndex,
