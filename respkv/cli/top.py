@@ -4,7 +4,6 @@ import argparse
 import asyncio
 import io
 import json
-import os
 import ssl
 import sys
 import time
@@ -18,6 +17,7 @@ from rich.filesize import decimal
 from rich.live import Live
 from rich.text import Text
 
+from respkv.base.config.tokenizer import to_bytes
 from respkv.cli.connection_options import add_options, tls_context, with_next_step
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.suggestions import parse_options
@@ -87,7 +87,7 @@ def top(arguments: list[str]) -> int:
 
 
 async def _watch(options: argparse.Namespace, tls: ssl.SSLContext | None) -> Report:
-    login = Login(os.fsencode(options.user) or DEFAULT_USER, os.fsencode(options.password))
+    login = Login(to_bytes(options.user) or DEFAULT_USER, to_bytes(options.password))
     pool, address = Pool(login, tls, TOP_CLIENT_NAME), (options.host, options.port)
     monitor = Monitor(*address, Credentials(), tls, pool)
     collector = Collector(monitor)

@@ -32,7 +32,8 @@ class Address(NamedTuple):
     def url(self) -> str:
         """`redis://host:port`, with the password if there is one."""
         # redis-cli takes a missing user name for an empty one.
-        login = f"default:{quote(os.fsencode(self.password), safe='')}@" if self.password else ""
+        password = quote(self.password or "", safe="", errors="surrogateescape")
+        login = f"default:{password}@" if password else ""
         return f"redis://{login}{self.location}"
 
     @property

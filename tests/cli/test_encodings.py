@@ -1,4 +1,4 @@
-"""A file that is not UTF-8 is refused with its name and the cause, wherever it is read."""
+"""A file that is not UTF-8 is refused with its name and the cause, and the locale does not matter."""
 
 import pytest
 
@@ -6,6 +6,7 @@ from respkv.base.config import read_config
 from respkv.base.config.option import ConfigError
 from respkv.data.acl.file import parse_acl_file
 from tests.harness.dev_cluster import respkv
+from tests.harness.process import ServerProcess
 
 ENCODINGS = ["utf-16", "utf-16-le", "utf-16-be", "utf-32", "latin-1"]
 
@@ -54,3 +55,16 @@ def test_the_files_of_init(tmp_path):
             assert "save the file as UTF-8" in result.stderr
         (tmp_path / name).write_bytes(b"\xef\xbb\xbf" + saved.replace(b"\n", b"\r\n"))
         assert respkv("init", "--dir", str(tmp_path)).returncode == 0
+
+
+@pytest.mark.system
+def test_the_tools_send_a_files_password_as_utf8_in_any_locale(tmp_path, monkeypatch):
+    (tmp_path / "secret").write_text("pässword\n", "utf-8")
+    with ServerProcess(tmp_path / "data", "--requirepass-file", str(tmp_path / "secret")) as server:
+        monkeypatch.setenv("RESPKV_REQUIREPASS_FILE", str(tmp_path / "secret"))
+        monkeypatch.setenv("RESPKV_PORT", str(server.port))
+        for name, value in ("LC_ALL", "C"), ("PYTHONUTF8", "0"), ("PYTHONCOERCECLOCALE", "0"):
+            monkeypatch.setenv(name, value)
+        for line in "ping", "wait-ready", "cli DBSIZE", "top --json", f"backup create {tmp_path}/b":
+            result = respkv(*line.split())
+            assert (result.returncode, "Error" in result.stderr) == (0, False), result.stderr

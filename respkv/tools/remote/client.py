@@ -1,6 +1,5 @@
 """A minimal blocking RESP2 client for the tools; it imports much faster than redis-py."""
 
-import os
 import socket
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any, TypeAlias
@@ -98,7 +97,7 @@ class RespClient:
             Refused: the reply is an error.
             Unreachable: the connection failed, or the reply is not valid RESP.
         """
-        self.send(pack_command(tuple(map(os.fsencode, argv))))
+        self.send(pack_command([word.encode(errors="surrogateescape") for word in argv]))
         reply = self.receive()
         if isinstance(reply, ReplyError):
             raise Refused(str(reply))

@@ -14,7 +14,7 @@ _LEVELS: Final = {
     "verbose": logging.INFO,
     "notice": logging.INFO,
     "warning": logging.WARNING,
-    "nothing": logging.CRITICAL + 1,
+    "nothing": logging.CRITICAL,  # only why the server cannot run
 }
 _CONTROL: Final = re.compile(r"[\x00-\x08\x0a-\x1f\x7f-\x9f\u2028\u2029]")  # all but the tab
 
