@@ -105,7 +105,7 @@ DRAMATIQ = ("dramatiq", "tests.applications.programs.dramatiq_jobs:broker", "--p
         pytest.param(put_in_messenger, (*MESSENGER, "URL", "work"), id="Symfony Messenger"),
     ],
 )
-def test_every_job_is_done_once(
+def test_every_job_is_done(
     server: LocalReplicated,
     tmp_path: Path,
     put: Callable[[str, Iterable[str]], None],
@@ -114,9 +114,7 @@ def test_every_job_is_done_once(
     check_queue(server, tmp_path / "worker.log", put, worker)
 
 
-def test_every_job_of_arq_is_done_once(
-    server: LocalReplicated, tmp_path: Path, arq_path: str
-) -> None:
+def test_every_job_of_arq_is_done(server: LocalReplicated, tmp_path: Path, arq_path: str) -> None:
     def put(url: str, texts: Iterable[str]) -> None:
         command = [*python("tests.applications.programs.arq_jobs"), url, *texts]
         environment = {**os.environ, "PYTHONPATH": arq_path}
@@ -133,20 +131,25 @@ def check_queue(
     worker: tuple[str, ...],
     **environment: str,
 ) -> None:
-    """Run jobs, one of which kills the leader, and check that each ran exactly once."""
+    """Run jobs, one of which kills the leader, and check that each ran once, or was redelivered."""
     leader, (producer_node, worker_node) = leader_and_followers(server)
     url = url_of(worker_node)
     command = [url if word == "URL" else word for word in worker]
     before = [*map(str, range(5)), f"kill {leader.process.pid}", *map(str, range(5, 10))]
     after = [str(number) for number in range(10, 15)]
     with redis.Redis(port=producer_node.port, decode_responses=True) as client:
+        returned = client.info("stats")["redelivery_returned"]
         # Enqueue before the worker starts: a script interrupted by the kill would get TRYAGAIN.
         put(url_of(producer_node), before)
         with running(command, log, RESPKV_TEST_URL=url, REDIS_URL=url, **environment):
             leader.process.wait(WAIT_TIMEOUT_SECONDS)
             put(url_of(producer_node), after)
-            wait_until(lambda: client.llen("notes") >= len(before + after), log.read_text)
-        assert sorted(client.lrange("notes", 0, -1)) == sorted(before + after)
+            wait_until(
+                lambda: set(client.lrange("notes", 0, -1)) == {*before, *after}, log.read_text
+            )
+        # A job returns if its worker closes the connection just after the pop and the failure.
+        returned = client.info("stats")["redelivery_returned"] - returned
+        assert client.llen("notes") - len(before + after) <= returned <= 1
 
 
 def leader_and_followers(server: LocalReplicated) -> tuple[LocalNode, list[LocalNode]]:

@@ -200,9 +200,17 @@ def test_a_refused_edit_stays_beside_the_other_value(data_page, stored, write, l
         expect(pane.get_by_role("group", name="Stored now")).to_contain_text("333")
         expect(box(pane, label)).to_have_value("22")
     assert float(stored.execute_command(*read.split())) == 333
-    stored.delete("k")
+
+    def delete_first(route):  # any earlier, and the page's next refresh could show the deletion
+        if '"EVAL"' in (route.request.post_data or ""):
+            stored.delete("k")
+        route.continue_()
+
+    expect(button(pane, "Overwrite")).to_be_enabled()
+    data_page.route("**/*", delete_first)
     button(pane, "Overwrite").click()
     expect(pane).to_contain_text("It no longer exists")
+    data_page.unroute("**/*")
     assert not stored.exists("k")
     button(pane, "Store it again").click()
     expect(button(pane, "Discard")).to_have_count(0)
