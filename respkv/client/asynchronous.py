@@ -64,9 +64,16 @@ async def connect_async(
     manager.connection_kwargs["connection_class"] = kind
     count = manager.connection_kwargs["max_connections"]
     client.permits = defaultdict(partial(Permits, count, retry_seconds))
-    manager.startup_nodes.clear()
+    manager.startup_nodes = _StartupNodes()
     initialized: RedisCluster = await _run(Request(retries), client.initialize)
     return initialized
+
+
+class _StartupNodes(dict[str, Any]):
+    """An older redis-py awaits while it iterates over them, and other tasks remove those that fail."""
+
+    def values(self) -> Any:
+        return list(super().values())
 
 
 def _plain(url: str, retries: Retries, settings: dict[str, Any]) -> redis.asyncio.Redis:

@@ -100,14 +100,15 @@ def fail_each_allocation(library: Path) -> Counter[str]:
 def _assert_no_growth(work: Callable[[], object], size_bytes: Callable[[], int] = int) -> None:
     """Do the work twice: the first time fills the caches."""
     counts = []
-    for _ in range(2):
+    # Fewer objects would hide a leak. They are those of earlier tests, so the work is repeated.
+    while len(counts) < 2 or counts[-1][0] < counts[-2][0] - BLOCKS_MAX:
         work()
         lua_kib = size_bytes() >> 10
         sys._clear_type_cache()  # it keeps the names of attributes that were looked up
         gc.collect()
         shared = [sys.getrefcount(each) for each in (None, True, False, 0, 1, b"")]
         counts.append([sys.getallocatedblocks(), lua_kib, *shared])
-    growth = [after - before for before, after in zip(*counts, strict=True)]
+    growth = [after - before for before, after in zip(*counts[-2:], strict=True)]
     assert max(map(abs, growth)) <= BLOCKS_MAX, f"objects, KiB in Lua, references: {growth}"
 
 
