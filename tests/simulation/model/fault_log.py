@@ -56,7 +56,8 @@ class FaultLog:
                 self._crashed.pop(node.id, None)
                 is_faulty = node.paused or node.id in cut_off or node.id in lagging
                 if not self._is_steady(node):
-                    history.delays.add(now - INTERVAL, now)
+                    # A batch that the last sample saw may have begun just after the one before.
+                    history.delays.add(now - 2 * INTERVAL, now)
                 if node.life_cycle.is_stopping:
                     history.stops.add(now - INTERVAL, now)
             else:  # a node that starts finds the peer unreachable anew
