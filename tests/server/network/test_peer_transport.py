@@ -778,3 +778,17 @@ async def test_script_effects_are_compressed_also_across_reconnects(cluster: Clu
         async with asyncio.timeout(TIMEOUT_SECONDS):
             while counters.reconnects < reconnects:
                 await asyncio.sleep(0)
+
+
+async def test_a_dead_peer_is_reported_again_after_its_last_message(cluster: Cluster) -> None:
+    """Otherwise that message postpones the election by a whole timeout."""
+    a, b = await cluster.node(1), await cluster.node(2)
+    with socket.socket() as refusing:
+        refusing.bind((HOST, 0))
+        b.network.set_peer(1, "node-1", HOST, refusing.getsockname()[1])
+        a.network.set_peer(2, "node-2", HOST, b.port)
+        await cluster.until(lambda: a.states == [(2, True)] and b.states == [(1, False)])
+        a.send(heartbeat(2, 7))
+        await cluster.until(lambda: b.delivered == [("heartbeat", 7)])
+        await a.network.close()
+        await cluster.until(lambda: b.states == [(1, False), (1, False)])

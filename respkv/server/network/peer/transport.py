@@ -466,3 +466,7 @@ class PeerNetwork:
         self._unauthenticated.discard(connection)
         if self._accepted.get(connection.number) is connection:
             del self._accepted[connection.number]
+            link = self.links.get(connection.number)
+            if link is not None and link.up is False and not self._closing:
+                # A dead peer's last messages may have been read after the first report.
+                self._on_state(connection.number, False)
