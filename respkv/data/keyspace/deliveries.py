@@ -7,7 +7,7 @@ delivery.
 
 from collections.abc import Callable, Iterator
 from struct import Struct
-from typing import Final, NamedTuple
+from typing import Final
 
 from respkv.data.keyspace.strings.packed import pack_counted, unpack_counted
 from respkv.data.keyspace.types.memory_estimate import SLOT_BYTES, STRING_BYTES
@@ -45,12 +45,13 @@ class Delivery:
         return overhead + self.payload_bytes()
 
 
-class DeliveryCounts(NamedTuple):
+class DeliveryCounts:
     """The numbers of elements that INFO shows; see `Deliveries`."""
 
-    unconfirmed: int
-    returned: int
-    dropped: int
+    def __init__(self, unconfirmed: int, returned: int, dropped: int) -> None:
+        self.unconfirmed = unconfirmed
+        self.returned = returned
+        self.dropped = dropped
 
 
 def node_of(token: bytes) -> int:

@@ -87,7 +87,7 @@ class Gates:
                 wait = self._await_peers(stretch)
             if wait is None and flags & WRITE and may_lack_room(session, stretch):
                 wait = self._pacer.await_next_part(stretch) or await_room(session, stretch)
-            if wait is None and node.undo_pause.patterns and (flags & SCRIPT or stretch.has_exec):
+            if wait is None and (flags & SCRIPT or stretch.has_exec) and node.undo_pause.patterns:
                 wait = self._await_undo_pause(stretch)
             if flags & EXPANDS and node.client_memory.limit_bytes:  # as RENAME before pops
                 self._pacer.expect_new_values()
