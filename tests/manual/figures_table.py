@@ -20,6 +20,7 @@ from typing import Any, Final, NamedTuple
 from bench.applications.scenarios import REPLICATED, STANDALONE
 from bench.cpu.scenarios import CONTROL
 from bench.faults.failover import CUT_OFF, KILLED, WITH_WAIT
+from bench.faults.lost_jobs import FOLLOWER_KILLED
 from bench.faults.site_loss import TAKEOVER
 from bench.harness.bench import Bench
 from bench.json_documents import TEXT
@@ -54,6 +55,7 @@ class Cell(NamedTuple):
     run: str
     figure: str
     build: str = COMPILED
+    average: Callable[[list[float]], float] = statistics.median
 
     def stored(self) -> dict[str, Any]:
         """Return the figure; raise KeyError if the run lacks it."""
@@ -61,12 +63,12 @@ class Cell(NamedTuple):
         return dict(figures[self.figure])
 
     def value(self) -> float:
-        """Return the median over the rounds."""
+        """Return the average over the rounds."""
         rounds = self.stored()["rounds"][self.build]
         assert len(rounds) >= ROUNDS_MIN, (
             f"too few rounds of {self.figure!r}: repeat python -m bench.publish {self.run}"
         )
-        return float(statistics.median(rounds))
+        return float(self.average(rounds))
 
 
 class Ratio(NamedTuple):
@@ -157,6 +159,12 @@ def _backlog(kind: str, figures: dict[str, str]) -> dict[str, Sequence[Cell | Ra
 def _failover(fault: str, figure: str) -> list[Cell]:
     columns = (("", COMPILED), ("", VALKEY), (WITH_WAIT, VALKEY))
     return [Cell("lost-writes", f"{fault}{wait}: {figure}", build) for wait, build in columns]
+
+
+def _jobs(fault: str, figure: str) -> list[Cell]:
+    """Return means, because a median would hide a loss that occurs in few rounds."""
+    cells = _failover(fault, figure)
+    return [cell._replace(run="lost-jobs", average=statistics.mean) for cell in cells]
 
 
 def _overload(name: str) -> list[Cell]:
@@ -266,6 +274,16 @@ _TLS: Final = "rate of SET at -P 1 by TLS"
 TABLES: Final = {
     "lost-writes": _FAILOVER._replace(page=README),
     "failover": _FAILOVER,
+    "lost-jobs": Table(
+        PAGE,
+        ALWAYS,
+        ("jobs per failure, mean", "respkv", VALKEY, "with WAIT 1"),
+        {
+            f"{fault}: {figure}": _jobs(fault, figure)
+            for figure in ("lost", "doubled")
+            for fault in (KILLED, FOLLOWER_KILLED)
+        },
+    ),
     "zones": _ZONES,
     "overload": Table(
         PAGE,
