@@ -26,10 +26,10 @@ _WORKLOADS = f"--workloads '{','.join(WORKLOADS)}'"
 _APPLICATIONS = f"{_PEERS} {_WORKLOADS} --log-share 0.25 --minutes 3"
 # What follows `python -m bench --only`, by folder of bench/results
 RUNS = {
-    # Election timeouts are random, so the pause needs more rounds.
+    # The course of a failure varies widely, so these three need more rounds.
     "lost-writes": "lost-writes --builds 'valkey-server,respkv compiled' --rounds 9",
     "lost-jobs": "lost-jobs --builds 'valkey-server,respkv compiled' --rounds 9",
-    "site-loss": f"site-loss {_ALONE}",
+    "site-loss": "site-loss --builds 'respkv compiled' --rounds 9",
     "zones": f"latency --rtt-ms 1 --sync-ms 1.5 {_PEERS}",
     "backlog": f"backlog {_PEERS} --keys {BACKLOG_JOBS}",
     "zadd": f"zadd {_PEERS} --keys {BACKLOG_JOBS}",

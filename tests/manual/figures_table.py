@@ -500,12 +500,12 @@ TABLES: Final = {
             "production", {"SETs/s with TLS ÷ SETs/s without TLS, no pipeline (`everysec`)": _TLS}
         )
         | {f"for comparison, the same ratio of {VALKEY}": [Cell("production", _TLS, VALKEY)]}
-        | _single(
-            "site-loss",
-            {
-                "[loss of a site](sites.md#take-over) with 1+1 nodes: from the start of `cluster takeover --yes` to the first acknowledged write, s": TAKEOVER
-            },
-        )
+        | {
+            # The rounds fall into a fast and a slow group, between which a median would jump.
+            "[loss of a site](sites.md#take-over) with 1+1 nodes: from the start of `cluster takeover --yes` to the first acknowledged write, mean, s": [
+                Cell("site-loss", TAKEOVER, average=statistics.mean)
+            ]
+        }
         | _single(
             "tools",
             {
