@@ -30,7 +30,7 @@ _PR_SET_THP_DISABLE: Final = 41
 _M_ARENA_MAX: Final = -8
 _MADV_COLLAPSE: Final = 25  # since Linux 6.1
 _HUGE_PAGE_KB: Final = 2_048
-_DENSE: Final = 0.8  # the resident share of a mapping; huge pages would fill its holes
+_HOLES_SHARE_MAX: Final = 32  # of a huge page, which fills them; Python's arenas have a few
 _ANONYMOUS_MAPPING: Final = re.compile(
     rb"^(\w+)-\w+ rw-p 0+ 00:00 0 .*\nSize: +(\d+) kB\n(?:.*\n)*?Rss: +(\d+)", re.MULTILINE
 )
@@ -42,6 +42,13 @@ _TCP_INFO: Final = struct.Struct("B51xII96xI")
 _TCP_ESTABLISHED: Final = 1
 _TCP_CLOSE: Final = 7
 _JIFFY_MS_MAX: Final = 10
+
+
+def _is_dense(address: int, size: int) -> bool:
+    """Return whether nearly all of a range is resident."""
+    pages = ctypes.create_string_buffer(size // resource.getpagesize())
+    _libc.mincore(ctypes.c_void_p(address), ctypes.c_size_t(size), pages)  # a failure leaves zeros
+    return pages.raw.count(0) <= len(pages) // _HOLES_SHARE_MAX
 
 
 class Linux(Posix):
@@ -208,12 +215,13 @@ class Linux(Posix):
                 mappings = _ANONYMOUS_MAPPING.findall(file.read())
             madvise, page = _libc.madvise, _HUGE_PAGE_KB << 10
             for start, size_kb, resident_kb in mappings:
-                if int(size_kb) >= _HUGE_PAGE_KB and int(resident_kb) >= _DENSE * int(size_kb):
+                if int(resident_kb) >= _HUGE_PAGE_KB:
                     first = -(-int(start, 16) // page) * page
                     for at in range(first, int(start, 16) + (int(size_kb) << 10) - page + 1, page):
-                        began = time.monotonic()
-                        madvise(ctypes.c_void_p(at), ctypes.c_size_t(page), _MADV_COLLAPSE)
-                        yield time.monotonic() - began
+                        if _is_dense(at, page):  # only now, as the heap may have been trimmed
+                            began = time.monotonic()
+                            madvise(ctypes.c_void_p(at), ctypes.c_size_t(page), _MADV_COLLAPSE)
+                            yield time.monotonic() - began
 
     def current_resident_bytes(self) -> int:
         return self.resident_bytes()
