@@ -65,6 +65,7 @@ def test_data_shows_in_the_mean_ttl_and_the_memory_fields(client: redis.Redis) -
     assert info["used_memory"] - info["used_memory_overhead"] == info["used_memory_dataset"] > 1e5
     client.unlink("set")
     wait_until(lambda: client.info()["lazyfreed_objects"] > info["lazyfreed_objects"])
+    wait_until(lambda: client.info()["lazyfree_pending_objects"] == 0)  # of earlier tests too
     client.config_resetstat()
     assert client.info()["lazyfreed_objects"] == 0
 
