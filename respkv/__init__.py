@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from respkv.base.compiled import has_compiled_modules, use_compiled_modules
 
 __all__ = ["Cluster", "Error", "Node", "Server", "__version__", "connect", "connect_async"]
-__version__ = "0.9.0"
+__version__ = "0.10.0"
 # The version that clients see. Libraries look for 7.4 before they use field TTLs or a client-side
 # cache; 8.x would promise Redis' modules.
 REDIS_VERSION = "7.4.0"

@@ -8,7 +8,7 @@ Keep the constants `Final` integer literals, which mypyc inlines into compiled c
 
 from typing import Final
 
-SEMANTICS: Final = 10  # the newest that this release supports
+SEMANTICS: Final = 11  # the newest that this release supports
 # The newest of the previous release. A node raises lower ones to it at its start, so only the replay
 # of entries compares a number below it.
 LIVE_SEMANTICS_MIN: Final = 9
