@@ -20,6 +20,7 @@ from functools import partial
 from typing import Any, Final
 
 from respkv.base.system.cgroup import cgroup_memory_limits
+from respkv.base.system.portable import NowaitRead
 from respkv.base.system.posix import Posix
 
 _libc: Final = ctypes.CDLL(None)
@@ -42,6 +43,8 @@ _TCP_INFO: Final = struct.Struct("B51xII96xI")
 _TCP_ESTABLISHED: Final = 1
 _TCP_CLOSE: Final = 7
 _JIFFY_MS_MAX: Final = 10
+_RWF_NOWAIT: Final = 8
+_IOVEC: Final = struct.Struct("PN")
 
 
 def _is_dense(address: int, size: int) -> bool:
@@ -51,11 +54,32 @@ def _is_dense(address: int, size: int) -> bool:
     return pages.raw.count(0) <= len(pages) // _HOLES_SHARE_MAX
 
 
+def _passes_flags() -> bool:
+    """Return whether `os.preadv` takes flags. In a build for glibc 2.17, as conda's, it does not."""
+    try:
+        with suppress(OSError):
+            os.preadv(-1, [], 0, _RWF_NOWAIT)
+    except NotImplementedError:
+        return False
+    return True
+
+
+def _libc_vector(view: memoryview) -> bytes:
+    return _IOVEC.pack(ctypes.addressof(ctypes.c_char.from_buffer(view)), len(view))
+
+
+def _libc_preadv(function: Any, fd: int, vector: bytes, offset: int, flags: int) -> int:
+    count: int = function(fd, vector, 1, ctypes.c_int64(offset), flags)
+    if count < 0:
+        number = ctypes.get_errno()
+        raise OSError(number, os.strerror(number))
+    return count
+
+
 class Linux(Posix):
     """Linux implementations; `System` documents the methods."""
 
     direct_flag = os.O_DIRECT
-    nowait_flag = getattr(os, "RWF_NOWAIT", 0)
     has_sync_process = True
     times_closes = True
     _wants_huge_pages = True
@@ -87,6 +111,17 @@ class Linux(Posix):
         with suppress(OSError):
             os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_RANDOM)
             fcntl.fcntl(fd, fcntl.F_SETFL, os.O_NOATIME)
+
+    def nowait_read(self) -> NowaitRead | None:
+        if _passes_flags():
+            return NowaitRead(os.preadv, lambda view: (view,), _RWF_NOWAIT)
+        libc = ctypes.CDLL(None, use_errno=True)
+        # The offset has 64 bits in glibc's first function, and in musl's second.
+        function = getattr(libc, "preadv64v2", None) or getattr(libc, "preadv2", None)
+        if function is None:
+            return None
+        function.restype = ctypes.c_ssize_t
+        return NowaitRead(partial(_libc_preadv, function), _libc_vector, _RWF_NOWAIT)
 
     def start_reading(self, fd: int, size: int, offset: int) -> None:
         with suppress(OSError):

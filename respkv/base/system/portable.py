@@ -8,7 +8,7 @@ import subprocess
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
@@ -22,11 +22,18 @@ SLOW_READ_SHARE: Final = 20  # timed reads wait for the device for about 1/20 of
 SLOW_READS_APART: Final = 32  # a single slow read may only have been preempted
 
 
+class NowaitRead(NamedTuple):
+    """`preadv(fd, vector_of(buffer), offset, flag)` reads only what the page cache has."""
+
+    preadv: Callable[[int, Any, int, int], int]
+    vector_of: Callable[[memoryview], object]  # the caller keeps the buffer, which is not empty
+    flag: int
+
+
 class System(ABC):
     """Portable defaults, which each platform overrides where it has something better."""
 
     direct_flag = 0  # O_DIRECT, to bypass the page cache; 0: not available
-    nowait_flag = 0  # RWF_NOWAIT, to read only from the page cache; 0: not available
     has_sync_process = False  # needs `fork`, and descriptor passing over packet sockets
     has_unix_sockets = False
     times_closes = False  # `waited_before_close` works
@@ -93,10 +100,15 @@ class System(ABC):
     def sync_directory(self, directory: str) -> None:
         """Make creations, renames and removals durable, where a directory can be opened."""
 
+    def nowait_read(self) -> NowaitRead | None:
+        """Return a read that never waits for the device, if any. A file system may refuse it."""
+        return None
+
     def read_cached(self, fd: int, size: int, offset: int) -> bytes | None:
         """Return these bytes, or None if reading them would wait for the device.
 
-        This is for a system without `nowait_flag`, and times the read. After slow ones, all count as slow for a while.
+        This is for a system without `nowait_read`, and times the read. After slow ones, all count as
+        slow for a while.
         """
         began = time.perf_counter()
         if began < self._slow_reads_until:

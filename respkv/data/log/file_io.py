@@ -26,15 +26,14 @@ NO_DIRECT_WRITES: Final = (errno.EINVAL, errno.EOPNOTSUPP)
 WRITEBACK_BYTES: Final = 1 << 20
 _NO_NOWAIT: Final = (errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL, errno.EPERM)
 _write_at: Final = system.write_at  # compiled code would look it up each time
-_preadv: Final[Any] = getattr(os, "preadv", None)
 
 
 class _Buffer:
     """The argument of `preadv`, and the cheapest way to its bytes."""
 
-    def __init__(self, size: int) -> None:
+    def __init__(self, size: int, vector_of: Callable[[memoryview], object]) -> None:
         view = memoryview(bytearray(size))
-        self.vector: object = (view,)
+        self.vector: object = vector_of(view)
         self.copy: Callable[[], bytes] = view.tobytes
 
 
@@ -42,7 +41,10 @@ class CachedReader:
     """Reads from the page cache, on one thread. Every miss of respkv's cache comes here."""
 
     def __init__(self) -> None:
-        self._flag: int = system.nowait_flag
+        nowait = system.nowait_read()
+        self._flag: int = nowait.flag if nowait else 0
+        self._preadv: Any = nowait.preadv if nowait else None
+        self._vector_of: Any = nowait.vector_of if nowait else None
         self._buffers: list[_Buffer | None] = [None] * (REUSED_BYTES_MAX + 1)  # by size
 
     def read(self, file: Any, offset: int, size: int) -> bytes | None:
@@ -58,16 +60,14 @@ class CachedReader:
         return data
 
     def _read(self, fd: int, offset: int, size: int) -> bytes | None:
-        if self._flag:
+        if self._flag and size:
             try:
-                if size > REUSED_BYTES_MAX:
-                    content = bytearray(size)
-                    count: int = _preadv(fd, (content,), offset, self._flag)
-                    return bytes(content) if count == size else None
-                buffer = self._buffers[size]
+                buffer = self._buffers[size] if size <= REUSED_BYTES_MAX else None
                 if buffer is None:
-                    buffer = self._buffers[size] = _Buffer(size)
-                count = _preadv(fd, buffer.vector, offset, self._flag)
+                    buffer = _Buffer(size, self._vector_of)
+                    if size <= REUSED_BYTES_MAX:
+                        self._buffers[size] = buffer
+                count: int = self._preadv(fd, buffer.vector, offset, self._flag)
                 return buffer.copy() if count == size else None
             except OSError as error:
                 if error.errno not in _NO_NOWAIT:
