@@ -10,7 +10,7 @@ from typing import Final
 from respkv.base.config.option import Option
 from respkv.base.config.options import ALIASES, OPTIONS
 from respkv.base.config.parsers import INT32_MAX
-from respkv.base.config.unsupported_directives import REFUSED
+from respkv.base.config.unsupported_directives import ONLY_DEFAULT, REFUSED
 from tests.manual.generated import ROOT, print_or_write
 
 PAGE: Final = ROOT / "docs" / "configuration.md"
@@ -78,7 +78,7 @@ REFUSED_VALUES: Final = {
         "down, in replicated mode; 0 in standalone mode. A member that restarts in replicated mode "
         "raises the alarm `min_replicas` instead"
     ),
-    "import-mode": "`yes`: keys would expire and be evicted all the same. CONFIG does not know it",
+    "cluster-bus-port-protected-mode": "`yes`, unless nodes need a `cluster-secret`",
     "replicaof": "any value except `no one`: nodes replicate with Raft (`cluster-peers`)",
 }
 
@@ -153,6 +153,7 @@ def tables() -> str:
             "| parameter | refused values |",
             "|---|---|",
             *(f"| `{name}` | {values} |" for name, values in REFUSED_VALUES.items()),
+            f"| {', '.join(f'`{name}`' for name in ONLY_DEFAULT)} | all but the default |",
         ]
     )
 

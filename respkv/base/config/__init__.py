@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from respkv.base.config.default_user import default_password
 from respkv.base.config.file import Line, Reader
-from respkv.base.config.ignored_directives import IGNORED
+from respkv.base.config.ignored_directives import IGNORED, is_ignored
 from respkv.base.config.newer_values import substituted
 from respkv.base.config.option import ConfigError, InvalidArgument, Option
 from respkv.base.config.options import ALIASES, OPTIONS, UNLISTED
@@ -21,8 +21,10 @@ from respkv.base.config.parsers import BufferLimit, shown_address
 from respkv.base.config.secrets import HIDDEN, SECRETS, read_secret, secret_file, whitespace_warning
 from respkv.base.config.tokenizer import quoted_word, to_bytes
 from respkv.base.config.unsupported_directives import (
+    BUS_PROTECTION,
     ONLY_DEFAULT,
     REFUSED,
+    UNPROTECTED_BUS,
     ignored_module,
     module_directives,
     module_setting,
@@ -49,7 +51,7 @@ def option_of(name: str) -> Option | None:
 def is_directive(name: str) -> bool:
     """Return whether `name` is a known directive, including ignored and refused ones."""
     name = name.lower()
-    if option_of(name) is not None or name == "user" or name in IGNORED:
+    if option_of(name) is not None or name == "user" or is_ignored(name):
         return True
     return (REFUSED.get(name) or module_setting(name)) is not None
 
@@ -96,6 +98,7 @@ class Config:
         # The hash of the requirepass that the log holds, or b"" for none, while that is in effect.
         # The option itself is then empty, unless this node knows the password.
         self.shared_password: bytes | None = None
+        self._protects_bus_at = ""  # where `cluster-bus-port-protected-mode` is turned on
         self._warnings: list[str] = []
         self._ignored: dict[str, None] = {}  # ordered set of ignored options to log
         self._reported: set[str] = set()
@@ -265,6 +268,16 @@ class Config:
                 self.hide(name)
                 self.note_configured(name)
 
+    def check_bus_protection(self) -> None:
+        """Check `cluster-bus-port-protected-mode`, once the secrets are known.
+
+        Raises:
+            ConfigError: it is on, but other nodes need not prove a secret.
+        """
+        is_protected = self["cluster-secret"] and not self["cluster-secret-optional"]
+        if self._protects_bus_at and not is_protected:
+            raise ConfigError(f"{self._protects_bus_at}: '{BUS_PROTECTION}': {UNPROTECTED_BUS}")
+
     def hide(self, name: str) -> None:
         """Keep an option's value out of CONFIG GET, and the option out of CONFIG REWRITE."""
         self.hidden[name] = self._values[name]
@@ -276,10 +289,13 @@ class Config:
                 self._warnings.append(f"{line.where}: the value of '{line.words[0]}' has {name}")
 
     def _read_unknown(self, name: str, arguments: list[str], where: str) -> None:
-        if name in IGNORED:
+        if name == BUS_PROTECTION:
+            self._protects_bus_at = "" if list(map(str.lower, arguments)) == ["no"] else where
+            return
+        if is_ignored(name):
             if name in ONLY_DEFAULT and list(map(str.lower, arguments)) != IGNORED[name]:
                 raise ConfigError(f"{where}: {name!a}: {ONLY_DEFAULT[name]}")
-            if arguments != IGNORED[name]:
+            if arguments != IGNORED.get(name):
                 self._ignored[name] = None
             return
         if name == "loadmodule" and arguments and (warning := ignored_module(arguments[0])):
@@ -362,7 +378,7 @@ class Config:
             name
             for name in self._ignored
             if name not in self._reported
-            and (name in IGNORED or self[name] != OPTIONS[name].default_value())
+            and (name not in OPTIONS or self[name] != OPTIONS[name].default_value())
         ]
         self._reported.update(names)
         self._ignored.clear()
@@ -455,6 +471,7 @@ def read_config(
     config.given_after_file, config.given = config.given, config.given | given_earlier
     config.read_users()
     config.read_secrets()
+    config.check_bus_protection()
     is_member = bool(membership_file) and os.path.isfile(f"{config['dir']}/{membership_file}")
     try:
         # In replicated mode, the options give the number of nodes only until bootstrap.

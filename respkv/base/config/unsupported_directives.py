@@ -1,6 +1,7 @@
 """Directives that are refused, because ignoring them would be unsafe, with the alternatives."""
 
 import re
+from itertools import pairwise
 from typing import Final
 
 _MODULES: Final = (
@@ -21,6 +22,8 @@ _COMMANDS: Final = (
     "ACL rules (-flushall), and remove this line"
 )
 
+ROLES_UNSUPPORTED: Final = "ACL roles are not supported: give each user the rules, in parentheses"
+
 REPLICAOF_UNSUPPORTED: Final = (
     "this server cannot replicate from another server: copy its data with respkv import; "
     "for replication, start the nodes with cluster-peers"
@@ -30,6 +33,7 @@ REPLICAOF_UNSUPPORTED: Final = (
 REFUSED: Final = {
     "loadmodule": _MODULES,
     "rename-command": _COMMANDS,
+    "role": ROLES_UNSUPPORTED,
     "sentinel": "nodes elect their own leaders; use --sentinel-port to serve Sentinel clients",
 }
 
@@ -39,7 +43,31 @@ ONLY_DEFAULT: Final = {
         "keys would expire and be evicted although this mode forbids it: copy data with respkv "
         "import, and remove this line"
     ),
+    "json-auto-create-deep-paths": (
+        "JSON commands would not write below a missing object: have clients create each level, and "
+        "remove this setting"
+    ),
+    "preload-file": (
+        "the server would start without this data: remove this line, and load the file with "
+        "respkv import"
+    ),
+    "tls-expected-peer-name": (
+        "the names in the certificates of other nodes are not checked: authenticate nodes with "
+        "cluster-secret-file, and remove this line"
+    ),
+    "tls-groups": (
+        "clients could use any of OpenSSL's default groups: set Groups in the file that "
+        "OPENSSL_CONF names, and remove this line"
+    ),
 }
+
+# `cluster-bus-port-protected-mode yes` forbids a port for nodes that authenticates nobody. Any
+# server may grow into a cluster, and tls-cluster can be turned off, so only a secret satisfies it.
+BUS_PROTECTION: Final = "cluster-bus-port-protected-mode"
+UNPROTECTED_BUS: Final = (
+    "nodes are authenticated by a cluster secret: set cluster-secret-file without "
+    "cluster-secret-optional, or remove this line"
+)
 
 
 def ignored_module(path: str) -> str | None:
@@ -57,7 +85,8 @@ def ignored_module(path: str) -> str | None:
 def module_directives(path: str, arguments: list[str]) -> list[list[str]]:
     """Return the directives that the arguments of a module stand for."""
     if not re.match(_BLOOM, path.rpartition("/")[2].lower()):
-        return []
+        pairs = [[name.lower(), value] for name, value in pairwise(arguments)]
+        return [pair for pair in pairs if pair[0] in ONLY_DEFAULT]
     names = [_BLOOM_ARGUMENTS.get(name.lower(), name.lower()) for name in arguments[::2]]
     return [
         [name, *arguments[2 * at + 1 : 2 * at + 2]]
