@@ -5,8 +5,9 @@ from hashlib import sha256
 from string import hexdigits
 from typing import Final
 
+from respkv.base.config.unsupported_directives import ROLES_UNSUPPORTED
 from respkv.data.acl.other_versions import with_all_channels, without_foreign_commands
-from respkv.data.acl.selector import UNKNOWN, BadRule, has_whitespace
+from respkv.data.acl.selector import SYNTAX, UNKNOWN, BadRule, has_whitespace
 from respkv.data.acl.user import DEFAULT, Unmatched, User, joined_selectors
 
 _TAB_BEFORE_RULE: Final = re.compile(
@@ -15,6 +16,7 @@ _TAB_BEFORE_RULE: Final = re.compile(
 _UNICODE_SPACE: Final = re.compile(r"[^\S\x00-\x7f]")
 _NOT_UTF8: Final = b"%b:%d: invalid UTF-8 in a password; save the file as UTF-8. "
 _NO_USER: Final = b"%b should start with user keyword followed by the username. "
+_NO_ROLES: Final = ROLES_UNSUPPORTED.encode()
 
 
 class AclFile:
@@ -41,6 +43,9 @@ class AclFile:
 
     def add(self, where: bytes, number: int, words: list[bytes]) -> None:
         """Parse the words of one line."""
+        if words[0] == b"role":
+            self.errors += b"%b: %b. " % (where, _NO_ROLES)
+            return
         if len(words) < 2 or words[0] != b"user" or not words[1]:
             self.errors += _NO_USER % where
             return
@@ -66,20 +71,37 @@ class AclFile:
         if self._grants_all_channels:
             first, rules = with_all_channels(rules)
             user.apply(first)
-        has_failed = False
-        for rule in map(without_foreign_commands, rules):
+        has_failed = follows_password = False
+        for rule in rules:
             try:
-                user.apply(rule)
+                user.apply(without_foreign_commands(rule))
             except BadRule as bad:
-                if bad.reason == UNKNOWN and not has_whitespace(rule):
+                if bad.reason == UNKNOWN and not (has_whitespace(rule) or follows_password):
                     message = b"%b: Error in applying operation '%b': %b. "
                     self.errors += message % (where, rule, bad.reason)
                 elif not has_failed:
-                    self.errors += b"%b: %b. " % (where, bad.reason)
+                    why = _explained(bad.reason, rule, words, follows_password)
+                    self.errors += b"%b: %b. " % (where, why)
                     has_failed = True
-                    if rule[:1] == b"#" and rule[1:].strip(hexdigits.encode()):
-                        self.errors += b"A comment after the rules needs a space after its #. "
+            else:
+                follows_password = rule[:1] in (b">", b"<")
         return user
+
+
+def _explained(reason: bytes, rule: bytes, words: list[bytes], follows_password: bool) -> bytes:
+    """Describe an invalid rule by its place on the line, since it may be a part of a password."""
+    if rule[:1] == b"#" and rule[1:].strip(hexdigits.encode()):
+        return reason + b". A comment after the rules needs a space after its #"
+    if reason not in (SYNTAX, UNKNOWN):
+        return reason
+    if rule.lower().startswith(b"role="):
+        return _NO_ROLES
+    if rule[:1] == b"(" or rule not in words:
+        return reason + b". A selector in parentheses has an invalid rule"
+    place = b"%b. Word %d of the line is not a valid rule" % (reason, words.index(rule) + 3)
+    if follows_password:
+        return place + b". If it is a part of the password, write # and the password's SHA-256"
+    return place + b". A password begins with >, a key pattern with ~, and a command with + or -"
 
 
 def parse_acl_file(name: bytes, content: bytes, grants_all_channels: bool = False) -> AclFile:

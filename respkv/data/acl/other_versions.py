@@ -8,12 +8,17 @@ from respkv.data.acl.user import Unmatched, joined_selectors
 ALL_CHANNELS: Final = b"allchannels"
 # Categories and commands of those servers. A name with a dot is a module's command.
 _FOREIGN: Final = frozenset(
-    b"""@array @cms @cuckoo @tdigest @timeseries @topk
+    b"""@array @cms @cuckoo @pathhash @tdigest @timeseries @topk
     host: post stralgo client|import-source cluster|cancelslotmigrations cluster|flushslot
     cluster|getslotmigrations cluster|migrateslots cluster|migration cluster|syncslots
     trimslots xidmprecord arcount ardel ardelrange arget argetrange argrep arinfo arinsert
     arlastitems arlen armget armset arnext arop arring arscan arseek arset vadd vcard vdim vemb
-    vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim""".split()
+    vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim
+    acl|delrole acl|digest acl|getrole acl|roles acl|setrole config|info phdel phget phgetall phmget
+    phmset phpathcount phpathdel phpathexists phpathscan phprefixes phscan phset
+    backup bitrangeintarray bless blmovem bzmove himport lmovem saddex sdiffcard sexpire sexpireat
+    sexpiretime spersist spexpire spexpireat spexpiretime spttl sttl sunioncard zmove
+    zmovemember""".split()
 )
 
 
@@ -25,6 +30,8 @@ def without_foreign_commands(rule: bytes) -> bytes:
 
 
 def _is_foreign(rule: bytes) -> bool:
+    if rule.lower() == b"resetroles":  # no user has any
+        return True
     name = rule[1:].lower()
     if not (name in _FOREIGN or name.partition(b"|")[0] in _FOREIGN or b"." in name):
         return False

@@ -11,6 +11,7 @@ import respkv.server.daemon.commands  # noqa: F401  (declares all commands)
 from respkv.base.config import Config, ConfigError, read_config
 from respkv.data.acl.file import parse_acl_file
 from respkv.data.acl.user import hash_of
+from respkv.server.node.acl.files import declared_users
 from respkv.server.node.host.certificates import Certificates
 from tests.data.commands.prose import decoded
 from tests.data.commands.reference import REDIS_8, VALKEY, Reference
@@ -32,6 +33,56 @@ def test_import_mode_is_refused_unless_it_is_off() -> None:
     Config().set("import-mode", "NO", "line 1")
     with pytest.raises(ConfigError, match="keys would expire"):
         Config().set("import-mode", "yes", "line 1")
+
+
+@pytest.mark.parametrize(
+    ("line", "warns"),
+    [
+        ("repl-throttling-enabled no", False),
+        ('backupdirname "backupdir"', False),
+        ('tls-groups ""', False),
+        ("cluster-bus-port-protected-mode no", False),
+        ("repl-compression zstd", True),
+        ("hash-min-template-entries 4", True),
+        ("tls-alt-key-file-pass secret", True),
+        ("search-max-aggregate-results 10", True),
+        ("rdbcompression LZ4", True),
+        ("cluster-slave-no-failover if-empty", True),
+        ("notify-keyspace-events Kpg", True),
+    ],
+)
+def test_harmless_lines_of_valkey_9_2_and_redis_8_12(
+    tmp_path: Path, line: str, warns: bool
+) -> None:
+    (tmp_path / "conf").write_text(line)
+    warnings = read_config(str(tmp_path / "conf"), []).pop_warnings()
+    assert bool(warnings) == warns
+    assert "secret" not in str(warnings)
+
+
+@pytest.mark.parametrize(
+    ("line", "advice"),
+    [
+        ("preload-file rdb:/restore/dump.rdb", "respkv import"),
+        ("tls-expected-peer-name node.example.com", "cluster-secret-file"),
+        ("tls-groups X25519", "OPENSSL_CONF"),
+        ("json-auto-create-deep-paths yes", "each level"),
+        ("loadmodule /lib/rejson.so json-auto-create-deep-paths yes", "each level"),
+        ("role reader ~* +@read", "give each user"),
+        ("cluster-bus-port-protected-mode yes", "cluster-secret-file"),
+    ],
+)
+def test_a_protection_is_not_ignored(tmp_path: Path, line: str, advice: str) -> None:
+    (tmp_path / "conf").write_text(line)
+    with pytest.raises(ConfigError, match=f"line 1: .*{advice}"):
+        read_config(str(tmp_path / "conf"), [])
+
+
+def test_a_mandatory_secret_protects_the_bus() -> None:
+    flags = [("cluster-bus-port-protected-mode", "yes"), ("cluster-secret", "s")]
+    assert not read_config(None, flags).pop_warnings()
+    with pytest.raises(ConfigError, match="cluster-secret-optional"):
+        read_config(None, [*flags, ("cluster-secret-optional", "yes")])
 
 
 @pytest.mark.system
@@ -73,6 +124,7 @@ def test_the_help_lists_the_directives_without_effect() -> None:
         b"user a on >pw\t~k +get (+set)  # not +del",
         b"user a on >pw ~k alldbs +get (alldbs +set)",
         b"user a on >pw ~k +get +@cuckoo -TS.GET +stralgo (+set -@array)",
+        b"user a on >pw resetroles ~k +get +@pathhash -bless|set +acl|digest (+set -zmove)",
     ],
 )
 def test_spellings_of_one_user(line: bytes) -> None:
@@ -89,6 +141,8 @@ def test_a_password_may_contain_a_tab() -> None:
     ("rule", "cause"),
     [
         (b"db=1", b"databases"),
+        (b"role=reader", b"roles are not supported"),
+        (b"on\nrole reader +get", b"users:2: ACL roles are not supported"),
         (b"#ours", b"comment"),
         (b"-flushal", b"Unknown"),
         ("on\xa0+get".encode(), b"Unicode"),
@@ -96,6 +150,32 @@ def test_a_password_may_contain_a_tab() -> None:
 )
 def test_an_invalid_rule_is_explained(rule: bytes, cause: bytes) -> None:
     assert cause in parse_acl_file(b"users", b"user a " + rule).errors
+
+
+@pytest.mark.parametrize(
+    ("rules", "cause"),
+    [
+        (
+            ">open sesame +get",
+            "Word 5 of the line is not a valid rule. If it is a part of the pass",
+        ),
+        (">open -sesame +sesame", "Word 5 of the line is not a valid rule. If it is a part of the"),
+        ("(+get ~k) sesame", "Word 6 of the line is not a valid rule. A password begins with >"),
+        ("(+get >sesame)", "A selector in parentheses has an invalid rule"),
+    ],
+)
+@pytest.mark.parametrize("is_acl_file", [False, True])
+def test_a_stray_word_is_located_but_not_shown(
+    tmp_path: Path, rules: str, cause: str, is_acl_file: bool
+) -> None:
+    file = tmp_path / "file"
+    file.write_text(f"\nuser default on {rules}\n")
+    config = (
+        read_config(None, [("aclfile", str(file))]) if is_acl_file else read_config(str(file), [])
+    )
+    with pytest.raises(ConfigError, match=f"file(:| line )2: .*{cause}") as refusal:
+        declared_users(config)
+    assert "sesame" not in str(refusal.value).replace(str(file), "")
 
 
 def test_acl_pubsub_default_applies_to_new_users_without_channel_rules() -> None:

@@ -1,5 +1,6 @@
 """Users in an aclfile and in `user` directives: ACL LOAD, ACL SAVE and startup."""
 
+import re
 from contextlib import closing
 from pathlib import Path
 from typing import Any
@@ -62,7 +63,12 @@ def test_files_are_loaded_and_saved_as_by_redis(tmp_path: Path) -> None:
         ServerProcess(tmp_path / "data", *options) as ours,
         closing(Reference(tmp_path, *options, port=listening_port(), kind=REDIS_8)) as reference,
     ):
-        assert transcript(ours) == transcript(reference)
+        explanation = r"(Word \d+ of the line [^.]*\. [^.]*|A selector in parentheses [^.]*)\. "
+        unexplained = [
+            re.sub(explanation, "", each) if isinstance(each, str) else each
+            for each in transcript(ours)
+        ]
+        assert unexplained == transcript(reference)
 
 
 @pytest.mark.parametrize("save", ["ACL SAVE", "CONFIG REWRITE"])
