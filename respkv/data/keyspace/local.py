@@ -99,8 +99,8 @@ class NodeEnvironment:
         self.semantics: int = SEMANTICS  # those that the node's cluster uses
         self.access_tracker: AccessTracker | None = None  # None: nothing needs one
         self.track_idle_times: Callable[[], None] = lambda: None  # starts one, on all nodes
-        # Receives each command that a script calls; None if there is no MONITOR.
-        self.on_script_call: Callable[[int, list[bytes]], None] | None = None
+        # `Monitors.script`, which encloses each run of a script; None if there is no MONITOR.
+        self.monitor_script: Callable[[int, list[bytes], bool], Any] | None = None
 
     def count_cross_slot(self, name: str) -> None:
         """Count a call for `respkv cluster shard --dry-run`."""

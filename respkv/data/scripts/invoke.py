@@ -1,5 +1,7 @@
 """Checks a script's or function's flags against the node's state, then runs it for a client."""
 
+from typing import Any
+
 from respkv.base.errors import CommandError, copy_of
 from respkv.data.commands.arguments import parse_int64
 from respkv.data.commands.routing import spans_slots
@@ -53,7 +55,18 @@ def call(keyspace: Keyspace, program: Program, count: int, argv: Argv, read_only
             slot = slot_of(argv[3]) if count else -1
     caller = Caller(keyspace, argv, read_only or flags & NO_WRITES != 0, refusal, slot)
     caller.counted_as = counted_as
-    reply = engine().run(program, keyspace, count, argv, caller)
+    if keyspace.node.monitor_script is None:
+        reply = engine().run(program, keyspace, count, argv, caller)
+    else:
+        reply = _run_monitored(keyspace.node.monitor_script, program, keyspace, count, argv, caller)
     if effects is None and isinstance(reply, CommandError):
         raise copy_of(reply)  # the read path counts only raised errors as failed calls
     return reply
+
+
+def _run_monitored(
+    monitor: Any, program: Program, keyspace: Keyspace, count: int, argv: Argv, caller: Caller
+) -> Reply:
+    with monitor(keyspace.db_index, argv, keyspace.context.logs_replies) as on_call:
+        caller.on_call = on_call
+        return engine().run(program, keyspace, count, argv, caller)

@@ -117,7 +117,7 @@ class Caller:
         self.last_error = b""  # of a call, and not yet counted: it may become the script's reply
         self._time: list[bytes] | None = None
         self._on_read = keyspace.context.on_script_read
-        self._on_call = keyspace.node.on_script_call
+        self.on_call: Callable[[int, Argv], None] | None = None  # for MONITOR
         self._user = keyspace.context.user
         self._permissions = permissions_in(keyspace, self._user)
         if self._permissions is not None or keyspace.node.refuses_huge:
@@ -129,8 +129,8 @@ class Caller:
         Raises:
             CommandError: the error that the script receives.
         """
-        if self._on_call is not None:
-            self._on_call(self._keyspace.db_index, argv)
+        if self.on_call is not None:
+            self.on_call(self._keyspace.db_index, argv)
         if self._keyspace.has_feed and self._keyspace.feed.name in argv:
             check_feed_access(self._keyspace.feed, self._permissions, find(argv), argv)
         command, stats = _plain.get(argv[0]), self._keyspace.node.command_stats

@@ -45,7 +45,7 @@ from respkv.replication.replica.core.late_writes import is_late_anywhere
 from respkv.replication.replica.execution.call import execute
 from respkv.replication.replica.execution.transaction import PUBLISHES
 from respkv.replication.replica.pipeline import COMMANDS_MAX
-from respkv.server.frontend import held_messages, once
+from respkv.server.frontend import held_messages, monitored, once
 from respkv.server.frontend.checks import needs_acl, passes_checks, principal_suits
 from respkv.server.frontend.client_session import ClientSession
 from respkv.server.frontend.importing import check_definition
@@ -365,15 +365,17 @@ class Dispatcher:
 
     def _run_monitored(self, command: Command, argv: Argv, sent: Argv) -> None:
         """Run one command and report it to MONITOR clients. EXEC reports the queued commands."""
-        session = self._session
+        session, call = self._session, unwrapped(sent)  # `argv` has EXEC for a wrapped DISCARD
         monitors, queued = self._node.monitors, session.transaction
+        places = monitored.announce(session, command, call)
         self._run(command, argv, sent)
         if session.inbox.returned_runs or (queued is not None and session.transaction is not None):
-            return
-        if queued is not None and command.name == b"EXEC":
-            for _, queued_argv, _ in queued.commands:
-                monitors.report(session, resolve(queued_argv), queued_argv)
-        monitors.report(session, command, unwrapped(sent))  # `argv` has EXEC for a wrapped DISCARD
+            for place in places:
+                monitors.withdraw(place)
+        elif command.flags & SCRIPT:
+            monitors.flush()
+        else:
+            monitors.report(session, command, call)
 
     def _run(self, command: Command, argv: Argv, sent: Argv) -> None:
         """Run or queue one command that has passed all checks; `sent` is `argv` with any ticket."""

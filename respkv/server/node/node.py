@@ -167,7 +167,7 @@ class Node:
         )
         self.environment = NodeEnvironment(self.command_stats, self)
         self.slow_calls = SlowCommandRecorder(config, runtime, self.command_stats)
-        self.monitors = Monitors(self._monitors_changed)
+        self.monitors = Monitors(loop, runtime.monotonic_ms, self._is_idle, self._monitors_changed)
         self.pause = Pause(reasons.PAUSE, loop, runtime.monotonic_ms, self._pause_changed)
         self.pauses = Pauses(self.pause, loop, runtime.monotonic_ms)
         self.ready = ReadyList(loop, runtime)
@@ -468,9 +468,7 @@ class Node:
             self.users.close_stale_logins()
 
     def _monitors_changed(self) -> None:
-        self.environment.on_script_call = (
-            self.monitors.report_script_call if self.monitors else None
-        )
+        self.environment.monitor_script = self.monitors.script if self.monitors else None
         self.update_guard()
 
     def check_debug(self, client: Session) -> None:
@@ -511,6 +509,9 @@ class Node:
 
     def _answer(self, client: Session, reply: Reply) -> None:
         self.router.answer(client, reply)
+
+    def _is_idle(self, client: Session) -> bool:
+        return self.router.is_idle(client)
 
     def _call_in_order(self, client: Session, call: Callable[[], None]) -> None:
         router = self.router
