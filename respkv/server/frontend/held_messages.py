@@ -7,12 +7,14 @@ earlier writes, and a client's messages keep their order. `pubsub/DESIGN.md` has
 from collections.abc import Callable
 from functools import partial
 
-from respkv.data.commands.table import HOST_DEPENDENT, Command
+from respkv.data.commands.table import HOST_DEPENDENT, SCRIPT, Command, resolve_logged
 from respkv.data.keyspace.slots import slot_of
+from respkv.data.scripts.cache import is_evalsha, is_function
 from respkv.data.wire.reply import Reply
 from respkv.data.wire.run import Argv, encode_command
 from respkv.replication.replica.execution.client_handlers import Publication
 from respkv.replication.replica.execution.transaction import Transaction
+from respkv.server.frontend.subscription_order import CHANGES_SUBSCRIPTIONS
 from respkv.server.node.clients.session import Session
 from respkv.server.node.node import Node
 from respkv.server.node.routing.router import ClusterRouter
@@ -70,10 +72,32 @@ def goes_with_scripts(node: Node, session: Session) -> bool:
     )
 
 
-def publish_with_scripts(node: Node, transaction: Transaction) -> None:
-    """Make the queued messages leave with those of the scripts, where the scripts run."""
+def publish_with_scripts(node: Node, session: Session, transaction: Transaction) -> None:
+    """Make the queued messages leave with those of the scripts, where the scripts run.
+
+    That is before the transaction changes any subscription. So the connection keeps the messages
+    behind such a change, unless a later script's messages would then overtake them.
+    """
+    calls = [argv for _, argv, _ in transaction.commands]
+    changes = [at for at, argv in enumerate(calls) if argv[0].upper() in CHANGES_SUBSCRIPTIONS]
+    end = len(calls)
+    if changes and transaction.ticket is None:  # a repeat must have the same replies in the log
+        while end > changes[0] and not _may_publish(node, calls[end - 1]):
+            end -= 1
     for position, command, argv in transaction.queued_messages():
-        transaction.commands[position] = _publication(node, command), argv, False
+        if position < end:
+            transaction.commands[position] = _publication(node, command), argv, False
+        elif not isinstance(node.router, ClusterRouter):
+            session.has_held_message = node.cluster is not None
+
+
+def _may_publish(node: Node, argv: Argv) -> bool:
+    """Return whether a call is a function, or a script whose source names PUBLISH or SPUBLISH."""
+    command = resolve_logged(argv)
+    if not command.flags & SCRIPT:
+        return False
+    source = node.scripts.source_of(argv[1]) if is_evalsha(command) else argv[1]
+    return is_function(command) or source is None or b"publish" in source.lower()
 
 
 def hold_queued(

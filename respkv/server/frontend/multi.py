@@ -398,10 +398,10 @@ class Multi:
         node = self._node
         router = node.router
         if transaction.has_scripts and transaction.is_speculative and transaction.writes:
-            held_messages.publish_with_scripts(node, transaction)
+            held_messages.publish_with_scripts(node, session, transaction)
         # A repeat must have the same replies in the log, whatever is pipelined with it.
         elif transaction.ticket is None and held_messages.goes_with_scripts(node, session):
-            held_messages.publish_with_scripts(node, transaction)
+            held_messages.publish_with_scripts(node, session, transaction)
             transaction.is_speculative = True
         elif not isinstance(router, ClusterRouter):
             session.has_held_message = node.cluster is not None

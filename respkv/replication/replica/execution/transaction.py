@@ -348,15 +348,21 @@ class Transaction:
         self.ran, self.last_db = True, last_db
         rest = iter(replies)
         self.replies = []
-        for handler, argv, local in self.commands:
+        # The leader has published these before the local commands change any subscription.
+        receivers = {
+            position: handler.reply(argv)
+            for position, (handler, argv, _) in enumerate(self.commands)
+            if isinstance(handler, Publication)
+        }
+        for position, (handler, argv, local) in enumerate(self.commands):
             if local and self.is_repeat and argv[0].upper().endswith(b"PUBLISH"):
                 self.replies.append(0)
                 continue
             reply = execute(handler, self.client, argv) if local else next(rest)
             if isinstance(handler, CachingScript):
                 handler.cache_source(argv)
-            elif isinstance(handler, Publication) and not is_error(reply):
-                reply = handler.reply(argv)
+            elif position in receivers and not is_error(reply):
+                reply = receivers[position]
             self.replies.append(reply)
             if self.client is not None and is_error(reply):
                 self.client.count_error(reply)
