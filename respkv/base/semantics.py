@@ -75,3 +75,7 @@ ANSWER_SEMANTICS: Final = 10
 # An entry of effects and an RPC to a leader name their users, and RESPKV.RESTORE UNDO exists.
 HISTORY_SEMANTICS: Final = 10
 DELIVERY_SEMANTICS: Final = 10  # `redeliver-keys`: RESPKV.CONFIRM, RESPKV.RETURN and their state
+
+# MOVE has REPLACE, SISMEMBER and the ZRANGE family have XX, and EXEC has conditions (RESPKV.IF).
+VALKEY_9_2_SEMANTICS: Final = 11
+PICKS_SEMANTICS: Final = 11  # random picks look at their key before they refuse a huge count

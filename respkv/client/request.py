@@ -164,7 +164,7 @@ class Request:
         name = args[0]
         if name == "MULTI":
             self._is_queueing = True
-        elif name == "EXEC":
+        elif name == "EXEC" or (self._is_queueing and name[:5] == "EXEC "):
             self._is_queueing = False
             # Watches end with their connection, so a later attempt only asks what has happened.
             is_settling = self.is_watching and (
@@ -173,7 +173,8 @@ class Request:
             if self._writes or is_settling:
                 # A caller may queue MULTI and EXEC itself, several times in one pipeline.
                 step = self._step_of(name) if isinstance(name, Name) else 0
-                return *self._ticket(step), "DISCARD" if is_settling else "EXEC"
+                conditions = *name.split()[1:], *args[1:]
+                return *self._ticket(step), "DISCARD" if is_settling else "EXEC", *conditions
         elif isinstance(name, Name):
             if self._is_queueing:
                 # Nothing blocks in a transaction.

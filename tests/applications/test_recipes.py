@@ -88,6 +88,13 @@ def through_failover(kill: Callable[[], object], task: Callable[[str], object]) 
         return list(pool.map(run, range(40)))
 
 
+def test_transfers_never_overdraw(recipes: ModuleType, leader: LocalNode) -> None:
+    recipes.client.set("ann", 30)
+    results = through_failover(leader.kill, lambda _: recipes.transfer("ann", "bob", 1))
+    assert Counter(results) == {True: 30, False: 10}
+    assert recipes.client.mget("ann", "bob") == ["0", "30"]
+
+
 def test_each_job_has_one_result(recipes: ModuleType, leader: LocalNode) -> None:
     def submit_and_work(name: str) -> None:
         recipes.submit(name)

@@ -341,6 +341,12 @@ def test_unusual_pipelines_count_once() -> None:
             proxy.lose(b"EXEC")
             assert pipeline.execute()[2::3] == [[1], [2]]
 
+            for name, conditions in (("EXEC", ["NX", "m"]), ("EXEC XX", ["m"])):
+                pipeline.execute_command("MULTI").execute_command("RPUSH", "m", "a")
+                proxy.lose(b"EXEC")
+                assert pipeline.execute_command(name, *conditions).execute()[-1]
+            assert client.lpop("m", 3) == [b"a", b"a"]
+
             client.set("old", 1)
             proxy.lose(b"DEL")
             pipeline.keys("old").scan(match="old").dbsize().delete("old")

@@ -37,6 +37,7 @@ import respkv.data.commands.streams.reads
 import respkv.data.commands.streams.references
 import respkv.data.commands.streams.seen_times
 import respkv.data.commands.strings
+import respkv.data.commands.transactions
 import respkv.data.commands.zsets.algebra
 import respkv.data.commands.zsets.basic
 import respkv.data.commands.zsets.pops

@@ -5,7 +5,7 @@ from itertools import compress
 from typing import cast
 
 from respkv.base.errors import BadSyntax, CommandError, WrongType
-from respkv.base.semantics import BULK_REMOVAL_SEMANTICS
+from respkv.base.semantics import BULK_REMOVAL_SEMANTICS, VALKEY_9_2_SEMANTICS
 from respkv.data.commands.algebra import long_sets
 from respkv.data.commands.algebra.results import store
 from respkv.data.commands.algebra.scans import SEPARATE_MAX, common_count
@@ -17,7 +17,13 @@ from respkv.data.commands.common.operands import (
     filtered,
     operands_at,
 )
-from respkv.data.commands.common.random_picks import parse_picks, pick, pick_one, picks_from
+from respkv.data.commands.common.random_picks import (
+    check_picks,
+    parse_picks,
+    pick,
+    pick_one,
+    picks_from,
+)
 from respkv.data.commands.common.scan_options import SCANNED, scan_options
 from respkv.data.commands.common.semantics import answers_as_redis_7
 from respkv.data.commands.key_specs import KeySpec
@@ -108,10 +114,16 @@ def smove(keyspace: Keyspace, argv: Argv) -> int:
     return 1
 
 
-@command(arity=3, flags=READONLY | FAST, group="set", keys=(1, 1, 1), access="RO", size=LITTLE)
+@command(arity=-3, flags=READONLY | FAST, group="set", keys=(1, 1, 1), access="RO",
+         since=VALKEY_9_2_SEMANTICS, former_arity=3, size=LITTLE)  # fmt: skip
 def sismember(keyspace: Keyspace, argv: Argv) -> int:
+    must_exist = len(argv) > 3
+    if must_exist and (len(argv) > 4 or argv[3].upper() != b"XX"):
+        raise BadSyntax
     set_ = _lookup_any(keyspace, argv[1])
-    return int(set_ is not None and set_.contains(argv[2]))
+    if set_ is None:
+        return -1 if must_exist else 0
+    return int(set_.contains(argv[2]))
 
 
 @command(arity=-3, flags=READONLY | FAST, group="set", keys=(1, 1, 1), access="RO access",
@@ -367,12 +379,13 @@ def spop(keyspace: Keyspace, argv: Argv) -> Reply:
 def srandmember(keyspace: Keyspace, argv: Argv) -> Reply:
     if len(argv) > 3:
         raise BadSyntax
-    count = parse_picks(argv[2:], b"")[0] if len(argv) == 3 else 1
+    count = parse_picks(keyspace, argv, b"")[0] if len(argv) == 3 else 1
     set_ = lookup_set(keyspace, argv[1])
     if set_ is None:
         return None if len(argv) == 2 else []
     if len(argv) == 2:
         return pick_one(keyspace.rng(), set_)
+    check_picks(count)
     return picks_from(keyspace.rng(), count, set_, False)
 
 

@@ -17,6 +17,7 @@ from respkv.data.storage.damage import RecordDamaged
 from respkv.data.storage.prefetch import Probe
 from respkv.data.wire.run import Argv, Run
 from respkv.replication.replica.client import Item
+from respkv.replication.replica.execution.effects_log import CONDITIONS_COMMAND, read_conditions
 from respkv.replication.replica.execution.replay import parse_entry
 from respkv.replication.replica.execution.transaction import Transaction
 from respkv.replication.replica.runtime import Runtime
@@ -61,6 +62,8 @@ class CommandProbe(Probe):
             if isinstance(handler, Transaction):
                 for watched in handler.watches:
                     self.add_key(watched[0], watched[1], False)
+                if handler.conditions is not None:
+                    self._add_run([handler.conditions])
                 for _, argv, _ in handler.commands:
                     self._add_run([argv])
             elif argvs[0]:
@@ -148,6 +151,8 @@ class CommandProbe(Probe):
             keys = argv[2::2]
         elif argv[0] == b"RESPKV.WATCHED":
             keys = argv[2:3]
+        elif argv[0] == CONDITIONS_COMMAND:
+            self._add_run([read_conditions(argv)])
         for key in keys:
             self.add_key(self._db_named(argv[1]), key, False)
 

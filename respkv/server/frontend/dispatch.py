@@ -390,7 +390,7 @@ class Dispatcher:
             elif session.multi.runs_alone and awaits_messages(node, session, argv):
                 self._put_back(command, sent)
             else:
-                session.multi.execute(session, sent)
+                session.multi.execute(session, argv, sent)
         elif session.awaited_message and name.endswith(b"SUBSCRIBE"):
             # Its earlier messages must find the subscriptions that it had when it sent them.
             self._retry_soon(reasons.MESSAGES, command, argv)

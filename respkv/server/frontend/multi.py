@@ -25,6 +25,7 @@ from respkv.data.commands.table import (
     lookup,
     resolve_logged,
 )
+from respkv.data.commands.transactions import condition_keys
 from respkv.data.keyspace.keyspace import Watched
 from respkv.data.keyspace.slots import slot_of
 from respkv.data.scripts.cache import is_evalsha, is_function
@@ -258,8 +259,8 @@ class Multi:
                 raise copy_of(error)
         return False
 
-    def execute(self, session: Session, argv: Argv) -> None:
-        """Submit the transaction, for EXEC or for the RESPKV.ONCE that wraps it."""
+    def execute(self, session: Session, argv: Argv, sent: Argv) -> None:
+        """Submit the transaction, for EXEC. `sent` is `argv`, or the RESPKV.ONCE that wraps it."""
         transaction = session.transaction
         router = self._node.router
         if transaction is None:
@@ -272,17 +273,18 @@ class Multi:
             return
         if self.has_watched:
             transaction.watches = self.watches.states
+        if len(argv) > 1:
+            transaction.conditions = argv
         if self.needs_recheck and session.permissions is not None:
             self._refuse_queued(session, transaction)
-        if router.holds_exec(session, transaction, argv):
+        if router.holds_exec(session, transaction, sent):
             return
         if self._node.environment.cross_slot and not fits_one_slot(
             transaction, transaction.watches
         ):
             self._node.environment.count_cross_slot("multi")
-        if len(argv) > 1:
-            self._add_ticket(session, transaction, argv)
-            argv = [b"EXEC"]
+        if sent is not argv:
+            self._add_ticket(session, transaction, sent)
         if self._uses_index:
             _run_indexed_as_user(session, transaction)
             transaction.is_speculative |= transaction.writes  # otherwise nothing is logged
@@ -308,7 +310,8 @@ class Multi:
             databases = 1 if self._node.in_cluster_mode else self._node.config["databases"]
             db = _last_db(transaction, session.db, databases)
             if db != session.db or self._switches_tracking:
-                may_abort = watches is not None or transaction.ticket is not None
+                may_abort = watches is not None or transaction.may_abort
+                may_abort = may_abort or transaction.ticket is not None
                 is_awaited |= may_abort or not self._shares_outcome(session, transaction, argv)
                 self.assumed = [*(self.assumed or []), (transaction, session.db)]
                 session.db = db
@@ -367,7 +370,7 @@ class Multi:
             session.db = db_before
 
     def _run_while_loading(self, transaction: Transaction, argv: Argv) -> Reply:
-        if transaction.ticket is not None:  # its record is part of the data
+        if transaction.ticket is not None or transaction.conditions is not None:  # they need data
             return Discarded(self._node.readiness.loading_error)
         return run_without_data(self._node, transaction, argv)
 
@@ -377,7 +380,10 @@ class Multi:
             transaction.watches = [ALWAYS_CHANGED]
         if transaction.slots is not None and not transaction.slots:
             return  # cluster mode, and no partition is involved
-        checksum = b"%d" % crc32(b"".join(self._raws))
+        raws = self._raws
+        if transaction.conditions is not None:
+            raws = [encode_command(transaction.conditions[1:]), *raws]
+        checksum = b"%d" % crc32(b"".join(raws))
         transaction.ticket = [TICKET_COMMAND, record_name(session, argv[1]), argv[2], checksum]
         transaction.writes = True
         # Replicas may answer a read differently, so the leader logs the replies.
@@ -418,7 +424,7 @@ class Multi:
         node = self._node
         scripts = QueuedScripts(node.scripts)
         # As outside MULTI, a script is cached even if its command is then refused.
-        caches_now = not (self.has_watched or self._uses_script_cache or transaction.watches)
+        caches_now = not (self.has_watched or self._uses_script_cache or transaction.may_abort)
         for position, (handler, argv, local) in enumerate(transaction.commands):
             command = resolve_logged(argv)
             if not local and command.flags & SCRIPT:
@@ -451,6 +457,7 @@ class Multi:
 def fits_one_slot(transaction: Transaction, watches: list[Watched]) -> bool:
     """Return whether a transaction of replicated mode would do the same in cluster mode."""
     slots = {slot_of(watched[1]) for watched in watches if watched != ALWAYS_CHANGED}
+    slots.update(map(slot_of, condition_keys(transaction.conditions or [])))
     for _, argv, _ in transaction.commands:
         command = resolve_logged(argv)
         try:
@@ -463,7 +470,7 @@ def fits_one_slot(transaction: Transaction, watches: list[Watched]) -> bool:
             return False
         if len(slots) > 1:
             return False
-    return True
+    return len(slots) <= 1
 
 
 def _publishes_locally(transaction: Transaction) -> bool:

@@ -52,6 +52,10 @@ def is_deterministic(argv: Argv) -> bool:
 
 def is_comparable(argv: Argv) -> bool:
     """Return whether a call is deterministic, and the references are not known to mishandle it."""
+    if argv[0] == b"SISMEMBER" and len(argv) > 3:  # these two came with Valkey 9.2
+        return False
+    if argv[0].startswith((b"ZRANGE", b"ZREVRANGE")) and b"XX" in argv[4:]:
+        return False
     if argv[0] == b"SET" and {b"IFNE", b"IFDEQ", b"IFDNE"} & {*argv}:
         # Redis accepts a second condition, and replies twice to GET with a malformed digest.
         is_malformed = b"IFNE" not in argv and not any(

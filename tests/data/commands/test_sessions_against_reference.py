@@ -27,7 +27,6 @@ SCRIPTS = {
         a: EXEC
         a: DISCARD
         a: MULTI x
-        a: EXEC x
         a: DISCARD x
         a: UNWATCH x
         a: WATCH
@@ -80,9 +79,6 @@ SCRIPTS = {
         a: EXEC
         a: MULTI
         a: CLIENT NOSUCH
-        a: EXEC
-        a: MULTI
-        a: EXEC x
         a: EXEC
         a: MULTI
         a: MULTI x

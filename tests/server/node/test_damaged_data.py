@@ -120,6 +120,21 @@ def test_a_replay_that_needs_a_lost_value_presents_no_wrong_one(server: ServerPr
         server.start()
 
 
+def test_no_condition_is_decided_by_a_lost_value(server: ServerProcess) -> None:
+    lines = "MULTI|SET equal 1|EXEC IFEQ key <value>|MULTI|SET exists 1|EXEC XX key"
+    with Client(server.port) as client:
+        client.pipeline(*lines.split("|"))
+    restart_damaged(server)
+    with Client(server.port) as client:
+        assert is_lost(client.call("GET", "equal"), "equal")
+        assert client.call("GET", "exists") == b"1"
+        for body in ("DEL other", "GET other", "EVAL redis.call('DEL','other') 0"):
+            for conditions in ("IFNE key v", "XX equal"):
+                reply = client.pipeline("MULTI", body, f"EXEC {conditions}")[-1]
+                assert str(reply).startswith("EXECABORT Transaction discarded because of: DAMAGED")
+        assert client.call("GET", "other") == b"intact"
+
+
 def test_a_replay_keeps_no_group_and_no_element_that_was_delivered(server: ServerProcess) -> None:
     with Client(server.port) as client, Client(server.port) as worker:
         for stream, field in (("bad", "<value>"), ("good", "intact")):

@@ -10,6 +10,7 @@ from contextlib import ExitStack
 import pytest
 from hiredis import ReplyError
 
+from tests.harness.client import Client
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.wait import wait_until
 from tests.tools.backup.deployment import Deployment
@@ -74,6 +75,25 @@ def test_every_type_returns_with_its_deadline_and_created_keys_go(source, bad, u
     assert (result["restored"], result["deleted"], result["unchanged"]) == (12, 2, 1)
     assert source.all_keys() == {(0, key) for key in dumps}
     assert {key: source.run(("DUMP", key), ("PEXPIRETIME", key)) for key in dumps} == dumps
+
+
+def test_only_the_conditional_transactions_that_ran_are_undone_and_restored(
+    source, target, bad, url
+):
+    source.run("MSET ran old aborted old moved new")
+    source.run("SET moved old", db=1)
+    since = quiet_moment()
+    with Client(source.port) as client:
+        client.call("AUTH", *bad.login)
+        client.pipeline("MULTI", "SET ran new", "MOVE moved 1 REPLACE", "EXEC IFEQ ran old")
+        client.pipeline("MULTI", "SET aborted new", "EXEC IFEQ ran old")
+    create(url, source)
+    restore_into(target, url)
+    assert target.run("MGET ran aborted moved") == [[b"new", b"old", None]]
+    assert target.run("GET moved", db=1) == [b"new"]
+    assert undo(source, url, since)["restored"] == 3
+    assert source.run("MGET ran aborted moved") == [[b"old", b"old", b"new"]]
+    assert source.run("GET moved", db=1) == [b"old"]
 
 
 def test_a_transfer_is_undone_whole_or_not_at_all(source, bad, good, url):

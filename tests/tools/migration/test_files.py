@@ -191,3 +191,12 @@ def test_a_sort_whose_order_is_open_gets_a_warning(target, tmp_path):
     (file := tmp_path / "log.aof").write_bytes(commands("SADD s a b", "SORT s BY w* ALPHA STORE l"))
     (warning,) = succeed("import", file, "--port", target.port)["warnings"]
     assert "SORT with BY and ALPHA" in warning
+
+
+@pytest.mark.system
+def test_move_with_replace_is_replayed(target, tmp_path):
+    lines = "SET k new", "SELECT 1", "RPUSH k old", "SELECT 0", "MOVE k 1 REPLACE"
+    (file := tmp_path / "log.aof").write_bytes(commands(*lines))
+    succeed("import", file, "--port", target.port)
+    assert target.all_keys() == {(1, b"k")}
+    assert target.run("GET k", db=1) == [b"new"]

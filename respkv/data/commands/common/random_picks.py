@@ -6,9 +6,12 @@ from typing import Any, Final, cast
 
 from respkv.base.clock import Rng
 from respkv.base.errors import BadSyntax, CommandError
+from respkv.base.semantics import PICKS_SEMANTICS
 from respkv.base.steps import Prefetch, Steps, finish
 from respkv.data.commands.arguments import INT64_MAX, parse_range
+from respkv.data.commands.common.semantics import semantics_in_use
 from respkv.data.commands.long_reads import Held, reply_of
+from respkv.data.keyspace.keyspace import Keyspace
 from respkv.data.keyspace.types.collection import IndexedContainer
 from respkv.data.storage.prefetch import Probe
 from respkv.data.wire.reply import Pairs, Reply, SteppedReply
@@ -19,7 +22,7 @@ STEP_PICKS: Final = 1_000
 SCANNED_PER_PICK: Final = 2  # rows; reading them in order costs about as much as one at random
 
 
-def parse_picks(words: list[bytes], option: bytes) -> tuple[int, bool]:
+def parse_picks(keyspace: Keyspace, argv: list[bytes], option: bytes) -> tuple[int, bool]:
     """Parse the arguments after the key; return the count and whether `option` is given.
 
     A negative count allows an element to be picked more than once.
@@ -27,15 +30,21 @@ def parse_picks(words: list[bytes], option: bytes) -> tuple[int, bool]:
     Raises:
         CommandError: the count is not an integer or is out of range, or an argument is unknown.
     """
-    count = parse_range(words[0], -INT64_MAX, INT64_MAX)
-    with_option = len(words) > 1
-    if len(words) > 2 or (with_option and words[1].upper() != option):
+    count = parse_range(argv[2], -INT64_MAX, INT64_MAX)
+    with_option = len(argv) > 3
+    if len(argv) > 4 or (with_option and argv[3].upper() != option):
         raise BadSyntax
     if with_option and not -(INT64_MAX // 2) <= count <= INT64_MAX // 2:
         raise CommandError(b"ERR value is out of range")
+    if semantics_in_use(keyspace) < PICKS_SEMANTICS:
+        check_picks(count)
+    return count, with_option
+
+
+def check_picks(count: int) -> None:
+    """Raise CommandError if so many picks from an existing value would be too long a reply."""
     if count < -PICKS_MAX:
         raise CommandError(b"ERR value is out of range, at most %d may be asked for" % PICKS_MAX)
-    return count, with_option
 
 
 def pick(rng: Rng, size: int, count: int) -> list[int]:

@@ -21,8 +21,8 @@ def answers_as_redis_7(keyspace: Keyspace) -> bool:
     return semantics_in_use(keyspace) < ANSWER_SEMANTICS
 
 
-def accepts_newer_option(keyspace: Keyspace) -> bool:
-    """Return whether a handler may act on an option that Redis 7.0 does not have.
+def accepts_newer_option(keyspace: Keyspace, since: int = NEWER_COMMANDS_SEMANTICS) -> bool:
+    """Return whether a handler may act on an option that came with the semantics `since`.
 
     Released logs hold calls that failed because of such an option, and they must fail on replay
     too. Call this exactly where the old error arose, since a lookup before it may remove an expired
@@ -33,6 +33,6 @@ def accepts_newer_option(keyspace: Keyspace) -> bool:
     """
     if keyspace.context.in_legacy_script:
         return False
-    if semantics_in_use(keyspace) < NEWER_COMMANDS_SEMANTICS:
+    if semantics_in_use(keyspace) < since:
         raise NeedsUpgrade
     return True

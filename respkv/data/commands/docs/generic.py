@@ -76,9 +76,10 @@ TEXTS: Final = {
         ),
     ),
     "MOVE": Text(
-        "Transfer a key to a database that does not have it yet; refused in cluster mode",
+        "Transfer a key to another database; refused in cluster mode",
         since="1.0.0",
-        syntax="key db:integer",
+        syntax="key db:integer [REPLACE@9.2.0]",
+        history=(("9.2.0", "`REPLACE` overwrites a key that the other database has already."),),
     ),
     "OBJECT": Text(
         "Report a key's encoding and access statistics",

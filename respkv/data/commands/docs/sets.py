@@ -54,7 +54,8 @@ TEXTS: Final = {
     "SISMEMBER": Text(
         "Return 1 if a set contains the member, otherwise 0",
         since="1.0.0",
-        syntax="key member",
+        syntax="key member [XX@9.2.0]",
+        history=(("9.2.0", "With `XX`, a missing key gives -1."),),
     ),
     "SMEMBERS": Text(
         "Read a whole set",

@@ -15,6 +15,7 @@ _INTERSECTION: Final = (
     "O(K*N + M log M) for K inputs, the smallest of N members, and M members in the result"
 )
 _UNION: Final = "O(N + M log M) for N members in all inputs together, and M members in the result"
+_XX: Final = ("9.2.0", "With `XX`, a missing key gives null instead of an empty array.")
 
 TEXTS: Final = {
     "BZMPOP": Text(
@@ -145,20 +146,22 @@ TEXTS: Final = {
         since="1.2.0",
         complexity=_READ,
         syntax="key start stop [sortby(BYSCORE | BYLEX)@6.2.0] [REV@6.2.0] "
-        "[LIMIT offset_count(offset:integer count:integer)@6.2.0] [WITHSCORES]",
+        "[LIMIT offset_count(offset:integer count:integer)@6.2.0] [WITHSCORES] [XX@9.2.0]",
         history=(
             (
                 "6.2.0",
                 "`BYSCORE` and `BYLEX` choose the kind of bounds, `REV` the direction, and "
                 "`LIMIT` a part of the range.",
             ),
+            _XX,
         ),
     ),
     "ZRANGEBYLEX": Text(
         "Read the members between two bounds in ascending byte order; all scores should be equal",
         since="2.8.9",
         complexity=_READ,
-        syntax="key min max [LIMIT offset_count(offset:integer count:integer)]",
+        syntax="key min max [LIMIT offset_count(offset:integer count:integer)] [XX@9.2.0]",
+        history=(_XX,),
         deprecated=("6.2.0", "`ZRANGE ... BYLEX`"),
     ),
     "ZRANGEBYSCORE": Text(
@@ -166,8 +169,8 @@ TEXTS: Final = {
         since="1.0.5",
         complexity=_READ,
         syntax="key min:double max:double [WITHSCORES@2.0.0] "
-        "[LIMIT offset_count(offset:integer count:integer)]",
-        history=(("2.0.0", "`WITHSCORES` returns each member's score too."),),
+        "[LIMIT offset_count(offset:integer count:integer)] [XX@9.2.0]",
+        history=(("2.0.0", "`WITHSCORES` returns each member's score too."), _XX),
         deprecated=("6.2.0", "`ZRANGE ... BYSCORE`"),
     ),
     "ZRANGESTORE": Text(
@@ -212,14 +215,16 @@ TEXTS: Final = {
         "Read the members between two ranks, counting from the highest score",
         since="1.2.0",
         complexity=_READ,
-        syntax="key start:integer stop:integer [WITHSCORES]",
+        syntax="key start:integer stop:integer [WITHSCORES] [XX@9.2.0]",
+        history=(_XX,),
         deprecated=("6.2.0", "`ZRANGE ... REV`"),
     ),
     "ZREVRANGEBYLEX": Text(
         "Read the members between two bounds in descending byte order; all scores should be equal",
         since="2.8.9",
         complexity=_READ,
-        syntax="key max min [LIMIT offset_count(offset:integer count:integer)]",
+        syntax="key max min [LIMIT offset_count(offset:integer count:integer)] [XX@9.2.0]",
+        history=(_XX,),
         deprecated=("6.2.0", "`ZRANGE ... BYLEX REV`"),
     ),
     "ZREVRANGEBYSCORE": Text(
@@ -227,8 +232,8 @@ TEXTS: Final = {
         since="2.2.0",
         complexity=_READ,
         syntax="key max:double min:double [WITHSCORES] "
-        "[LIMIT offset_count(offset:integer count:integer)]",
-        history=(("2.1.6", "A bound that starts with `(` is excluded from the range."),),
+        "[LIMIT offset_count(offset:integer count:integer)] [XX@9.2.0]",
+        history=(("2.1.6", "A bound that starts with `(` is excluded from the range."), _XX),
         deprecated=("6.2.0", "`ZRANGE ... BYSCORE REV`"),
     ),
     "ZREVRANK": Text(

@@ -8,8 +8,11 @@ from respkv.base.errors import (
     InvalidDatabase,
     NoSuchKey,
     SameObject,
+    WrongArity,
 )
+from respkv.base.semantics import VALKEY_9_2_SEMANTICS
 from respkv.data.commands.arguments import INT32_MAX, INT32_MIN, parse_range
+from respkv.data.commands.common.semantics import accepts_newer_option
 from respkv.data.commands.key_specs import KeySpec
 from respkv.data.commands.long_reads import index_bytes
 from respkv.data.commands.sizes.rules import CREATES, LITTLE, Keys, SizeRule, Work
@@ -136,10 +139,15 @@ def copy(keyspace: Keyspace, argv: Argv) -> int:
     return 1
 
 
-@command(arity=3, flags=WRITE | FAST, group="generic", keys=(1, 1, 1), access="RW access update",
-         size=_RENAMES)  # fmt: skip
+@command(arity=-3, flags=WRITE | FAST, group="generic", keys=(1, 1, 1), access="RW access update",
+         since=VALKEY_9_2_SEMANTICS, former_arity=3, size=_RENAMES)  # fmt: skip
 def move(keyspace: Keyspace, argv: Argv) -> int:
-    key = argv[1]
+    key, replace = argv[1], len(argv) > 3
+    # The dispatcher does not see the commands in a batch of an import.
+    if replace and not accepts_newer_option(keyspace, VALKEY_9_2_SEMANTICS):
+        raise WrongArity(b"move")
+    if replace and (len(argv) > 4 or argv[3].upper() != b"REPLACE"):
+        raise BadSyntax
     if in_cluster(keyspace):
         raise CommandError(b"ERR MOVE is not allowed in cluster mode")
     db = parse_range(argv[2], INT32_MIN, INT32_MAX)
@@ -147,7 +155,7 @@ def move(keyspace: Keyspace, argv: Argv) -> int:
         raise InvalidDatabase
     if db == keyspace.db_index:
         raise SameObject
-    if keyspace.glance(key) is None or keyspace.contains_in(db, key):
+    if keyspace.glance(key) is None or (not replace and keyspace.contains_in(db, key)):
         return 0
     keyspace.move(key, db, key)
     keyspace.notify(GENERIC, b"move_from", key)

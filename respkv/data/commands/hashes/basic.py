@@ -19,7 +19,7 @@ from respkv.data.commands.arguments import (
     parse_int64,
 )
 from respkv.data.commands.common import long_double
-from respkv.data.commands.common.random_picks import parse_picks, pick_one, picks_from
+from respkv.data.commands.common.random_picks import check_picks, parse_picks, pick_one, picks_from
 from respkv.data.commands.common.scan_options import SCANNED, scan_options
 from respkv.data.commands.common.semantics import accepts_newer_option
 from respkv.data.commands.hashes.live import live_picks, live_reply
@@ -296,10 +296,11 @@ def hrandfield(keyspace: Keyspace, argv: Argv) -> Reply:
         if hash_.count_expired(keyspace.now_ms):
             return live_picks(keyspace, hash_, None, False)
         return pick_one(keyspace.rng(), hash_)
-    count, with_values = parse_picks(argv[2:], b"WITHVALUES")
+    count, with_values = parse_picks(keyspace, argv, b"WITHVALUES")
     hash_ = lookup_hash(keyspace, key)
     if hash_ is None or count == 0:
         return []
+    check_picks(count)
     if hash_.count_expired(keyspace.now_ms):
         return live_picks(keyspace, hash_, count, with_values)
     return picks_from(keyspace.rng(), count, hash_, with_values)

@@ -7,7 +7,7 @@ from typing import Any, Final, cast
 from respkv.base.errors import BadSyntax, CommandError, WrongArity, WrongType
 from respkv.base.semantics import BULK_REMOVAL_SEMANTICS, NEWER_COMMANDS_SEMANTICS
 from respkv.data.commands.arguments import glance_at
-from respkv.data.commands.common.random_picks import parse_picks, pick_one, picks_from
+from respkv.data.commands.common.random_picks import check_picks, parse_picks, pick_one, picks_from
 from respkv.data.commands.common.scan_options import SCANNED, scan_options
 from respkv.data.commands.common.scores import (
     LexRange,
@@ -341,10 +341,11 @@ def zrandmember(keyspace: Keyspace, argv: Argv) -> Reply:
         if zset is None:
             return None
         return pick_one(keyspace.rng(), zset)
-    count, with_scores = parse_picks(argv[2:], b"WITHSCORES")
+    count, with_scores = parse_picks(keyspace, argv, b"WITHSCORES")
     zset = lookup_zset(keyspace, key)
     if zset is None or count == 0:
         return []
+    check_picks(count)
     if count >= len(zset):  # all members, by descending score
         return range_reply(zset, 0, len(zset), True, with_scores)
     return picks_from(keyspace.rng(), count, zset, with_scores)

@@ -4,10 +4,11 @@ from functools import partial
 from typing import Final
 
 from respkv.base.errors import BadSyntax, CommandError
-from respkv.base.semantics import LEX_SCAN_SEMANTICS
+from respkv.base.semantics import LEX_SCAN_SEMANTICS, VALKEY_9_2_SEMANTICS
 from respkv.data.commands.algebra.results import copy_of_ranks, store
 from respkv.data.commands.arguments import INT64_MAX, parse_int64
 from respkv.data.commands.common.scores import LexRange, Range, RankRange, ScoreRange
+from respkv.data.commands.common.semantics import accepts_newer_option
 from respkv.data.commands.key_specs import KeySpec
 from respkv.data.commands.sizes.rules import SMALLER_RANGE, STEPPED, Keys, SizeRule
 from respkv.data.commands.sizes.selections import option, stores
@@ -20,7 +21,7 @@ from respkv.data.keyspace.paged.zset import PagedZSet
 from respkv.data.keyspace.types.collection import IndexedContainer
 from respkv.data.keyspace.types.list import bounds
 from respkv.data.keyspace.types.zset import PackedZSet, ZSet, zset_of
-from respkv.data.wire.reply import Reply
+from respkv.data.wire.reply import NULL_ARRAY, Reply
 
 # Kinds of range. ZRANGE and ZRANGESTORE start as ANY, and their options decide.
 ANY: Final = 0
@@ -149,6 +150,7 @@ class RangeOptions:
         self, argv: Argv, source: int, kind: int, backwards: bool = False, store: bool = False
     ) -> None:
         self.with_scores: bool = False
+        self.must_exist: bool = False
         self.reverse: bool = backwards
         self.offset: int = 0
         self.limit: int = -1
@@ -181,9 +183,11 @@ class RangeOptions:
 
     def reply(self, keyspace: Keyspace, key: bytes) -> Reply:
         """Return the members in the range as a reply, with their scores if requested."""
+        if self.must_exist and not accepts_newer_option(keyspace, VALKEY_9_2_SEMANTICS):
+            raise BadSyntax
         zset = lookup_zset(keyspace, key)
         if zset is None:
-            return []
+            return NULL_ARRAY if self.must_exist else []
         start, stop = self._ranks(keyspace, zset)
         return (
             range_reply(zset, start, stop, self.reverse, self.with_scores) if start < stop else []
@@ -219,6 +223,8 @@ class RangeOptions:
             elif option in (b"BYSCORE", b"BYLEX") and any_kind:
                 self.kind = SCORE if option == b"BYSCORE" else LEX
                 any_kind = False
+            elif option == b"XX" and not store:
+                self.must_exist = True
             else:
                 raise BadSyntax
             position += 1

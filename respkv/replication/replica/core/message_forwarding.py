@@ -70,7 +70,7 @@ def _depends_on_follower(item: Item, runs_on_leader: bool) -> bool:
     handler = item.handler
     if not isinstance(handler, Transaction):
         return False
-    if not runs_on_leader and (handler.watches or item.principal.is_conditional):
+    if not runs_on_leader and (handler.may_abort or item.principal.is_conditional):
         return True
     return any([each[2] and each[1][0].upper().endswith(b"SUBSCRIBE") for each in handler.commands])
 

@@ -32,7 +32,7 @@ from respkv.replication.replica.core.base import ReplicaParts
 from respkv.replication.replica.core.blocking import BlockedClients
 from respkv.replication.replica.core.late_writes import is_late
 from respkv.replication.replica.core.reads import ReadPath
-from respkv.replication.replica.execution.effects_log import encode_watched
+from respkv.replication.replica.execution.effects_log import encode_watched, logged_conditions
 from respkv.replication.replica.execution.transaction import Transaction
 from respkv.replication.replica.node_storage import AMPLE
 from respkv.replication.replica.refusals import (
@@ -143,6 +143,8 @@ class WritePath(ReadPath):
         if self.redirects:
             self._redirect_all(client, [argv])
             return
+        if transaction.conditions is not None:
+            raws = [encode_command(logged_conditions(transaction.conditions)), *raws]
         size = sum(len(raw) for raw in raws)
         flags = WRITE | DENYOOM if transaction.may_grow else WRITE
         need: Need | None = None
@@ -277,7 +279,7 @@ class WritePath(ReadPath):
                 elif (
                     item.client is client
                     and isinstance(handler, Transaction)
-                    and not handler.watches
+                    and not handler.may_abort
                 ):
                     calls += calls_of(handler, item.db, len(self.keyspace.databases))
         return calls

@@ -16,6 +16,7 @@ from respkv.data.keyspace.keyspace import Keyspace, Watched
 from respkv.data.wire.run import EXEC, MULTI, encode_command
 from respkv.replication.replica.principal import NODE, Principal
 
+CONDITIONS_COMMAND: Final = b"RESPKV.IF"  # in a logged transaction, before its commands
 COMMANDS_MAX: Final = 1_000_000  # calls of one script; applying this many takes several seconds
 JOINED_BYTES: Final = 80  # that joining takes for each command, beside its bytes
 TOO_LONG: Final = b"ERR a script may not write more than %d bytes at once"
@@ -162,6 +163,16 @@ def encode_watched(watched: Watched) -> bytes:
     db, key, counter, deadline_ms = watched
     deadline = [b"%d" % deadline_ms] if deadline_ms >= 0 else []
     return encode_command([b"RESPKV.WATCHED", b"%d" % db, key, b"%d" % counter, *deadline])
+
+
+def logged_conditions(conditions: Argv) -> Argv:
+    """Return the RESPKV.IF command for a call of EXEC with conditions."""
+    return [CONDITIONS_COMMAND, *conditions[1:]]
+
+
+def read_conditions(argv: Argv) -> Argv:
+    """Reverse `logged_conditions`."""
+    return [b"EXEC", *argv[1:]]
 
 
 def read_watched(argv: Argv) -> Watched:

@@ -18,6 +18,7 @@ _FRAMING: Final = (
     b"RESPKV.LOGTIME",
     b"RESPKV.AUTHOR",
     b"RESPKV.WATCHED",
+    b"RESPKV.IF",
 )
 
 

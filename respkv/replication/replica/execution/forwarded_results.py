@@ -51,7 +51,13 @@ from respkv.replication.replica.execution.client_handlers import (
     TrackedRead,
     tracking_of,
 )
-from respkv.replication.replica.execution.effects_log import encode_watched, read_watched
+from respkv.replication.replica.execution.effects_log import (
+    CONDITIONS_COMMAND,
+    encode_watched,
+    logged_conditions,
+    read_conditions,
+    read_watched,
+)
 from respkv.replication.replica.execution.speculation import Outcome
 from respkv.replication.replica.execution.transaction import (
     TICKET_COMMAND,
@@ -118,6 +124,8 @@ def encode_items(items: list[Item], numbers: dict[bytes, bytes]) -> bytes:
         if isinstance(handler, Transaction):
             name, resp = _TRANSACTION, _version_after(handler, resp)
             watches += map(encode_watched, handler.watches)
+            if handler.conditions is not None:
+                watches.append(encode_command(logged_conditions(handler.conditions)))
             if handler.ticket is not None:
                 watches.append(encode_command(handler.ticket))
             argvs = [argv for _, argv, local in handler.commands if not local]
@@ -190,6 +198,8 @@ def read_items(payload: bytes, batch: Batch, sources: list[bytes] | None) -> Non
                 items.append(Item(None, handler or _unknown, called, db, kind, principal))
             elif transaction is not None and name == b"RESPKV.WATCHED":
                 transaction.watches.append(read_watched(argv))
+            elif transaction is not None and name == CONDITIONS_COMMAND:
+                transaction.conditions = read_conditions(argv)
             elif transaction is not None and name == TICKET_COMMAND:
                 transaction.ticket = argv
             elif transaction is not None:

@@ -24,7 +24,11 @@ from respkv.data.wire.run import Argv, Run
 from respkv.data.wire.scan import parse_by_scanning
 from respkv.replication.replica.batch import Handler, select_in_transaction
 from respkv.replication.replica.execution.call import execute
-from respkv.replication.replica.execution.effects_log import read_watched
+from respkv.replication.replica.execution.effects_log import (
+    CONDITIONS_COMMAND,
+    read_conditions,
+    read_watched,
+)
 from respkv.replication.replica.execution.transaction import TICKET_COMMAND, Transaction, checked
 from respkv.replication.replica.execution.unblock import finish_write
 from respkv.replication.replica.legacy.script_marks import ScriptMarks
@@ -216,7 +220,7 @@ class EntryReplay:
     def _read_commands(self, transaction: Transaction) -> None:
         """Give a transaction its next commands: those up to EXEC, or to the end of a part.
 
-        One with a ticket or with watched keys is decided as a whole, so it gets all at once.
+        One with a ticket, watched keys or conditions is decided as a whole, so it gets all at once.
         """
         runs, transaction.commands = self._runs, []
         for argvs, _ in runs:
@@ -227,7 +231,7 @@ class EntryReplay:
                 if name == b"EXEC":
                     return
                 if not name:  # `_END_OF_PART`
-                    if transaction.commands and not (transaction.ticket or transaction.watches):
+                    if transaction.commands and not (transaction.ticket or transaction.may_abort):
                         return
                     continue
                 if name == TICKET_COMMAND:
@@ -235,6 +239,9 @@ class EntryReplay:
                     continue
                 if name == b"RESPKV.WATCHED":
                     transaction.watches += map(read_watched, argvs)
+                    continue
+                if name == CONDITIONS_COMMAND:
+                    transaction.conditions = read_conditions(argvs[0])
                     continue
                 if name.upper() == b"SELECT":
                     handler = select_in_transaction

@@ -30,6 +30,7 @@ from respkv.data.commands.table import (
     resolve,
     resolve_logged,
 )
+from respkv.data.commands.transactions import failed_condition
 from respkv.data.keyspace.command_stats import CommandStats
 from respkv.data.keyspace.context import FINISHING, IN_TRANSACTION, READING, WRITING
 from respkv.data.keyspace.keyspace import Keyspace, Watched
@@ -47,7 +48,7 @@ from respkv.replication.replica.execution.client_handlers import (
     Publication,
     track_in_order,
 )
-from respkv.replication.replica.execution.effects_log import EntryEffects
+from respkv.replication.replica.execution.effects_log import EntryEffects, logged_conditions
 from respkv.replication.replica.principal import NODE, NOT_CURRENT, Principal
 
 # In a logged transaction that runs at most once. Arguments: client, ticket, checksum.
@@ -68,10 +69,10 @@ class DeferredReply:
 
 
 class Transaction:
-    """The queued commands of a MULTI ... EXEC, and its watched keys.
+    """The queued commands of a MULTI ... EXEC, its watched keys and its conditions.
 
-    `commands` holds (handler, argv, whether it is connection-local). Watched keys are checked when
-    the entry is applied, not when it is proposed, because other entries may commit in between.
+    `commands` holds (handler, argv, whether it is connection-local). Watched keys and conditions
+    are checked when the entry is applied, because other entries may commit after it is proposed.
     """
 
     def __init__(self, client: Client | None = None) -> None:
@@ -79,6 +80,7 @@ class Transaction:
         self.principal = NODE  # see `checked`
         self.commands: list[tuple[Handler, list[bytes], bool]] = []
         self.watches: list[Watched] = []
+        self.conditions: list[bytes] | None = None  # the call of EXEC, if it has arguments
         self.last_db = -1  # the database selected at the end; -1: not executed yet
         self.writes = False  # whether any of the commands may change the keyspace
         self.has_scripts = False
@@ -86,7 +88,7 @@ class Transaction:
         self.is_speculative = False
         self.may_grow = False  # whether any command may increase memory use
         self.slots: set[int] | None = None  # of its keys and the watched ones; cluster mode
-        self.ran = False  # it was neither aborted by WATCH nor refused
+        self.ran = False  # it was neither aborted nor refused
         self.replies: list[Reply] = []  # filled by speculative execution
         self.ticket: list[bytes] | None = None  # a call of `TICKET_COMMAND`
         self.ends: list[float] | None = None  # of its commands, if a follower has forwarded it
@@ -96,7 +98,7 @@ class Transaction:
         self._published_changes = 0  # those whose keyspace events have preceded a message
 
     def __call__(self, keyspace: Keyspace, argv: list[bytes]) -> Reply:
-        """Run all commands, or none (a null array) when a watched key has changed."""
+        """Run all commands, or none: see `_abort_reply`."""
         outer = keyspace.context.enter(IN_TRANSACTION)
         try:
             if self.is_paused:
@@ -122,7 +124,7 @@ class Transaction:
         ticket, effects = self.ticket, keyspace.context.effects
         if ticket is None or self.is_paused:
             return reply
-        if reply is NULL_ARRAY:
+        if reply is NULL_ARRAY or is_error(reply):
             stored = kept(keyspace, reply)
             if isinstance(effects, EntryEffects):  # an aborted MULTI would not store the reply
                 effects.end(keyspace.db_index)
@@ -158,8 +160,8 @@ class Transaction:
             return self._run_speculatively(keyspace, effects)
         if keyspace.unknown_counters and self._has_unknown_outcome(keyspace):
             return self._spread_loss(keyspace)
-        if self._watch_broken(keyspace):
-            return NULL_ARRAY
+        if self.may_abort and (aborted := self._abort_reply(keyspace, None)) is not None:
+            return aborted
         self.ran = True
         return self._run_commands(keyspace, [])
 
@@ -241,11 +243,12 @@ class Transaction:
             effects.begin(keyspace.db_index, self.watches)
             keyspace.context.enter(FINISHING)
         self.replies = []
-        outer = keyspace.context.enter(WRITING if effects.is_logged else READING)
-        is_broken = self._watch_broken(keyspace)
-        keyspace.context.leave(outer)
-        if is_broken:
-            return NULL_ARRAY
+        if self.may_abort:
+            outer = keyspace.context.enter(WRITING if effects.is_logged else READING)
+            aborted = self._abort_reply(keyspace, effects if effects.is_logged else None)
+            keyspace.context.leave(outer)
+            if aborted is not None:
+                return aborted
         self.ran = True
         began = keyspace.node.command_stats.clock()
         events: dict[int, Callable[[], None]] = {}  # by the position of a deferred command
@@ -391,15 +394,39 @@ class Transaction:
         for _, argv, _ in self.commands:
             usage.retract(resolve(argv).display_name)
 
-    def _watch_broken(self, keyspace: Keyspace) -> bool:
-        if not self.watches:
-            return False
-        db = keyspace.db_index
-        broken = any([keyspace.has_changed(watched) for watched in self.watches])
+    @property
+    def may_abort(self) -> bool:
+        """Whether the state of keys decides if it runs."""
+        return len(self.watches) > 0 or self.conditions is not None
+
+    def _abort_reply(self, keyspace: Keyspace, effects: EntryEffects | None) -> Reply:
+        """Return the reply if a watched key has changed or a condition fails, and otherwise None."""
+        db, conditions = keyspace.db_index, self.conditions
+        is_broken = any([keyspace.has_changed(watched) for watched in self.watches])
         keyspace.select(db)
-        if broken and self.client is not None:
+        reply: Reply = NULL_ARRAY if is_broken else None
+        if conditions is not None and not is_broken:
+            reply = self._check_conditions(keyspace, conditions, effects)
+        if reply is not None and self.client is not None:
             self.uncount(keyspace.node.command_stats)
-        return broken
+        return reply
+
+    def _check_conditions(
+        self, keyspace: Keyspace, conditions: list[bytes], effects: EntryEffects | None
+    ) -> Reply:
+        refusal = self.principal.refusal(keyspace, conditions)
+        if refusal is not None:
+            return Discarded(refusal.text)
+        if effects is not None:  # the check removes expired keys, so every replica must repeat it
+            effects.add_queued(keyspace.db_index, logged_conditions(conditions))
+        try:
+            return failed_condition(keyspace, conditions)
+        except RecordLost as loss:
+            if keyspace.context.is_replayed:
+                return self._spread_loss(keyspace)
+            if keyspace.context.applying:
+                keyspace.note_failed_write()
+            return Discarded(lost_error(drop_frames(loss)).text)
 
 
 def _settled(reply: Reply) -> Reply:

@@ -139,8 +139,9 @@ def loss_in(keyspace: Keyspace, storage: NodeStorage, calls: list[Call]) -> Comm
 
 
 def calls_of(transaction: Transaction, db: int, databases: int) -> list[Call]:
-    """Return the calls of a transaction that begins in this database."""
-    calls: list[Call] = []
+    """Return the calls of a transaction that begins in this database. Its conditions are a read."""
+    conditions = transaction.conditions
+    calls: list[Call] = [] if conditions is None else [(db, resolve_logged(conditions), conditions)]
     for handler, argv, _ in transaction.commands:
         if handler is select_in_transaction:
             with suppress(CommandError):

@@ -15,7 +15,6 @@ from respkv.base.errors import (
 )
 from respkv.data.acl.user import DEFAULT
 from respkv.data.commands.arguments import parse_int64
-from respkv.data.commands.sizes.rules import LITTLE
 from respkv.data.commands.table import (
     AFTER_REPLIES,
     ALLOW_BUSY,
@@ -27,7 +26,6 @@ from respkv.data.commands.table import (
     LOADING,
     NO_AUTH,
     NOSCRIPT,
-    SKIP_SLOWLOG,
     STALE,
     command,
 )
@@ -155,12 +153,6 @@ def multi(session: ClientSession, argv: Argv) -> Reply:
     """Start a transaction: queue commands until EXEC."""
     session.multi.begin(session)
     return OK
-
-
-@command(arity=1, flags=_ALWAYS | SKIP_SLOWLOG, group="transactions", size=LITTLE)
-def exec(session: ClientSession, argv: Argv) -> Reply:  # noqa: A001
-    """Declare EXEC; the connection runs the transaction itself."""
-    raise CommandError(b"ERR EXEC without MULTI")
 
 
 @command(arity=1, flags=_ALWAYS | FAST | ALLOW_BUSY, group="transactions")

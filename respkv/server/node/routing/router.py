@@ -24,6 +24,7 @@ from respkv.data.commands.arguments import int64_or_none
 from respkv.data.commands.common.scan_cursor import EXTENDED
 from respkv.data.commands.routing import is_routed, slot_of_command
 from respkv.data.commands.table import BLOCKING, SCRIPT, WRITE, Command, resolve, resolve_logged
+from respkv.data.commands.transactions import condition_keys
 from respkv.data.keyspace.cluster_wide.functions import Libraries
 from respkv.data.keyspace.command_stats import CommandStats
 from respkv.data.keyspace.keyspace import Watched
@@ -235,6 +236,8 @@ class ClusterRouter:
         slots = (
             set(reply_order.watched_slots) if reply_order.watches is transaction.watches else set()
         )
+        if transaction.conditions is not None:
+            slots.update(map(slot_of, condition_keys(transaction.conditions)))
         for _, command_argv, _ in transaction.commands:
             command = resolve_logged(command_argv)
             if is_routed(command):

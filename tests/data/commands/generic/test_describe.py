@@ -68,7 +68,9 @@ def described(info: list) -> dict[str, object]:
 
 
 def tokens_in(docs: dict) -> set[bytes]:
-    """Return the keywords in a COMMAND DOCS entry."""
+    """Return the keywords in a COMMAND DOCS entry, except those of Valkey 9.2."""
+    if docs.get(b"since") == b"9.2.0":
+        return set()
     own = {docs[b"token"].upper()} if b"token" in docs else set()
     return own.union(*map(tokens_in, docs.get(b"arguments", ())))
 

@@ -25,6 +25,10 @@ LEFT_OUT: Final = {
 # Fields of COMMAND INFO in which respkv has the value of neither reference, with the reason.
 OWN_COMMAND_INFO: Final = {
     "CLUSTER|* flags": "a node answers LOADING until it knows the leaders",
+    **dict.fromkeys(
+        ("MOVE arity", "SISMEMBER arity", "EXEC arity", "EXEC flags", "EXEC specs"),
+        "as in Valkey 9.2",
+    ),
 }
 
 

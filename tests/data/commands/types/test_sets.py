@@ -43,7 +43,6 @@ CASES = {
         SCARD
         SCARD s t
         SISMEMBER s
-        SISMEMBER s a b
         SMISMEMBER s
         SMEMBERS s t
         SMOVE s t
