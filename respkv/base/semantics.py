@@ -79,3 +79,6 @@ DELIVERY_SEMANTICS: Final = 10  # `redeliver-keys`: RESPKV.CONFIRM, RESPKV.RETUR
 # MOVE has REPLACE, SISMEMBER and the ZRANGE family have XX, and EXEC has conditions (RESPKV.IF).
 VALKEY_9_2_SEMANTICS: Final = 11
 PICKS_SEMANTICS: Final = 11  # random picks look at their key before they refuse a huge count
+# A trim makes a scan start over only if its entry adds one of the trimmed members again. A scan that
+# goes by hashes obeys COUNT, and RESPKV.ONCE does not store its pages.
+SCAN_COUNT_SEMANTICS: Final = 11

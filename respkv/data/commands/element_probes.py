@@ -3,6 +3,7 @@
 from typing import Final
 
 from respkv.data.commands.arguments import int64_or_none
+from respkv.data.commands.common.scan_options import position_and_mark
 from respkv.data.commands.common.scores import strtod
 from respkv.data.commands.table import Argv, Command
 from respkv.data.keyspace.cache.subtables import Subtable
@@ -58,7 +59,7 @@ def _probe_list(list_: PagedList, name: bytes, argv: Argv, calls: int, probe: Pr
 def _probe_rows(value: Container, name: bytes, argv: Argv, probe: Probe) -> None:
     start, end = 0, len(value)
     if name in _SCANS:
-        cursor, count = short_number(argv[2]), 10
+        cursor, count = position_and_mark(short_number(argv[2]))[0], 10
         for at in range(3, len(argv) - 1):
             if argv[at].upper() == b"COUNT":
                 count = max(short_number(argv[at + 1]), 0)

@@ -24,6 +24,7 @@ from respkv.data.commands.common.random_picks import (
     pick_one,
     picks_from,
 )
+from respkv.data.commands.common.scan_by_hashes import elements_by_hashes
 from respkv.data.commands.common.scan_options import SCANNED, scan_options
 from respkv.data.commands.common.semantics import answers_as_redis_7
 from respkv.data.commands.key_specs import KeySpec
@@ -400,4 +401,6 @@ def sscan(keyspace: Keyspace, argv: Argv) -> Reply:
     if set_.is_intset(keyspace.node.limits):
         return options.page_reply(0, set_.in_order(keyspace.node.limits))
     options.resume_in(keyspace, argv[1], len(set_))
+    if options.goes_by_hashes:
+        return elements_by_hashes(keyspace, argv[1], set_, options)
     return options.reply(set_)

@@ -125,15 +125,20 @@ def reads_slowly(keyspace: Keyspace, start: int, end: int) -> bool:
     )
 
 
-def walk_keys(keyspace: Keyspace, start: int, end: int, inspect: Inspect | None = None) -> KeyWalk:
-    """Return a walk over those keys at these positions that have not expired by log time.
+def check_log_time(keyspace: Keyspace) -> None:
+    """Check that log time tells which keys have expired.
 
     Raises:
         LogTimeBehind: not applying, and more of them may have expired by the leader's clock.
     """
-    leader_ms, now_ms = keyspace.context.leader_ms, keyspace.now_ms
-    if leader_ms > now_ms and keyspace.database.may_have_expired(leader_ms):
+    leader_ms = keyspace.context.leader_ms
+    if leader_ms > keyspace.now_ms and keyspace.database.may_have_expired(leader_ms):
         raise LogTimeBehind
+
+
+def walk_keys(keyspace: Keyspace, start: int, end: int, inspect: Inspect | None = None) -> KeyWalk:
+    """Return a walk over the unexpired keys at these positions; raises like `check_log_time`."""
+    check_log_time(keyspace)
     return KeyWalk(
-        keyspace, keyspace.db_index, start, end, expired_before_ms=now_ms, inspect=inspect
+        keyspace, keyspace.db_index, start, end, expired_before_ms=keyspace.now_ms, inspect=inspect
     )

@@ -10,6 +10,7 @@ from respkv.base.semantics import SEMANTICS
 from respkv.data.budget.memory import MemoryBudget
 from respkv.data.keyspace.cache.backing import Backing
 from respkv.data.keyspace.command_stats import CommandStats
+from respkv.data.keyspace.hash_order import HashOrders
 from respkv.data.keyspace.lazyfree import LazyFreeQueue
 from respkv.data.keyspace.lru_lfu import AccessTracker
 from respkv.data.keyspace.slots import Layout
@@ -97,6 +98,7 @@ class NodeEnvironment:
         self.refuses_huge: bool = False  # see `respkv.data.commands.estimates`
         self.memory_budget: MemoryBudget | None = None  # None: no memory limit
         self.semantics: int = SEMANTICS  # those that the node's cluster uses
+        self.hash_orders: HashOrders = HashOrders()
         self.access_tracker: AccessTracker | None = None  # None: nothing needs one
         self.track_idle_times: Callable[[], None] = lambda: None  # starts one, on all nodes
         # `Monitors.script`, which encloses each run of a script; None if there is no MONITOR.

@@ -16,6 +16,7 @@ GENERATIONS: Final = 1021  # a prime, so that no round number of changes goes un
 ONE_PAGE_MAX: Final = 128  # elements; a scan returns that many at once, and so needs no generation
 KEY_COUNTERS: Final = 4096  # which the keys share
 REMOVED_MAX: Final = 1024  # elements of a key that are remembered by name
+TRIMMED_BYTES_MAX: Final = 4 << 20  # of the names that one trim may keep in memory for that
 _COUNTER: Final = Struct("<iH")
 
 

@@ -23,6 +23,8 @@ def packing(replicas_of: Callable[[], list[Replica]], memory: MemoryGuard, clock
             memory.end_turn()
         replicas = replicas_of()
         is_idle = not memory.unpacked_surplus
+        if replicas:  # they share `node`
+            replicas[0].keyspace.node.hash_orders.drop_idle(clock.monotonic_ms())
         for replica in replicas:
             share = UNPACKED_MAX // len(replicas)
             if pack_some(replica.keyspace.databases.values(), share, clock.monotonic_ms()):

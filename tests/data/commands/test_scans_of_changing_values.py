@@ -56,15 +56,10 @@ def scan(nodes, command, between):
     raise AssertionError("the scan does not end")
 
 
-@pytest.fixture
-def small_shares(monkeypatch):
-    monkeypatch.setattr("respkv.data.commands.common.scan_options.SHARE_ITEMS_MIN", 1)
-
-
 @pytest.mark.parametrize("change", [renamed, rebuilt, added_again, swapped])
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("interval", [1, 5])
-def test_no_element_is_missed(kind, change, interval, small_shares):
+def test_no_element_is_missed(kind, change, interval):
     name, remove, add = KINDS[kind]
     random = Random(1)
 
@@ -108,7 +103,7 @@ def test_a_cursor_is_valid_at_every_node_and_after_a_restart():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("restarts", [False, True])
-def test_no_key_is_missed_in_a_database_that_is_swapped_after_every_page(restarts, small_shares):
+def test_no_key_is_missed_in_a_database_that_is_swapped_after_every_page(restarts):
     def fill():
         return [
             "MSET",

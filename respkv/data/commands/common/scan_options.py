@@ -8,7 +8,7 @@ from typing import Any, Final
 from zlib import crc32
 
 from respkv.base.errors import BadSyntax, CommandError, InvalidCursor
-from respkv.base.semantics import SCAN_SEMANTICS, SMALL_SET_PAGE_SEMANTICS
+from respkv.base.semantics import SCAN_COUNT_SEMANTICS, SCAN_SEMANTICS, SMALL_SET_PAGE_SEMANTICS
 from respkv.base.steps import Steps, finish
 from respkv.data.commands.arguments import int64_or_none, parse_int64
 from respkv.data.commands.common.glob import matcher, selected
@@ -32,7 +32,8 @@ _TAGGED_PATTERN: Final = re.compile(rb"[^*?[\\{]*\{[^*?[\\}]+\}")
 _CURSOR_END: Final = 1 << 64
 STEP_MEMBERS: Final = 1_000
 RESTARTS_MAX: Final = 2  # of one scan, which then goes on by the hashes of the names
-SHARES: Final = 16  # of those hashes; each page reads everything, and returns some shares
+# Before SCAN_COUNT_SEMANTICS, each such page reads everything, and returns some shares of the hashes.
+SHARES: Final = 16
 SHARE_ITEMS_MIN: Final = 10_000  # such a page takes enough shares for this many
 _MARKS: Final = GENERATIONS * (RESTARTS_MAX + 2)
 _MARKED: Final = 1 << 30  # the first cursor with a mark; up to 260,000 positions fit in 31 bits
@@ -55,6 +56,11 @@ def parse_cursor(raw: bytes, as_redis_7: bool = False) -> int:
     return cursor % _CURSOR_END
 
 
+def position_and_mark(cursor: int) -> tuple[int, int]:
+    """Split a cursor. Its mark has the number of restarts, and the generation."""
+    return (cursor, 0) if cursor < _MARKED else divmod(cursor - _MARKED, _MARKS)
+
+
 def tagged_slot(pattern: bytes) -> int | None:
     """Return the slot of a pattern's hash tag, unless a wildcard comes before its end."""
     return slot_of(pattern) if _TAGGED_PATTERN.match(pattern) else None
@@ -72,7 +78,8 @@ class ScanOptions:
         self.type_name: str | None = None
         self.omits_values = False
         self._mark = -1  # of the next cursor: the restarts and the generation; -1: it has none
-        self.shares = range(0)  # of this page, if the scan goes by hashes
+        self.goes_by_hashes = False  # then `scan_by_hashes.py` makes the page
+        self.shares = range(0)  # of this page, where older semantics go by hashes
 
     def parse(
         self, argv: Argv, position: int, accepts_type: bool = False, omission: bytes = b""
@@ -115,19 +122,22 @@ class ScanOptions:
         """Return the slot of all keys that match, if the pattern begins with a fixed hash tag."""
         return tagged_slot(self._pattern)
 
-    def resume(self, generation: int, size: int) -> None:
+    def resume(self, generation: int, size: int, semantics: int) -> None:
         """Make `cursor` a position. One of another generation is void, so the scan starts over.
 
         A scan that keeps starting over would never end. It goes on in the order of the names'
-        hashes instead, which no change disturbs, and `cursor` then counts the shares that are left.
+        hashes instead, which no change disturbs, and `cursor` is then a place in that order.
         """
-        cursor = self.cursor
-        position, mark = (cursor, 0) if cursor < _MARKED else divmod(cursor - _MARKED, _MARKS)
+        position, mark = position_and_mark(self.cursor)
         restarts, earlier = divmod(mark, GENERATIONS)
         if position and earlier != generation and restarts <= RESTARTS_MAX:
             position, restarts = 0, restarts + 1
         self.cursor, self._mark = position, restarts * GENERATIONS + generation
-        if restarts > RESTARTS_MAX:
+        if restarts <= RESTARTS_MAX:
+            return
+        if semantics >= SCAN_COUNT_SEMANTICS:
+            self.cursor, self.goes_by_hashes = position * GENERATIONS + earlier, True
+        else:
             left = position if 0 < position < SHARES else SHARES
             taken = max(SHARES * max(self.count, SHARE_ITEMS_MIN) // max(size, 1), 1)
             self.shares = range(max(left - taken, 0), left)
@@ -139,13 +149,18 @@ class ScanOptions:
         if size <= ONE_PAGE_MAX and semantics >= SMALL_SET_PAGE_SEMANTICS:
             self.cursor, self.count = 0, ONE_PAGE_MAX
         elif semantics >= SCAN_SEMANTICS:
-            self.resume(keyspace.scans.of_key(keyspace.db_index, key), size)
+            self.resume(keyspace.scans.of_key(keyspace.db_index, key), size, semantics)
 
     def next_cursor(self, start: int) -> int:
         """Return the cursor that follows a page with this first position."""
         start = self.shares.start if self.shares else start
         is_marked = (start > 0 and self._mark > 0) or (start >= _MARKED and self._mark == 0)
         return _MARKED + start * _MARKS + self._mark if is_marked else start
+
+    def cursor_by_hashes(self, place: int) -> int:
+        """Return the cursor for a place in the order of hashes. It needs no generation."""
+        position, rest = divmod(place, GENERATIONS)
+        return _MARKED + position * _MARKS + (RESTARTS_MAX + 1) * GENERATIONS + rest
 
     def page(self, size: int) -> tuple[int, int, int]:
         """Return the start and the end of the positions to visit, and the next cursor.
@@ -256,6 +271,8 @@ def _page(sizes: Sizes, keys: Keys, argv: Argv) -> Size:
     if not isinstance(value, IndexedContainer):
         return size
     options.resume_in(sizes.keyspace, keys[0], size.count)
+    if options.goes_by_hashes:
+        return size.part(min(options.count, size.count))
     if options.shares:
         return size.part(size.count * len(options.shares) // SHARES)
     start, end, _ = options.page(size.count)

@@ -20,6 +20,7 @@ from respkv.data.commands.arguments import (
 )
 from respkv.data.commands.common import long_double
 from respkv.data.commands.common.random_picks import check_picks, parse_picks, pick_one, picks_from
+from respkv.data.commands.common.scan_by_hashes import elements_by_hashes
 from respkv.data.commands.common.scan_options import SCANNED, scan_options
 from respkv.data.commands.common.semantics import accepts_newer_option
 from respkv.data.commands.hashes.live import live_picks, live_reply
@@ -320,6 +321,8 @@ def hscan(keyspace: Keyspace, argv: Argv) -> Reply:
     encoding = hash_encoding(hash_.peak_entries, hash_.peak_item_bytes, keyspace.node.limits)
     if encoding != b"listpack":
         options.resume_in(keyspace, argv[1], len(hash_))
+    if options.goes_by_hashes:
+        return elements_by_hashes(keyspace, argv[1], hash_, options)
     if hash_.count_expired(keyspace.now_ms):
         start, end, cursor = (
             (0, len(hash_), 0) if encoding == b"listpack" else options.page(len(hash_))

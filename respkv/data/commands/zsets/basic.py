@@ -5,9 +5,14 @@ from math import isnan
 from typing import Any, Final, cast
 
 from respkv.base.errors import BadSyntax, CommandError, WrongArity, WrongType
-from respkv.base.semantics import BULK_REMOVAL_SEMANTICS, NEWER_COMMANDS_SEMANTICS
+from respkv.base.semantics import (
+    BULK_REMOVAL_SEMANTICS,
+    NEWER_COMMANDS_SEMANTICS,
+    SCAN_COUNT_SEMANTICS,
+)
 from respkv.data.commands.arguments import glance_at
 from respkv.data.commands.common.random_picks import check_picks, parse_picks, pick_one, picks_from
+from respkv.data.commands.common.scan_by_hashes import elements_by_hashes
 from respkv.data.commands.common.scan_options import SCANNED, scan_options
 from respkv.data.commands.common.scores import (
     LexRange,
@@ -32,6 +37,7 @@ from respkv.data.commands.table import (
 )
 from respkv.data.keyspace.event_classes import GENERIC, SORTED_SET
 from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.scan_generations import REMOVED_MAX, TRIMMED_BYTES_MAX
 from respkv.data.keyspace.types.indexed_set import BULK
 from respkv.data.keyspace.types.zset import MemoryZSet, PackedZSet, ZSet, new_packed_zset
 from respkv.data.keyspace.types.zset_index import REMOVED_SINGLY
@@ -194,8 +200,10 @@ def remove_ranks(
         keyspace.notify(SORTED_SET, event, key)
         keyspace.set(key, zset.without(start, stop), keeps_deadline=True)
     else:
-        zset.remove_slice(start, stop)
-        keyspace.shrunk(key, zset, SORTED_SET, event)
+        is_small = removed <= REMOVED_MAX and removed * zset.peak_item_bytes <= TRIMMED_BYTES_MAX
+        names_them = is_small and keyspace.context.semantics >= SCAN_COUNT_SEMANTICS
+        members = zset.remove_slice(start, stop, names_them)
+        keyspace.shrunk(key, zset, SORTED_SET, event, members)
 
 
 def _add_one(keyspace: Keyspace, key: bytes, score: float, member: bytes) -> int:
@@ -366,6 +374,8 @@ def zscan(keyspace: Keyspace, argv: Argv) -> Reply:
         render = old_listpack_score if answers_as_redis_7(keyspace) else _listpack_score
         return options.page_reply_with_values(0, members, list(scores), render)
     options.resume_in(keyspace, argv[1], len(zset))
+    if options.goes_by_hashes:
+        return elements_by_hashes(keyspace, argv[1], zset, options)
     return options.reply_with_values(zset, format_17_digits)
 
 

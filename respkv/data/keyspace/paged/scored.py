@@ -47,12 +47,15 @@ class ScoredNames:
         count = (1 << 20) * self.tree.count // (self.tree.size + 1) + 1
         return self.names.table.limit_part(min(count, REMOVED_AT_ONCE))
 
-    def remove_ranks(self, start: int, stop: int) -> None:
-        """Remove the names start <= rank < stop, lowest first."""
+    def remove_ranks(self, start: int, stop: int, removed: list[bytes] | None) -> None:
+        """Remove the names start <= rank < stop, lowest first, and add them to `removed`."""
         while start < stop:
             items = self.tree.between(start, min(stop, start + self.part_names()), 1)
             for item in items:
-                self.names.discard(item[SCORE_BYTES:])
+                name = item[SCORE_BYTES:]
+                self.names.discard(name)
+                if removed is not None:
+                    removed.append(name)
             self.tree.remove(start, start + len(items))
             stop -= len(items)
 

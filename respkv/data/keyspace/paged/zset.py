@@ -132,9 +132,11 @@ class PagedZSet(ZSet):
         self._recount()
         return popped
 
-    def remove_slice(self, start: int, stop: int) -> None:
-        self._scored.remove_ranks(start, stop)
+    def remove_slice(self, start: int, stop: int, names_them: bool) -> list[bytes] | None:
+        members: list[bytes] | None = [] if names_them else None
+        self._scored.remove_ranks(start, stop, members)
         self._recount()
+        return members
 
     def without(self, start: int, stop: int) -> ZSet:
         is_left, step = bytearray(len(self)), self._scored.part_names()

@@ -77,10 +77,12 @@ class ZSet(IndexedContainer):
             self.remove(member)
         return popped
 
-    def remove_slice(self, start: int, stop: int) -> None:
-        """Remove the members of ranks start <= rank < stop."""
-        for member in self.order.members(start, stop):
+    def remove_slice(self, start: int, stop: int, names_them: bool) -> list[bytes] | None:
+        """Remove the members of ranks start <= rank < stop; return them if it `names_them`."""
+        members = self.order.members(start, stop)
+        for member in members:
             self.remove(member)
+        return members if names_them else None
 
     def contains(self, member: bytes) -> bool:
         return self.score(member) is not None
@@ -174,9 +176,11 @@ class MemoryZSet(ZSet):
             popped.append(entry)
         return popped
 
-    def remove_slice(self, start: int, stop: int) -> None:
-        for member in self._index.remove_slice(start, stop):
+    def remove_slice(self, start: int, stop: int, names_them: bool) -> list[bytes] | None:
+        members = self._index.remove_slice(start, stop)
+        for member in members:
             self._forget(member)
+        return members if names_them else None
 
     def without(self, start: int, stop: int) -> "MemoryZSet":
         size = len(self.members.items)

@@ -34,7 +34,7 @@ def test_incremental_picks_equal_picks_without_yielding(
     zset = zset_of(NUMBERS.copy(), [float(number) for number in range(COUNT)])
     reply: Any = picks_from(SeededRng(seed), count, zset, with_values)
     assert isinstance(reply, SteppedReply)
-    zset.remove_slice(0, 100)  # the picks must reflect the items at the time of the call
+    zset.remove_slice(0, 100, False)  # the picks must reflect the items at the time of the call
     found: Any = finish(reply.steps)
     expected = pick(SeededRng(seed), COUNT, count)
     if with_values:
