@@ -23,7 +23,7 @@ from respkv.data.storage.prefetch import Probe
 from respkv.data.wire.reply import Reply, SteppedReply, format_17_digits
 from respkv.data.wire.streamed_reply import LONG_ITEMS
 
-COPIES_BYTES_MIN: Final = 2 << 20  # the budget of a node's copies is an eighth of the cache's limit
+COPIES_BYTES_MIN: Final = 4 << 20  # the budget of a node's copies is an eighth of the cache's limit
 COPIES_BYTES_MAX: Final = 64 << 20
 
 Add = Callable[[list[bytes]], None]
@@ -162,14 +162,15 @@ class _KeyPage(_Page):
             self._keyspace.databases[self._db].probe_key(key, probe, False)
 
     def _items(self, names: list[bytes]) -> list[bytes]:
-        return list(filter(self._is_listed, names))
-
-    def _is_listed(self, key: bytes) -> bool:
         database, now_ms = self._keyspace.databases[self._db], self._keyspace.now_ms
-        value, wanted = database.glance(key), self._options.type_name
-        if value is None or database.has_expired(key, now_ms):
-            return False
-        return wanted is None or type_name(value).lower() == wanted
+        checks_expiry, wanted = database.may_have_expired(now_ms), self._options.type_name
+        return [
+            key
+            for key in names
+            if (value := database.glance(key)) is not None
+            and not (checks_expiry and database.has_expired(key, now_ms))
+            and (wanted is None or type_name(value).lower() == wanted)
+        ]
 
 
 def _walking(walk: KeyWalk, add: Add) -> Steps[None]:

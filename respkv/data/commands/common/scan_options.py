@@ -80,6 +80,7 @@ class ScanOptions:
         self._mark = -1  # of the next cursor: the restarts and the generation; -1: it has none
         self.goes_by_hashes = False  # then `scan_by_hashes.py` makes the page
         self.shares = range(0)  # of this page, where older semantics go by hashes
+        self._read: Read = by_position
 
     def parse(
         self, argv: Argv, position: int, accepts_type: bool = False, omission: bytes = b""
@@ -122,12 +123,15 @@ class ScanOptions:
         """Return the slot of all keys that match, if the pattern begins with a fixed hash tag."""
         return tagged_slot(self._pattern)
 
-    def resume(self, generation: int, size: int, semantics: int) -> None:
+    def resume(self, keyspace: Keyspace, generation: int, size: int) -> None:
         """Make `cursor` a position. One of another generation is void, so the scan starts over.
 
         A scan that keeps starting over would never end. It goes on in the order of the names'
         hashes instead, which no change disturbs, and `cursor` is then a place in that order.
         """
+        if not generation and self.cursor < _MARKED:  # it is a position already
+            self._mark = 0
+            return
         position, mark = position_and_mark(self.cursor)
         restarts, earlier = divmod(mark, GENERATIONS)
         if position and earlier != generation and restarts <= RESTARTS_MAX:
@@ -135,13 +139,14 @@ class ScanOptions:
         self.cursor, self._mark = position, restarts * GENERATIONS + generation
         if restarts <= RESTARTS_MAX:
             return
-        if semantics >= SCAN_COUNT_SEMANTICS:
+        if semantics_in_use(keyspace) >= SCAN_COUNT_SEMANTICS:
             self.cursor, self.goes_by_hashes = position * GENERATIONS + earlier, True
         else:
             left = position if 0 < position < SHARES else SHARES
             taken = max(SHARES * max(self.count, SHARE_ITEMS_MIN) // max(size, 1), 1)
             self.shares = range(max(left - taken, 0), left)
             self.matches = partial(_is_in_shares, self.shares, self.matches)
+            self._read = partial(_rows_in_shares, self.shares)
 
     def resume_in(self, keyspace: Keyspace, key: bytes, size: int) -> None:
         """Like `resume`, for the elements of a key."""
@@ -149,7 +154,7 @@ class ScanOptions:
         if size <= ONE_PAGE_MAX and semantics >= SMALL_SET_PAGE_SEMANTICS:
             self.cursor, self.count = 0, ONE_PAGE_MAX
         elif semantics >= SCAN_SEMANTICS:
-            self.resume(keyspace.scans.of_key(keyspace.db_index, key), size, semantics)
+            self.resume(keyspace, keyspace.scans.of_key(keyspace.db_index, key), size)
 
     def next_cursor(self, start: int) -> int:
         """Return the cursor that follows a page with this first position."""
@@ -178,16 +183,13 @@ class ScanOptions:
         """Scan the next page of a set, and return the reply with the next cursor."""
         start, end, cursor = self.page(len(value))
         return reply_of(
-            value, start, end, lambda visited, _: self.page_reply(cursor, visited), self._reader()
+            value, start, end, lambda visited, _: self.page_reply(cursor, visited), self._read
         )
 
     def reply_with_values(self, value: IndexedContainer, render: Callable[[Any], bytes]) -> Reply:
         """Scan the next page of members with their values, which `render` formats."""
         start, end, cursor = self.page(len(value))
-        return reply_of(value, start, end, partial(self._backwards, cursor, render), self._reader())
-
-    def _reader(self) -> Read:
-        return partial(_rows_in_shares, self.shares) if self.shares else by_position
+        return reply_of(value, start, end, partial(self._backwards, cursor, render), self._read)
 
     def _backwards(
         self, cursor: int, render: Callable[[Any], bytes], visited: list[bytes], values: Any

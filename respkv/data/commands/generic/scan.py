@@ -10,7 +10,6 @@ from respkv.data.commands.arguments import INT64_MAX
 from respkv.data.commands.common.glob import matcher, selected
 from respkv.data.commands.common.scan_by_hashes import keys_by_hashes
 from respkv.data.commands.common.scan_options import ScanOptions, scan_options
-from respkv.data.commands.common.semantics import semantics_in_use
 from respkv.data.commands.sizes.rules import MEASURED, MULTIPLIES, UNPREDICTABLE, Keys, SizeRule
 from respkv.data.commands.sizes.selections import extrapolated, option, sampled
 from respkv.data.commands.sizes.values import STRING_BYTES, Size, Sizes
@@ -120,8 +119,7 @@ def scan(keyspace: Keyspace, argv: Argv) -> Reply:
     options = scan_options(keyspace, argv, 1)
     options.parse(argv, 2, accepts_type=True)
     if not (keyspace.node.in_cluster or keyspace.context.in_legacy_script):
-        generation = keyspace.scans.of_database(keyspace.db_index)
-        options.resume(generation, keyspace.size(), semantics_in_use(keyspace))
+        options.resume(keyspace, keyspace.scans.of_database(keyspace.db_index), keyspace.size())
     if options.goes_by_hashes:
         return keys_by_hashes(keyspace, options)
     position, count = (0, INT64_MAX) if options.shares else (options.cursor, options.count)
