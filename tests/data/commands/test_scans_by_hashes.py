@@ -7,9 +7,11 @@ from statistics import median
 import pytest
 
 from respkv.base.semantics import SCAN_COUNT_SEMANTICS, SCAN_SEMANTICS
+from respkv.data.commands.element_probes import probe_elements
 from respkv.data.commands.table import resolve
 from respkv.data.keyspace.context import READING, WRITING
 from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.storage.prefetch import Probe
 from respkv.data.wire.reply import SteppedReply
 from tests.data.storage.pair import NOW_MS
 from tests.data.storage.stored_keyspace import StoredKeyspace
@@ -261,7 +263,7 @@ def test_options_and_changes_since_the_copy_show_in_the_pages():
 )
 @pytest.mark.parametrize("is_paged", [False, True])
 @pytest.mark.parametrize("semantics", [SCAN_SEMANTICS, SCAN_COUNT_SEMANTICS])
-def test_a_sliding_window_lets_a_scan_go_on_unless_its_entries_are_older(trim, is_paged, semantics):
+def test_a_sliding_window_restarts_a_scan_only_in_older_entries(trim, is_paged, semantics):
     def add(numbers):
         return ["ZADD", KEY, *[word for at in numbers for word in (str(at), f"{at:05}")]]
 
@@ -275,3 +277,38 @@ def test_a_sliding_window_lets_a_scan_go_on_unless_its_entries_are_older(trim, i
     assert set().union(*pages) >= {f"{at:05}" for at in range(240, 600)}
     assert len(pages) == (6 if semantics == SCAN_COUNT_SEMANTICS else 4)
     assert (max(map(len, pages)) <= 100) == (semantics == SCAN_COUNT_SEMANTICS)
+
+
+def test_a_scan_by_hashes_outlasts_the_upgrade(monkeypatch):
+    def swap(pages):
+        driver.keyspace.node.semantics = SCAN_SEMANTICS if pages < 5 else SCAN_COUNT_SEMANTICS
+        driver.write("SWAPDB 0 1")
+
+    monkeypatch.setattr("respkv.data.commands.common.scan_options.SHARE_ITEMS_MIN", 1)
+    driver, names = with_two_databases("SSCAN", 400, Keyspace())
+    assert set().union(*driver.scan("SSCAN", swap)) == set(names)
+
+
+def test_a_page_that_depends_on_the_node_is_not_stored_for_retries():
+    with SimulatedServer() as server:
+        client, cursor = server.leader().raw_client(), b"0"
+        client.call(*adding("SSCAN", KEY, [f"name{number}" for number in range(200)]))
+        for _ in range(3):
+            cursor = client.call(*scanning("SSCAN", cursor, 5))[0]
+            client.pipeline(["RENAME", KEY, OTHER], ["RENAME", OTHER, KEY])
+        calls = "MULTI", scanning("SSCAN", cursor, 5), "INCR n", "RESPKV.ONCE me 1 EXEC"
+        (_, page), count = client.pipeline(*calls)[-1]
+        assert (len(page), count) == (5, 1)
+        assert "ONCEREPLY" in str(client.pipeline(*calls)[-1])
+        assert client.call("GET", "n") == b"1"
+
+
+def test_the_rows_of_a_cursor_with_a_generation_are_prefetched(monkeypatch):
+    driver, probed = Driver(StoredKeyspace(0, 0, (64, 1_024)).keyspace), []
+    driver.write(adding("SSCAN", KEY, [f"name{number}" for number in range(300)]))
+    cursor = driver.read(scanning("SSCAN", b"0", 200))[0]
+    value = driver.keyspace.lookup(KEY.encode())
+    monkeypatch.setattr(value.subtables()[0], "probe_rows", lambda *call: probed.append(call[:2]))
+    argv = [word.encode() for word in scanning("SSCAN", cursor, 10)]
+    probe_elements(value, resolve(argv), argv, 1, Probe())
+    assert probed == [(90, 100)]
