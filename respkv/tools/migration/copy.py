@@ -12,6 +12,7 @@ from respkv.tools.admin.formatting import shown
 from respkv.tools.backup.progress import progress_bar
 from respkv.tools.migration.errors import BadFile, ImportEnded, MigrationError
 from respkv.tools.migration.files.aof import files_at, read_commands
+from respkv.tools.migration.files.compressed import open_plain
 from respkv.tools.migration.files.rdb import KeyRecord, Progress, RdbFile
 from respkv.tools.migration.inventory import Inventory
 from respkv.tools.migration.key_reader import KeyReader
@@ -52,9 +53,8 @@ class _File:
     """An open file with a snapshot, commands, or both. What is appended later is not read."""
 
     def __init__(self, file: IO[bytes], path: Path) -> None:
-        status = os.fstat(file.fileno())
-        self.size = status.st_size
-        self.time_ms = status.st_mtime_ns // 1_000_000
+        self.size = os.fstat(file.fileno()).st_size
+        self.time_ms = path.stat().st_mtime_ns // 1_000_000
         self.libraries: list[bytes] = []
         self.indexes: Definitions = {}
         self.foreign_indexes: list[bytes] = []
@@ -95,20 +95,25 @@ def import_files(
     report: Callable[[Inventory], None],
     new_bar: NewBar = progress_bar,
     allows_torn_tail: bool = False,
+    scratch: str = "",
 ) -> Inventory:
     """Check all files, report what they hold, and then write it.
 
-    `allows_torn_tail` is Redis' `aof-load-truncated`, and applies only to the last file.
+    `allows_torn_tail` is Redis' `aof-load-truncated`, and applies only to the last file. `scratch`
+    is the directory for decompressed files, in place of TMPDIR.
 
     Raises:
         ToolError, Refused: the import failed.
     """
     with ExitStack() as resources:
         try:
-            files = [_opened(each, resources) for path in paths for each in files_at(path)]
+            warnings: list[str] = []
+            listed = [each for path in paths for each in files_at(path, warnings.append)]
+            files = [_opened(each, resources, scratch) for each in listed]
             files[-1].may_be_torn = allows_torn_tail
             deployment.check_usable(request)
             inventory = _inspect(files, deployment, request, new_bar)
+            inventory.warnings += warnings
             if inventory.commands and len(paths) > 1:
                 raise MigrationError("an AOF cannot be combined with others: import RDB files")
             report(inventory)
@@ -123,10 +128,10 @@ def import_files(
     return inventory
 
 
-def _opened(path: Path, resources: ExitStack) -> _File:
+def _opened(path: Path, resources: ExitStack, scratch: str) -> _File:
     if path.exists() and not path.is_file():
         raise BadFile(f"{path} is not a regular file, and must be read twice: save it to one")
-    return _File(resources.enter_context(path.open("rb")), path)
+    return _File(resources.enter_context(open_plain(path, scratch)), path)
 
 
 def _inspect(

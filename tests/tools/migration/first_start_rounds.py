@@ -8,6 +8,7 @@ import time
 from pathlib import Path
 from random import Random
 
+from respkv.tools.migration.files.guard import is_guard
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 from tests.tools.backup.deployment import Deployment
@@ -17,9 +18,12 @@ from tests.tools.migration.tools import assert_equal
 
 
 def digests(directory: Path) -> dict[Path, str]:
-    """Return the checksums of Redis' files, of which a save may have set one aside."""
+    """Return the checksums of Redis' files, of which respkv may have set some aside."""
     paths = [*directory.glob("*.rdb"), *directory.glob("*.aof"), *directory.glob("appendonlydir/*")]
-    kept = {path.with_suffix(""): path for path in directory.glob("*.from-redis")}
+    kept = {path.with_suffix(""): path for path in directory.glob("**/*.from-redis")}
+    paths = [
+        path for path in paths if path in kept or not (path in kept.values() or is_guard(path))
+    ]
     return {path: hashlib.sha256(kept.get(path, path).read_bytes()).hexdigest() for path in paths}
 
 

@@ -131,6 +131,8 @@ def test_two_histories_are_refused_and_the_advice_keeps_either(volume, tmp_path,
         Deployment(server).call("SET", "a", "ours")
     volume = shutil.copytree(volume, tmp_path / "a copy", copy_function=shutil.copy)
     assert value(volume, "a", *options) == b"ours"
+    for kept in volume.glob("appendonlydir/*.from-redis"):
+        kept.replace(kept.with_suffix(""))
     run_redis(volume, "SET a their", *["SAVE"] * (not options), options=options)
     message = refusal(volume, *options)
     assert f"has changed since respkv {'imported' if options else 'saved'} it" in message

@@ -18,6 +18,7 @@ from respkv.data.log.files import replace_file
 from respkv.data.log.filesystem import RealFileSystem
 
 RECORD: Final = "redis-import.json"
+ORIGINAL_SUFFIX: Final = ".from-redis"  # of a file of Redis that respkv has replaced
 SAVED: Final = "/saved"  # after a name: the last file that respkv has put there
 NEXT: Final = "/next"  # after a name: the file that respkv is about to put there
 FROM_VALKEY: Final = f"{RECORD}/valkey"  # in a record of 0.6.0, which has no RELEASE

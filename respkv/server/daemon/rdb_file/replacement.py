@@ -18,9 +18,11 @@ from respkv.base.config import Config
 from respkv.base.system import system
 from respkv.data.keyspace.rdb.dialects import REDIS, VALKEY
 from respkv.data.keyspace.rdb.file_format import HEADER_BYTES, version_in
+from respkv.server.daemon.rdb_file.compression import head_of
 from respkv.server.daemon.rdb_file.record import (
     FROM_VALKEY,
     NEXT,
+    ORIGINAL_SUFFIX,
     RELEASE,
     SAVED,
     Fingerprints,
@@ -36,8 +38,6 @@ from respkv.server.daemon.rdb_file.record import (
 logger = logging.getLogger("respkv")
 
 UNFINISHED: Final = "respkv-rdb-save.unfinished"
-ORIGINAL_SUFFIX: Final = ".from-redis"
-_HEAD_BYTES: Final = 256  # has the first auxiliary fields
 _WRITER: Final = re.compile(rb"\xfa.(redis|valkey)-ver.(\d{1,4})\.(\d{1,4})", re.DOTALL)
 
 
@@ -88,7 +88,7 @@ class Replacement:
             raise NotReplaceable(f"dbfilename '{name}' does not end in .rdb: choose one that does")
         self._has_original = False
         if os.path.lexists(path):
-            if not (path.is_file() and version_in(_head(path)[:HEADER_BYTES])):
+            if not (path.is_file() and version_in(head_of(path)[:HEADER_BYTES])):
                 raise NotReplaceable(f"{path} is not an RDB file: move it away")
             found = fingerprint(path, record.get(name), record.get(name + NEXT))
             record = settled(record, {name: found})
@@ -136,7 +136,7 @@ class Replacement:
         writers: list[tuple[str, int, int]] = []
         for path in filter(os.path.isfile, map(Path(self._directory).joinpath, names)):
             with suppress(OSError):
-                if version_in((head := _head(path))[:HEADER_BYTES]):
+                if version_in((head := head_of(path))[:HEADER_BYTES]):
                     for server, major, minor in _WRITER.findall(head):
                         writers.append((server.decode(), int(major), int(minor)))
                 elif head.startswith(b"*") and path.parent == Path(self._directory):
@@ -168,8 +168,3 @@ class Replacement:
             os.rename(path, kept)
         system.sync_directory(self._directory)
         logger.info("the %s that respkv did not write is kept as %s", self.name, kept)
-
-
-def _head(path: Path) -> bytes:
-    with path.open("rb") as file:
-        return file.read(_HEAD_BYTES)

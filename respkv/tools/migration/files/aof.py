@@ -7,8 +7,10 @@ from typing import IO, Final
 
 from respkv.base.config.tokenizer import split_words
 from respkv.data.wire.run import Argv
+from respkv.server.daemon.rdb_file.record import ORIGINAL_SUFFIX
 from respkv.tools.migration.command_stream import CommandStream
 from respkv.tools.migration.errors import BadFile
+from respkv.tools.migration.files.guard import MANIFEST_SUFFIX, behind_guard, is_guard
 from respkv.tools.migration.files.rdb import Progress
 
 CHUNK_BYTES: Final = 64 << 10
@@ -73,8 +75,10 @@ def read_commands(
     on_torn_tail(f"{problem}. The import dropped {dropped}")
 
 
-def files_at(path: Path) -> list[Path]:
+def files_at(path: Path, warn: Callable[[str], None] = lambda _: None) -> list[Path]:
     """Return the files to read, in order, for a file, a manifest or an appendonlydir.
+
+    Behind a guard they are those that Redis left, and `warn` gets a warning.
 
     Raises:
         BadFile, OSError: there is no single manifest, or it cannot be read.
@@ -89,7 +93,15 @@ def files_at(path: Path) -> list[Path]:
                 + (" or ".join(found[:5]) or "an RDB file or an appendonlydir")
             )
         path = manifests[0]
-    return _listed_files(path) if path.suffix == ".manifest" else [path]
+    if not is_guard(path):
+        is_manifest = path.name.removesuffix(ORIGINAL_SUFFIX).endswith(MANIFEST_SUFFIX)
+        return _listed_files(path) if is_manifest else [path]
+    stale = f"respkv has run in the directory of {path}"
+    current = "For respkv's data, import the RDB file that its last save or stop wrote"
+    if (original := behind_guard(path)) is None:
+        raise BadFile(f"{stale}, and Redis' AOF is no longer there. {current}")
+    warn(f"{stale}, and the AOF lacks any writes that it took. {current}")
+    return files_at(original)
 
 
 def _listed_files(manifest: Path) -> list[Path]:

@@ -43,7 +43,7 @@ DIAGNOSED_BYTES_MAX: Final = 8 << 20
 KeyRecord: TypeAlias = tuple[int, bytes, Neutral, int, int]
 Progress: TypeAlias = Callable[[int], object]  # takes the bytes read since the last call
 
-_REMEDY: Final = "Copy the file again, or let the server write a new one with BGSAVE"
+REMEDY: Final = "Copy the file again, or let the server write a new one with BGSAVE"
 _COMPRESSORS: Final = {
     b"\x1f\x8b": "gzip",
     b"\x28\xb5\x2f\xfd": "zstd",
@@ -165,11 +165,11 @@ class RdbFile:
             what = f"an unknown form of the opcode or type {self._read(offset, 1)[0]}"
             raise self._unknown(what, start, key) from None
         if not reader.wanted:
-            raise BadFile(f"{self._name} is corrupt: {record} is malformed. {_REMEDY}") from None
+            raise BadFile(f"{self._name} is corrupt: {record} is malformed. {REMEDY}") from None
         if is_unreadable:
             raise BadFile(
                 f"{self._name} is truncated, or has a corrupt length: {record} needs at least "
-                f"{wanted:,} bytes, and the file ends after {self._size - offset:,}. {_REMEDY}"
+                f"{wanted:,} bytes, and the file ends after {self._size - offset:,}. {REMEDY}"
             ) from None
         self._checksum = crc64(memoryview(reader.data)[:start], self._checksum)
         self._window_at = offset
@@ -202,7 +202,7 @@ class RdbFile:
         )
         if not self._may_be_intact(needs_proof=False):
             return BadFile(
-                f"{found}, and is corrupt or truncated: it lacks a valid checksum. {_REMEDY}"
+                f"{found}, and is corrupt or truncated: it lacks a valid checksum. {REMEDY}"
             )
         remedy = "respkv import redis://HOST:PORT --scan"
         if key is not None:
@@ -310,7 +310,7 @@ class RdbFile:
         if self._read(offset - 1, 1)[0] != opcodes.END:
             raise BadFile(
                 f"{self._name} is truncated: it ends at offset {self._size:,} without an end "
-                f"marker. {_REMEDY}"
+                f"marker. {REMEDY}"
             )
         self._verify(self._read(offset, CHECKSUM_BYTES), self._checksum_before(offset), offset)
 
@@ -324,7 +324,7 @@ class RdbFile:
         if int.from_bytes(stored, "little") not in (0, computed):
             raise BadFile(
                 f"{self._name} is corrupt: the checksum at offset {offset:,} does not match its "
-                f"content. {_REMEDY}"
+                f"content. {REMEDY}"
             )
 
 

@@ -13,6 +13,7 @@ from pathlib import Path
 from respkv.replication.cluster.info_parser import parse_info_value
 from respkv.tools.admin.formatting import shown
 from respkv.tools.migration.compare import TTL_TOLERANCE_MS, comparable
+from respkv.tools.migration.files.compressed import open_plain
 from respkv.tools.migration.files.rdb import KeyRecord, Progress, RdbFile
 from respkv.tools.migration.key_reader import SCAN_KEYS, KeyReader
 from respkv.tools.migration.target.json_numbers import differ_by_rounding
@@ -21,11 +22,11 @@ from respkv.tools.migration.unsupported import JSON_TYPE, Unsupported
 _GROUP_BYTES = 1 << 20
 
 
-def difference_from(dump: Path, reader: KeyReader, progressed: Progress) -> str:
+def difference_from(dump: Path, reader: KeyReader, progressed: Progress, scratch: str) -> str:
     """Describe one difference between the file and the server; empty if they have none."""
     lasting: Counter[int] = Counter()  # keys without a deadline, by database
     unsupported = Unsupported()
-    with dump.open("rb") as file:
+    with open_plain(dump, scratch) as file:
         rdb = RdbFile(file, str(dump), unsupported)
         for db, records in groupby(rdb.records(progressed), itemgetter(0)):
             reader.select(db)

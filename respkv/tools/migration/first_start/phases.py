@@ -24,6 +24,7 @@ from respkv.server.node.host.loading_progress import LoadingProgress
 from respkv.tools.migration.errors import MigrationError
 from respkv.tools.migration.first_start.second_history import refuse_second_history
 from respkv.tools.migration.first_start.source import Source, choose_source
+from respkv.tools.migration.first_start.stale_aof import guard_stale_aof
 
 logger = logging.getLogger("respkv")
 
@@ -77,6 +78,7 @@ def _prepare(config: Config, progress: LoadingProgress) -> None:
         system.sync_directory(directory)
     if os.path.exists(record):
         refuse_second_history(config)
+        guard_stale_aof(config)
 
 
 def _import(config: Config, source: Source, unfinished: str, progress: LoadingProgress) -> None:

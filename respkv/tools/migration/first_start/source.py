@@ -6,13 +6,13 @@ from pathlib import Path
 from typing import Final
 
 from respkv.base.config import Config
+from respkv.server.daemon.rdb_file.compression import head_of
 from respkv.server.daemon.rdb_file.record import redis_files
 from respkv.tools.migration.errors import MigrationError
+from respkv.tools.migration.files.guard import MANIFEST_SUFFIX, behind_guard, is_guard
 
-_MANIFEST: Final = ".manifest"
 # The auxiliary field of an RDB file that has the second in which the save began
 _CREATION_TIME: Final = re.compile(rb"\xfa\x05ctime\xc2(.{4})", re.DOTALL)
-_HEADER_BYTES: Final = 256
 
 
 @dataclass(frozen=True)
@@ -23,6 +23,16 @@ class Source:
     later_dump: Path | None = None
 
 
+def manifest_name(config: Config) -> str:
+    """Return the path of the manifest that Redis would read, within the data directory."""
+    return Path(config["appenddirname"], config["appendfilename"] + MANIFEST_SUFFIX).as_posix()
+
+
+def uses_aof(config: Config) -> bool:
+    """Return whether Redis, whose default is no, would load an AOF with these options."""
+    return "appendonly" in config.given and bool(config["appendonly"])
+
+
 def choose_source(config: Config) -> Source | None:
     """Return what Redis would load with these options; None if the directory has no data.
 
@@ -31,9 +41,12 @@ def choose_source(config: Config) -> Source | None:
     """
     directory, files = Path(config["dir"]), redis_files(config, are_needed=True)
     dump, single = directory / config["dbfilename"], directory / config["appendfilename"]
-    manifest = directory / config["appenddirname"] / (config["appendfilename"] + _MANIFEST)
+    files = [path for path in files if not is_guard(path) or behind_guard(path)]
+    manifest = directory / manifest_name(config)
     written = {
-        path: _last_write(path) for path in files if path == single or path.suffix == _MANIFEST
+        path: _last_write(path)
+        for path in files
+        if path == single or path.suffix == MANIFEST_SUFFIX
     }
     newest = max(written, key=lambda path: (written[path], path == manifest), default=None)
     if newest is None and set(files) - {dump}:
@@ -42,7 +55,7 @@ def choose_source(config: Config) -> Source | None:
             f"{manifest.name}, or move that directory away if its data is not needed"
         )
     has_later_dump = dump in files and (newest is None or _is_saved_after(dump, written[newest]))
-    if not ("appendonly" in config.given and config["appendonly"]):  # Redis' default is no
+    if not uses_aof(config):
         if newest is None or has_later_dump:
             return Source(dump) if has_later_dump else None
         relation = f"is newer than {dump}" if dump in files else "has data"
@@ -85,6 +98,5 @@ def _is_saved_after(dump: Path, moment: float) -> bool:
     """Return whether an RDB file may have a later write. A copy may have a later file time."""
     if dump.stat().st_mtime <= moment:
         return False
-    with dump.open("rb") as file:
-        found = _CREATION_TIME.search(file.read(_HEADER_BYTES))
+    found = _CREATION_TIME.search(head_of(dump))
     return found is None or moment < int.from_bytes(found[1], "little") + 1

@@ -46,16 +46,19 @@ def stage(config: Config, source: Source, directory: str, progress: LoadingProgr
         MigrationError: the import failed.
     """
     logger.info("importing %s; clients get LOADING until that is done", source.path)
-    size = 2 * sum([path.stat().st_size for path in files_at(source.path)])  # checked, then written
-    progress.begin(
-        "importing", size + (source.later_dump.stat().st_size if source.later_dump else 0)
-    )
+    compared = source.later_dump.stat().st_size if source.later_dump else 0
+
+    def expect(size: int) -> None:
+        progress.begin("importing", 2 * size + compared)  # checked, then written
+
+    expect(sum([path.stat().st_size for path in files_at(source.path)]))
 
     def progressed(size: int) -> None:
         progress.read(size)
         progress.show()
 
-    def bar(*_: object) -> AbstractContextManager[Any]:
+    def bar(_activity: str, size: int, _unit: str) -> AbstractContextManager[Any]:
+        expect(size)  # a compressed file has grown
         return nullcontext(SimpleNamespace(update=progressed))
 
     with _private_server(config, directory) as target:
@@ -64,12 +67,19 @@ def stage(config: Config, source: Source, directory: str, progress: LoadingProgr
                 request = Request(str(source.path))
                 may_be_torn = config["aof-load-truncated"]
                 inventory = import_files(
-                    [source.path], deployment, request, False, lambda _: None, bar, may_be_torn
+                    [source.path],
+                    deployment,
+                    request,
+                    False,
+                    lambda _: None,
+                    bar,
+                    may_be_torn,
+                    directory,
                 )
             difference = ""
             if source.later_dump is not None:
                 with closing(KeyReader(Server(target))) as reader:
-                    difference = difference_from(source.later_dump, reader, progressed)
+                    difference = difference_from(source.later_dump, reader, progressed, directory)
             with target.connect() as client:
                 client.call("SAVE")  # or the server would replay the import
         except (ToolError, Refused, Unreachable) as error:

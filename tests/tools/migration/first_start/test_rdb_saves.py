@@ -428,6 +428,9 @@ def test_going_back_and_forth_is_refused(volume, tmp_path, back):
     shutil.copy2(volume / "dump.rdb", copy)
     shutil.copytree(volume / "appendonlydir", copy / "appendonlydir")
     assert "Start with --appendonly no" in refusal(copy, *AOF)
+    if back:
+        kept = volume / "appendonlydir/appendonly.aof.manifest.from-redis"
+        kept.replace(kept.with_suffix(""))
     with Source(REDIS_7, volume, *back) as source:
         assert source.data.call("GET", "a") == (b"first" if back else b"ours")
         source.data.call("SET", "a", "theirs")
