@@ -70,7 +70,8 @@ def _basic_attempt(encoded: bytes) -> Attempt:
     except ValueError:
         return Attempt()
     login = Login(*pair.partition(b":")[::2])
-    return Attempt(_named([login]), [login.password] if login.password else [])
+    named = _named([login])
+    return Attempt(named, [login.password] if login.password and not named else [])
 
 
 def _named(logins: list[Login]) -> list[Login]:

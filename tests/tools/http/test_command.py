@@ -123,7 +123,8 @@ def test_the_nodes_password_is_required(tmp_path, server):
             with HttpServer(server.port, "--password", "secret") as process:
                 with process.client() as http:
                     assert http.get("/kv/a").status_code == 401
-                    assert http.get("/kv/a", auth=("any", "secret")).status_code == 404
+                    for user, status in ("any", 401), ("default", 404), ("", 404):
+                        assert http.get("/kv/a", auth=(user, "secret")).status_code == status
                     response = http.post("/upstash", json=["PING"])
                     assert (response.status_code, "error" in response.json()) == (401, True)
                 with upstash_redis.Redis(f"{process.address}/upstash", "secret") as upstash:

@@ -50,7 +50,9 @@ class Users:
         return self._is_open and not self._credentials.hashes and bool(await self._anonymous())
 
     async def identify(self, attempt: Attempt) -> Nodes:
-        """Return the client of the user that an attempt proves. An unknown name stands for `default`.
+        """Return the client of the user that an attempt proves.
+
+        While `default` needs no password, an unknown name stands for that user.
 
         Raises:
             Problem: the credentials are wrong (401), or no node can check them (503).
@@ -145,15 +147,11 @@ class Users:
             default = await self._default(attempt.passwords)
         if default is None:
             return await self._verified(attempt.named)
-        has_password = default.login != ANONYMOUS
-        if attempt.is_token and has_password:
+        if default.login != ANONYMOUS:  # the whole token is a password of `default`
             return default
-        lookup = ("ACL", "GETUSER", attempt.named[0].user)
         try:
-            (user,) = await self._ask(default, [lookup], has_password)
+            (user,) = await self._ask(default, [("ACL", "GETUSER", attempt.named[0].user)], False)
         except OSError:
-            if has_password and self._clients.keys().isdisjoint(attempt.named):
-                return default
             return await self._verified(attempt.named)
         if user is None:
             return default

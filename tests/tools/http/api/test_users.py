@@ -43,6 +43,7 @@ def test_a_user_needs_only_the_data_commands_and_gets_no_more(http):
         for path in ("/kv/other", "/overview", "/metrics", "/events"):
             assert http.get(path).status_code == 403, path
         assert http.get("/kv/other", auth=("shop", "wrong")).status_code == 401
+        assert http.get("/kv/other", auth=("unknown", "pw")).status_code == 200  # it is open
     finally:
         http.post("/command", json=["ACL", "DELUSER", "shop"], auth=None)
 
