@@ -82,3 +82,4 @@ PICKS_SEMANTICS: Final = 11  # random picks look at their key before they refuse
 # A trim makes a scan start over only if its entry adds one of the trimmed members again. A scan that
 # goes by hashes obeys COUNT, and RESPKV.ONCE does not store its pages.
 SCAN_COUNT_SEMANTICS: Final = 11
+REMOVED_PASSWORDS_SEMANTICS: Final = 11  # every leader logs the digests of removed passwords

@@ -13,7 +13,7 @@ from typing import Any, Self
 
 import redis
 
-from respkv.base.config import Config
+from respkv.base.config import Config, ConfigError
 from respkv.base.errors import CommittedEntryConflict
 from respkv.data.log.damage import ForeignDirectory
 from respkv.data.scripts import engine
@@ -71,7 +71,9 @@ class _Machine(Machine):
             self.log.append(f"the process ends with {error!r}")
             self.crash(power_loss=False)
         except Exception as error:
-            if self.may_exit and isinstance(error, ForeignDirectory | CommittedEntryConflict):
+            if self.may_exit and isinstance(
+                error, ForeignDirectory | CommittedEntryConflict | ConfigError
+            ):
                 self.log.append(str(error))
                 self.crash(power_loss=False)
                 return

@@ -408,6 +408,11 @@ class Config:
                     found[name] = self._reported_text(ALIASES.get(name, name))
         return found
 
+    def visible_secrets(self) -> list[str]:
+        """Return the names and aliases under which CONFIG GET would show a secret."""
+        names = [name for name in HIDDEN if self.text(name)]
+        return [*names, *[alias for alias, name in ALIASES.items() if name in names]]
+
     def _reported_text(self, name: str) -> str:
         """Redis and Valkey omit the event class n after A, although it is in effect."""
         text = self.text(name)

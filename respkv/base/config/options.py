@@ -74,6 +74,13 @@ _OPTIONS: Final = (
         "ACL file, used at startup and by ACL LOAD and ACL SAVE",
     ),
     Option(
+        "users-without-aclfile",
+        "ask",
+        parsers.one_of("ask", "keep", "drop"),
+        False,
+        "what becomes of the users once aclfile is removed",
+    ),
+    Option(
         "acl-pubsub-default",
         "resetchannels",
         parsers.one_of("allchannels", "resetchannels"),

@@ -6,9 +6,10 @@ from respkv.base.errors import CommandError, quoted
 from respkv.data.acl.file import AclFile
 from respkv.data.acl.newer_commands import named_semantics, without_newer_commands
 from respkv.data.acl.selector import BadRule
-from respkv.data.acl.user import Unmatched, User, joined_selectors
+from respkv.data.acl.user import DEFAULT, Unmatched, User, digest_of, joined_selectors, user_of
 from respkv.data.commands.common.effects import run_logged
 from respkv.data.commands.table import HOST_DEPENDENT, INTERNAL, WRITE, Argv, command
+from respkv.data.keyspace.cluster_wide.users import Users
 from respkv.data.keyspace.cluster_wide.versioned import ALL, DROP, PUT
 from respkv.data.keyspace.keyspace import Keyspace
 from respkv.data.wire.reply import OK
@@ -40,16 +41,32 @@ def _change(keyspace: Keyspace, action: bytes, items: list[bytes]) -> str:
 
 @command(name="RESPKV.SETUSER", arity=-3, flags=_FLAGS, group="internal")
 def set_user(keyspace: Keyspace, argv: Argv) -> str:
-    """Apply rules to a user; argv[2] holds the initial rules if the user is not stored yet."""
-    name = argv[1]
-    user = User(keyspace.users.rules.get(name, argv[2]))
+    """Apply rules to a user; argv[2] holds the initial rules if the user is not stored yet.
+
+    For `default`, only an edited `requirepass` sends none: it changes stored rules or nothing.
+    """
+    name, users = argv[1], keyspace.users
+    is_edit = name == DEFAULT and not argv[2]
+    if is_edit and name not in users.rules:
+        return OK
+    user = User(users.rules.get(name, argv[2]))
+    had = [] if is_edit else list(user.passwords)
     apply_rules(user, argv[3:])
     semantics = keyspace.context.semantics
     # The sender has checked this, but it may have learned of the upgrade before this leader.
-    if semantics < max(named_semantics([keyspace.users.rules.get(name, b""), *argv[3:]])):
+    if semantics < max(named_semantics([users.rules.get(name, b""), *argv[3:]])):
         raise CommandError(NAMES_NEWER_COMMAND)
-    rules = without_newer_commands(user.describe(), semantics)
-    return _change(keyspace, PUT, [name + b" " + rules])
+    items = [name + b" " + without_newer_commands(user.describe(), semantics)]
+    if name == DEFAULT and (removed := _removed(users, had, user)) != users.removed:
+        items.append(users.history(removed))
+    return _change(keyspace, PUT, items)
+
+
+def _removed(users: Users, had: list[bytes], default: User) -> list[bytes]:
+    """Return the digests of all removed passwords, once `default` has lost those that it `had`."""
+    kept = set(map(digest_of, default.passwords))
+    digests = dict.fromkeys([*users.removed, *map(digest_of, had)])
+    return [each for each in digests if each not in kept]
 
 
 @command(name="RESPKV.DELUSER", arity=-2, flags=_FLAGS, group="internal")
@@ -68,16 +85,19 @@ def load_command(file: AclFile, reason: bytes, semantics: int) -> Argv:
 @command(name="RESPKV.LOADUSERS", arity=-3, flags=_FLAGS, group="internal")
 def load_users(keyspace: Keyspace, argv: Argv) -> str:
     """Replace all users with those of an ACL file; see `load_command`."""
-    reason, digest = argv[1:3]
-    if reason != ORDERED and keyspace.users.is_known_file(digest, reason == EDITED):
+    reason, digest, users = argv[1], argv[2], keyspace.users
+    if reason != ORDERED and users.is_known_file(digest, reason == EDITED):
         return OK
-    return _change(keyspace, ALL, [*argv[3:], keyspace.users.files_with(digest, is_loaded=True)])
+    had = user_of(users.rules.get(DEFAULT, b"")).passwords if reason == ORDERED else []
+    declared = dict(item.partition(b" ")[::2] for item in argv[3:])
+    removed = _removed(users, had, user_of(declared.get(DEFAULT, b"")))
+    return _change(keyspace, ALL, [*argv[3:], users.history(removed, digest, is_loaded=True)])
 
 
 @command(name="RESPKV.SAVEUSERS", arity=2, flags=_FLAGS, group="internal")
 def save_users(keyspace: Keyspace, argv: Argv) -> str:
     """Record the digest of a file about to be saved, so that startup does not see an edit."""
-    return _change(keyspace, PUT, [keyspace.users.files_with(argv[1], is_loaded=False)])
+    return _change(keyspace, PUT, [keyspace.users.history(keyspace.users.removed, argv[1])])
 
 
 def apply_rules(user: User, rules: list[bytes]) -> None:

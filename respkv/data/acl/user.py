@@ -206,6 +206,16 @@ def hash_of(password: bytes) -> bytes:
     return sha256(password).hexdigest().encode()
 
 
+def digest_of(hashed: bytes) -> bytes:
+    """Return the start of a hash, which recognizes a password but cannot serve as one."""
+    return hashed[:16]
+
+
+def unrestricted_rules(logins: list[bytes]) -> bytes:
+    """Return the rules of an enabled user with all permissions, and these rules for passwords."""
+    return b" ".join([b"on", *logins, b"~* &* +@all"])
+
+
 def _hash_in(rule: bytes) -> bytes:
     if rule[:1] in (b">", b"<"):
         return hash_of(rule[1:])

@@ -11,6 +11,7 @@ from respkv.base.config.options import PROTECTED
 from respkv.base.config.tokenizer import to_bytes, to_text
 from respkv.base.errors import BadSyntax, CommandError, quoted
 from respkv.data.acl.user import DEFAULT
+from respkv.data.keyspace.cluster_wide.settings import REMOVED
 from respkv.data.wire.reply import OK, Reply
 from respkv.data.wire.run import Argv
 from respkv.server.frontend.client_session import ClientSession
@@ -142,6 +143,7 @@ def shared_options(node: Node) -> Reply:
     return {
         name: b"(redacted)" if name == PASSWORD.encode() and value else value
         for name, value in sorted(values.items())
+        if name != REMOVED
     }
 
 
@@ -214,7 +216,7 @@ def _set_here(session: ClientSession, changes: list[_Change]) -> Reply:
         CommandError: this machine cannot provide what an option needs.
     """
     node, config = session.node, session.node.config
-    names = [change.name for change in changes]
+    names, old_hash = [change.name for change in changes], config.password_hash
     # Only these can fail, and only these can be undone: a shared password may be just a hash.
     own = [change for change in changes if not change.option.is_shared]
     before = [(change.option, change.text) for change in _current(node, own)]
@@ -242,7 +244,7 @@ def _set_here(session: ClientSession, changes: list[_Change]) -> Reply:
         session.output.hold()  # the reply says that all acknowledged writes are on this disk
         node.fsync_checks.sync(lambda: session.output.end_hold(session))
     if PASSWORD in names:
-        node.users.password_changed()
+        node.users.password_changed(old_hash)
     return OK
 
 

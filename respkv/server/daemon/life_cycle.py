@@ -58,7 +58,6 @@ from respkv.server.node.host.memory_limit import MemoryLimit
 from respkv.server.node.node import Node
 from respkv.server.node.process_service import SavedFile
 from respkv.server.node.shared_settings import FILE as SETTINGS_FILE
-from respkv.server.node.shared_settings import PASSWORD
 from respkv.server.runtime.legacy_script_warning import warn_at_start
 from respkv.server.runtime.loop import Loop
 from respkv.server.runtime.no_peers import NoPeers
@@ -228,8 +227,7 @@ class LifeCycle:
         warn_at_start(fs, directory)
         self._apply_marks = ApplyMarks(fs, directory)
         self.node.backups.load()
-        password_edited = PASSWORD in self.node.settings.edits
-        self.node.users.load_at_startup(self._users_file.read(), password_edited)
+        self.node.users.load_at_startup(self._users_file.read())
 
     def _make_room_for(self, call: Callable[[], Result]) -> Result:
         """Like `Wal.make_room_for`, while the directory is locked and its log is not open yet."""

@@ -3,7 +3,8 @@
 from typing import Final
 
 from respkv.data.acl.without_quorum import allowed_without_quorum, needs_current_acl
-from respkv.data.commands.table import ADMIN, INDEXED, INTERNAL, NO_AUTH, WRITE, Command
+from respkv.data.commands.common.glob import matcher
+from respkv.data.commands.table import ADMIN, CONNECTION, INDEXED, INTERNAL, NO_AUTH, WRITE, Command
 from respkv.data.wire.run import Argv
 from respkv.data.wire.streamed_reply import LONG_ITEMS
 from respkv.server.node.acl.conditional import is_checked_by_replica, may_outlast_pause
@@ -12,7 +13,7 @@ from respkv.server.node.clients.session import Session
 from respkv.server.node.node import Node
 
 NEVER_FAST: Final = INTERNAL | NO_AUTH | ADMIN  # these have checks of their own
-_CHANGES_INDEX: Final = INDEXED | WRITE  # likewise, if both are set
+_NO_FAST_WRITE: Final = INDEXED | CONNECTION  # likewise: changes of indexes, and MIGRATE
 
 
 def passes_checks(session: Session, node: Node, command: Command, argvs: list[Argv]) -> bool:
@@ -23,7 +24,7 @@ def passes_checks(session: Session, node: Node, command: Command, argvs: list[Ar
         or session.is_late
         or not session.login.authenticated
         or command.flags & NEVER_FAST
-        or command.flags & _CHANGES_INDEX == _CHANGES_INDEX
+        or (command.flags & _NO_FAST_WRITE != 0 and command.flags & WRITE != 0)
         or command.subcommands
         or (command.since != 0 and command.needs_upgrade(count, node.semantics_in_use()))
         or not command.accepts(count)
@@ -72,7 +73,18 @@ def needs_acl(session: Session, node: Node, command: Command, argv: Argv) -> boo
         session.permissions is not None
         or needs_current_acl(command, argv)
         or (node.users.acl_unverified and not allowed_without_quorum(command, argv))
+        or (command.flags & CONNECTION != 0 and _is_privileged(node, command, argv))
     )
+
+
+def _is_privileged(node: Node, command: Command, argv: Argv) -> bool:
+    """Return whether a command would give an outdated login of `default` the data or a secret."""
+    if node.cluster is None:  # it misses no change
+        return False
+    if command.name == b"CONFIG|GET":
+        secrets = [name.encode() for name in node.config.visible_secrets()]
+        return any([matcher(each.lower())(name) for name in secrets for each in argv[2:]])
+    return command.name in (b"DEBUG", b"MIGRATE")
 
 
 def will_run(session: Session, node: Node, command: Command, argv: Argv) -> bool:

@@ -224,3 +224,6 @@ class Coordinator(Protocol):
 
     def change_settings(self, change: SettingsChange) -> None:
         """Commit a change of shared options for all nodes. The node must have finished loading."""
+
+    def note_missed_kill(self, nodes: list[int], user: bytes) -> None:
+        """Have nodes that missed a CLIENT KILL USER end that user's old logins when they return."""

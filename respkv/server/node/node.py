@@ -41,6 +41,7 @@ from respkv.server.node.acl.conditional import ConditionalCommands
 from respkv.server.node.admission.connections import ConnectionGroups
 from respkv.server.node.admission.queue import AdmissionQueue
 from respkv.server.node.backup.service import BackupService
+from respkv.server.node.clients.client_filters import ClientFilters
 from respkv.server.node.clients.gaps import Gaps
 from respkv.server.node.clients.internal_client import InternalClient
 from respkv.server.node.clients.library_warnings import LibraryWarnings
@@ -201,8 +202,12 @@ class Node:
         self.gaps = Gaps(
             config, self.clients, self.pubsub, self.tracking, self.notifications, self.call_soon
         )
+        self.settings = SharedSettings(
+            config, self.replicas, process.persist_settings, self._settings_changed
+        )
         self.users = AccessControl(
             config,
+            self.settings,
             self.clients,
             self.replicas,
             loop,
@@ -215,9 +220,6 @@ class Node:
             self._acl_in_effect_changed,
         )
         self.conditional = ConditionalCommands(self.clients, loop, runtime, self.drain)
-        self.settings = SharedSettings(
-            config, self.replicas, process.persist_settings, self._settings_changed
-        )
         self._barrier_command = internal_command(b"RESPKV.USERS").with_handler(_read_nothing)
         self.script_calls = ScriptCalls(self)
         keyless = KeylessScripts(
@@ -470,6 +472,15 @@ class Node:
     def _monitors_changed(self) -> None:
         self.environment.monitor_script = self.monitors.script if self.monitors else None
         self.update_guard()
+
+    def client_filters(self, argv: Argv) -> ClientFilters:
+        """Parse the filters of CLIENT LIST or KILL; raises CommandError if one is invalid."""
+        return ClientFilters(argv, self.turn_time, self.config["databases"], self.users.names())
+
+    def note_missed_kill(self, nodes: list[int], filters: ClientFilters) -> None:
+        """If CLIENT KILL is for a whole user, have these nodes end its old logins on their return."""
+        if self.coordinator is not None and filters.whole_user:
+            self.coordinator.note_missed_kill(nodes, filters.whole_user)
 
     def check_debug(self, client: Session) -> None:
         """Check that the client may run DEBUG.

@@ -8,6 +8,9 @@ The file also holds a digest of each configured value. A value that differs at t
 *edit*. The node uses it at once, and `member/coordination/settings_sync.py` commits it for all nodes
 if the option has a shared value. An edit is known to be newer only than the changes that the file
 held at that start. Any other change of the option may be a later CONFIG SET, so it ends the edit.
+
+A file may also be older than the changes that its node has seen. So each change of the password
+logs the digests of those that CONFIG SET has removed, and no edit restores one of them.
 """
 
 import json
@@ -20,8 +23,8 @@ from typing import Any, Final
 from respkv.base.config import Config, ConfigError, InvalidArgument
 from respkv.base.config.options import OPTIONS, SHARED
 from respkv.base.config.tokenizer import to_bytes, to_text
-from respkv.data.acl.user import hash_of
-from respkv.data.keyspace.cluster_wide.settings import EDIT, RESET, SET, Settings
+from respkv.data.acl.user import digest_of, hash_of
+from respkv.data.keyspace.cluster_wide.settings import EDIT, REMOVED, RESET, SET, Settings
 from respkv.data.keyspace.cluster_wide.versioned import ALL
 from respkv.data.wire.run import Argv
 from respkv.replication.replica.replica import Replica
@@ -32,8 +35,12 @@ FILE: Final = "settings"  # in the data directory
 PASSWORD: Final = "requirepass"
 CONFIGURE: Final = b"RESPKV.CONFIGURE"
 EDIT_DROPPED: Final = (
-    "dropped this node's edit of %s: the option was changed for all nodes, perhaps after the edit. "
-    "To apply the edited value, run CONFIG SET %s with it"
+    "dropped this node's edit of %s: the option was changed for all nodes, perhaps after the edit, "
+    "which therefore has no effect. To apply the edited value, run CONFIG SET %s with it"
+)
+PASSWORD_UNUSED: Final = (
+    "requirepass has no effect: another password is set for all nodes, and this one is not known "
+    "to be newer. To replace that, run CONFIG SET requirepass, or restart with one that is new"
 )
 
 
@@ -51,6 +58,9 @@ class SharedSettings:
         self.state = Settings()
         # The edits that are not committed yet, and whether a leader has confirmed each.
         self.edits: dict[str, bool] = {}
+        # The hash of the previous process's password, if this start has found an edit of it.
+        self.password_before_edit: bytes | None = None
+        self.on_adopted: Callable[[int], None] = lambda version_before: None
         self._config = config
         self._replicas = replicas
         self._persist = persist
@@ -58,6 +68,8 @@ class SharedSettings:
         self._earlier: dict[str, str] = {}  # digests of the values that were configured before
         self._rewritten: dict[str, str] = {}  # digests of the values that CONFIG REWRITE is saving
         self._defaults: dict[str, str] = {}  # those that the deployment was bootstrapped with
+        self._knows_removed = True  # no release without digests has changed the password lately
+        self._undated = b""  # the hash of an edit that was dropped for that reason
         self._is_loaded = False
         self._is_persisted = True
 
@@ -73,8 +85,9 @@ class SharedSettings:
         if content:
             try:
                 stored = json.loads(content)
-                self._find_edits(stored)
                 self.state = _state_of(stored["shared"])
+                self._find_edits(stored)
+                self._review_password(stored.get("knows_removed", False))
                 changed = [name for name in SHARED if name.encode() in self.state.changed_at]
                 self.apply([name for name in changed if name not in self.edits])
             except ValueError, LookupError, TypeError, AttributeError:
@@ -95,6 +108,29 @@ class SharedSettings:
         if not self._configured(PASSWORD):  # a forgotten option must not open all nodes
             self.edits.pop(PASSWORD, None)
 
+    def _review_password(self, knows_removed: bool) -> None:
+        """Drop an edit of the shared password that may be older than a CONFIG SET."""
+        hashed = _logged(PASSWORD, self._configured(PASSWORD))
+        shared = self.state.values.get(PASSWORD.encode())
+        if shared and hashed not in (b"", shared):
+            if self.edits.get(PASSWORD) is False and not knows_removed:
+                self._undated = hashed
+            if PASSWORD in self.edits and self.has_removed(hashed):
+                del self.edits[PASSWORD]
+            if PASSWORD not in self.edits:
+                logger.warning(PASSWORD_UNUSED)
+        if PASSWORD in self.edits:
+            self.password_before_edit = (
+                self._earlier[PASSWORD].encode() if shared is None else shared
+            )
+
+    def has_removed(self, hashed: bytes) -> bool:
+        """Return whether CONFIG SET has removed a password, or may have."""
+        return digest_of(hashed) in self._removed() or hashed == self._undated != b""
+
+    def _removed(self) -> list[bytes]:
+        return self.state.values.get(REMOVED, b"").split()
+
     def _edits(self, are_confirmed: bool) -> list[str]:
         return [name for name, each in self.edits.items() if each == are_confirmed]
 
@@ -111,6 +147,7 @@ class SharedSettings:
             "configured": _digests(self._config.configured) | earlier,
             "rewritten": self._rewritten,
             "edits": self._edits(are_confirmed=True),
+            "knows_removed": self._knows_removed,
         }
         self._is_persisted = False
         with suppress(OSError):  # perhaps a full disk: `poll` retries
@@ -155,12 +192,16 @@ class SharedSettings:
                 state.values.pop(key, None)
                 if key in self.state.values:
                     state.values[key] = self.state.values[key]
-        before, self.state = self.state.changed_at, state
+        before, version_before = self.state.changed_at, self.state.version
+        self.state = state
         changed = [
             name
             for name in SHARED
             if state.changed_at.get(name.encode(), 0) > before.get(name.encode(), 0)
         ]
+        is_recorded = state.changed_at.get(REMOVED) == state.changed_at.get(PASSWORD.encode())
+        if PASSWORD in changed and not is_recorded:
+            self._knows_removed = False
         edited = {name: self._in_effect(name) for name in changed if name in self.edits}
         for name in edited:
             del self.edits[name]
@@ -169,6 +210,7 @@ class SharedSettings:
             if self._in_effect(name) != value:  # otherwise the change may be this edit's commit
                 logger.warning(EDIT_DROPPED, name, name)
         self._save()
+        self.on_adopted(version_before)
 
     def _in_effect(self, name: str) -> bytes:
         config = self._config
@@ -226,7 +268,8 @@ class SharedSettings:
 
     def set_command(self, texts: dict[str, str]) -> Argv:
         """Return the command that sets these options on all nodes."""
-        return [CONFIGURE, b"%d" % self.state.version, SET, *_pairs(texts)]
+        replaced = self._config.password_hash
+        return [CONFIGURE, b"%d" % self.state.version, SET, *self._pairs(texts, replaced)]
 
     def reset_command(self, names: list[str]) -> Argv:
         """Return the command that returns all nodes to their configured values of these options."""
@@ -255,7 +298,16 @@ class SharedSettings:
         texts = {name: self._configured(name) for name in self._edits(are_confirmed=True)}
         if not (texts and self._is_persisted):
             return []
-        return [CONFIGURE, b"%d" % self.state.version, EDIT, *_pairs(texts)]
+        return [CONFIGURE, b"%d" % self.state.version, EDIT, *self._pairs(texts, b"")]
+
+    def _pairs(self, texts: dict[str, str], replaced: bytes) -> Argv:
+        """Return names and logged values. A new password adds `replaced` to the removed ones."""
+        pairs = {name.encode(): _logged(name, text) for name, text in texts.items()}
+        if PASSWORD in texts:
+            digests = dict.fromkeys([*self._removed(), digest_of(replaced)])
+            kept = b"", digest_of(pairs[PASSWORD.encode()])
+            pairs[REMOVED] = b" ".join([each for each in digests if each not in kept])
+        return [word for pair in pairs.items() for word in pair]
 
 
 def has_stored_password(directory: str) -> bool:
@@ -283,7 +335,3 @@ def _digests(texts: dict[str, str]) -> dict[str, str]:
 def _logged(name: str, text: str) -> bytes:
     """Return a value as the log holds it."""
     return hash_of(to_bytes(text)) if name == PASSWORD and text else to_bytes(text)
-
-
-def _pairs(texts: dict[str, str]) -> Argv:
-    return [word for name, text in texts.items() for word in (name.encode(), _logged(name, text))]

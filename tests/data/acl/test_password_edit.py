@@ -1,5 +1,6 @@
 """An edited requirepass wins at a restart, although `default` has ACL rules of its own."""
 
+import json
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -51,7 +52,7 @@ def test_an_edit_replaces_the_passwords_and_keeps_the_permissions(cluster, rules
         assert settled(cluster) == ["new"]
     assert "NOPERM" in call(node, "FLUSHALL", "new")
     restart(node, requirepass="old")
-    assert settled(cluster) == ["old"]
+    assert settled(cluster) == ["new" if "nopass" in rules else "old"]  # that rule removed it
 
 
 def test_an_unedited_option_revives_no_password(cluster) -> None:
@@ -138,6 +139,129 @@ def test_an_edit_wins_over_a_shared_password(kind) -> None:
         assert settled(cluster) == ["other"]
         restart(node, requirepass="new")
         assert settled(cluster) == ["new"]
+
+
+def rotate(node: SimulatedNode, way: str, old: str, new: str) -> None:
+    line = {"acl": "ACL SETUSER default resetpass >", "config": "CONFIG SET requirepass "}[way]
+    wait_until(lambda: call(node, line + new, old) == b"OK")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("ways", ["acl acl", "config config", "config acl"])
+@pytest.mark.parametrize("absence", ["none", "kill", "pause", "late file"])
+def test_a_file_never_restores_a_password_that_a_command_has_removed(kind, ways, absence):
+    with kind("--cluster-secret", "s") as cluster:
+        restart(*cluster.nodes, requirepass="old")
+        cluster.advance(5)
+        first, _, last = cluster.nodes
+        if absence in ("kill", "pause"):
+            getattr(last, absence)()
+            cluster.advance(5)
+        rotate(first, ways.split()[0], "old", "new")
+        rotate(first, ways.split()[1], "new", "other")
+        if absence == "pause":
+            last.resume()
+        if absence == "late file":
+            restart(*cluster.nodes)
+        cluster.advance(5)
+        for _ in range(2):
+            restart(last, requirepass="new")
+            assert call(last, "SET key 1", "new") != b"OK"
+            assert settled(cluster) == ["other"]
+        assert "no effect" in last.log_text()
+        restart(last, requirepass="fresh")
+        cluster.advance(5)
+        assert call(first, "PING", "fresh") == b"PONG"
+
+
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("has_rules", [False, True])
+def test_an_edit_does_not_override_a_change_that_its_node_has_missed(kind, has_rules) -> None:
+    with kind("--cluster-secret", "s") as cluster:
+        restart(*cluster.nodes, requirepass="old")
+        first, _, last = cluster.nodes
+        if has_rules:
+            change(first, "-flushall", "old")
+        cluster.advance(5)
+        last.kill()
+        change(first, "resetpass >other", "old")
+        cluster.cut(last)
+        restart(last, requirepass="new")
+        early = last.raw_client()
+        assert "TRYAGAIN" in str(early.pipeline("AUTH new", "PUBLISH channel 1")[1])
+        cluster.heal(settle=False)
+        assert settled(cluster) == ["other"]
+        assert early.reply() == "closed"
+        assert "requirepass has no effect: the passwords were changed while" in last.log_text()
+
+
+def test_a_standalone_server_remembers_what_config_set_has_removed() -> None:
+    with SimulatedServer() as cluster:
+        (node,) = cluster.nodes
+        restart(node, requirepass="old")
+        rotate(node, "config", "old", "new")
+        rotate(node, "config", "new", "other")
+        change(node, "-flushall", "other")
+        restart(node)
+        restart(node, requirepass="new")
+        assert settled(cluster) == ["other"]
+
+
+@pytest.mark.slow
+def test_an_edit_can_be_undone_after_a_command_has_restored_its_password(cluster) -> None:
+    change(cluster.nodes[0], "resetpass >other", "old")
+    change(cluster.nodes[0], "resetpass >old", "other")
+    for password in "new", "old":
+        restart(*cluster.nodes, requirepass=password)
+        assert settled(cluster) == [password]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("at_start", [False, True])
+def test_a_file_without_the_default_user_restores_no_removed_password(cluster, tmp_path, at_start):
+    (file := tmp_path / "acl").write_text("user reports on >x +ping\n")
+    restart(*cluster.nodes, aclfile=str(file))
+    first, last = cluster.nodes[0], cluster.nodes[-1]
+    cluster.advance(5)
+    if at_start and last is not first:
+        last.kill()
+    change(first, "resetpass >other", "old")
+    file.write_text("user shop on >x +ping\n")
+    if at_start:
+        restart(last)
+    else:
+        assert call(last, "ACL LOAD", "other") == b"OK"
+    assert settled(cluster) == ["other"]
+    assert call(first, "ACL USERS", "other") == [b"default", b"shop"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("lost", "expected"), [(b"", "new"), (b" 0123456789abcdef", "old")])
+def test_a_record_of_0_9_0_counts_only_if_no_password_has_changed(cluster, lost, expected):
+    node = cluster.nodes[0]
+    change(node, "-flushall", "old")
+    node.kill()
+    file = UsersFile(node.machine.disk, DIRECTORY)
+    users = file.read()
+    file.write(users | {b"": users[b""].replace(b" +", lost)})
+    restart(node, requirepass="new")
+    assert settled(cluster) == [expected]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", KINDS)
+def test_the_first_start_after_0_9_0_keeps_a_shared_password(kind) -> None:
+    with kind("--cluster-secret", "s") as cluster:
+        restart(*cluster.nodes, requirepass="old")
+        node = cluster.nodes[0]
+        rotate(node, "config", "old", "other")
+        stored = json.loads(node.machine.life_cycle.stored_settings())
+        del stored["knows_removed"]
+        node.machine.life_cycle.persist_settings(json.dumps(stored).encode())
+        restart(node, requirepass="new")
+        assert settled(cluster) == ["other"]
+        assert "requirepass has no effect" in node.log_text()
 
 
 @pytest.mark.parametrize("login", [">other", "nopass"])

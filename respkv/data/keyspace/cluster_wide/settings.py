@@ -15,6 +15,10 @@ SET: Final = b"SET"
 EDIT: Final = b"EDIT"
 RESET: Final = b"RESET"
 
+# These items are no options.
+REMOVED: Final = b"removed-passwords"  # the digests of the passwords that CONFIG SET has replaced
+MISSED_KILL: Final = b"missed-kill-"  # and a node and a user; see `coordination/missed_kills.py`
+
 
 class Settings(VersionedState):
     """The values by option name, and the version at which each option was last set or reset."""

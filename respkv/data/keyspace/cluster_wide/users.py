@@ -1,10 +1,16 @@
 """ACL users as replicated state.
 
 An item is a user name, a space, and the user's rules as ACL LIST shows them; `respkv.data.acl`
-interprets the rules. The item with an empty name holds the history of ACL files.
+interprets the rules. The item with an empty name holds the history: the number of loads, and the
+digests of removed passwords and of ACL files. Release 0.9.0 takes the former for old files, and so
+keeps them too.
 """
 
+from typing import Final
+
 from respkv.data.keyspace.cluster_wide.versioned import ALL, DROP, VersionedState
+
+_REMOVED: Final = b"!"  # before the digest of a password
 
 
 class Users(VersionedState):
@@ -15,6 +21,7 @@ class Users(VersionedState):
         self.rules: dict[bytes, bytes] = {}
         self.loads = 0  # number of times an ACL file replaced the users
         self.files: list[bytes] = []  # digests of loaded or saved ACL files, newest last
+        self.removed: list[bytes] = []  # digests of passwords that commands took from `default`
 
     def is_known_file(self, digest: bytes, is_edited: bool) -> bool:
         """Return whether startup should skip loading this ACL file because it is already known.
@@ -24,10 +31,11 @@ class Users(VersionedState):
         """
         return digest in (self.files[-1:] if is_edited else self.files)
 
-    def files_with(self, digest: bytes, is_loaded: bool) -> bytes:
-        """Return the history item that records `digest` as the latest ACL file."""
-        others = [each for each in self.files if each != digest]
-        return _files_item(self.loads + is_loaded, [*others, digest])
+    def history(self, removed: list[bytes], file: bytes = b"", is_loaded: bool = False) -> bytes:
+        """Return the history item with these removed passwords, and any `file` as the latest."""
+        files = [*[each for each in self.files if each != file], *filter(None, [file])]
+        words = [*[_REMOVED + each for each in removed], *files]
+        return b" %d %b" % (self.loads + is_loaded, b" ".join(words))
 
     def copy(self) -> "Users":
         """Return a copy that later changes do not affect."""
@@ -41,19 +49,17 @@ class Users(VersionedState):
                 self.rules.pop(name, None)
             return
         if action == ALL:
-            self.rules = {}
+            self.rules, self.removed = {}, []
         for item in items:
             name, _, rules = item.partition(b" ")
             if name:
                 self.rules[name] = rules
             else:
-                loads, *self.files = rules.split()
+                loads, *words = rules.split()
                 self.loads = int(loads)
+                self.files = [each for each in words if not each.startswith(_REMOVED)]
+                self.removed = [each[1:] for each in words if each.startswith(_REMOVED)]
 
     def pack(self) -> list[bytes]:
         items = [name + b" " + rules for name, rules in self.rules.items()]
-        return [*items, _files_item(self.loads, self.files)] if self.files else items
-
-
-def _files_item(loads: int, files: list[bytes]) -> bytes:
-    return b" %d %b" % (loads, b" ".join(files))
+        return [*items, self.history(self.removed)] if self.files or self.removed else items

@@ -13,7 +13,7 @@ from respkv.data.acl.denial import COMMAND
 from respkv.data.acl.file import parse_acl_file
 from respkv.data.acl.other_versions import with_all_channels
 from respkv.data.acl.selector import Selector, has_whitespace
-from respkv.data.acl.user import DEFAULT, User
+from respkv.data.acl.user import DEFAULT
 from respkv.data.commands.arguments import parse_int64
 from respkv.data.commands.introspection.describe import find_called, list_reply
 from respkv.data.commands.introspection.help import declare_help
@@ -253,7 +253,7 @@ def load(session: ClientSession, argv: Argv) -> Reply:
     if file.errors:
         raise CommandError(_NOT_LOADED % file.errors)
     users = session.node.users
-    users.password_edit.keep_passwords(file, users.find(DEFAULT) or User())
+    users.password_edit.keep_passwords(file, users.stored_default())
 
     def finish() -> Reply:
         if file.is_empty:

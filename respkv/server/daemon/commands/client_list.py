@@ -23,16 +23,14 @@ def client_info(session: ClientSession, argv: Argv) -> Reply:
 @command(name="CLIENT|LIST", arity=-2, flags=_ALWAYS | ADMIN, group="connection", tips=VARIES)
 def client_list(session: ClientSession, argv: Argv) -> Reply:
     """Describe each matching connection in one line."""
-    chosen = _matching(session, argv)
+    chosen = _matching(session, session.node.client_filters(argv))
     return Verbatim(
         "".join([describe(client, session.node.turn_time) + "\n" for client in chosen]).encode()
     )
 
 
-def _matching(session: ClientSession, argv: Argv) -> list[Session]:
-    node = session.node
-    filters = ClientFilters(argv, node.turn_time, node.config["databases"], node.users.names())
-    return [client for client in node.clients.values() if filters.match(client, session)]
+def _matching(session: ClientSession, filters: ClientFilters) -> list[Session]:
+    return [client for client in session.node.clients.values() if filters.match(client, session)]
 
 
 @command(name="CLIENT|KILL", arity=-3, flags=_ALWAYS | ADMIN, group="connection")
@@ -44,9 +42,14 @@ def client_kill(session: ClientSession, argv: Argv) -> Reply:
             raise CommandError(b"ERR No such client")
         _close(found[0], session)
         return OK
-    chosen = _matching(session, argv)
+    node = session.node
+    filters = node.client_filters(argv)
+    chosen = _matching(session, filters)
     for client in chosen:
         _close(client, session)
+    if node.in_cluster_mode and node.cluster is not None:  # nobody can repeat it on these nodes
+        down = [number for number, each in node.cluster.view.nodes.items() if not each.up]
+        node.note_missed_kill(down, filters)
     return len(chosen)
 
 

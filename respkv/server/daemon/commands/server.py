@@ -81,9 +81,18 @@ container("CONFIG", flags=CONNECTION, group="server")
 
 @command(name="CONFIG|GET", arity=-3, flags=_ALWAYS | ADMIN | NOSCRIPT, group="server")
 def config_get(session: ClientSession, argv: Argv) -> Reply:
-    """Return the directives that match the patterns, with their values."""
-    found = session.node.config.matching(argv[2:], matcher)
-    return {name.encode(): to_bytes(value) for name, value in found.items()}
+    """Return the directives that match the patterns, with their values.
+
+    A member shows its secrets only under a confirmed ACL, because the login may be outdated.
+    """
+    node = session.node
+    found = node.config.matching(argv[2:], matcher)
+    is_trusted = node.cluster is None or session.login.sees_secrets
+    hidden = [] if is_trusted else node.config.visible_secrets()
+    return {
+        name.encode(): b"" if name.lower() in hidden else to_bytes(value)
+        for name, value in found.items()
+    }
 
 
 def _config_set_in_transaction(session: ClientSession, argv: Argv) -> Reply:

@@ -11,6 +11,7 @@ from respkv.server.member.coordination.clock_monitor import ClockMonitor
 from respkv.server.member.coordination.founding import Founding
 from respkv.server.member.coordination.health_monitor import HealthMonitor
 from respkv.server.member.coordination.metadata_group import MetadataGroup
+from respkv.server.member.coordination.missed_kills import MissedKills
 from respkv.server.member.coordination.settings_sync import SettingsSync
 from respkv.server.member.coordination.sharding import Sharding
 from respkv.server.member.coordination.takeover import Takeover
@@ -48,6 +49,7 @@ class ClusterCoordinator:
         has_joined = self.view.own_number > len(self.initial_cluster.members)
         self._acl_sync = AclSync(node, self.view, calls, has_joined)
         self._settings_sync = SettingsSync(node, partitions, member.gossip.announce)
+        self._missed_kills = MissedKills(node, self.view.own_number, self.change_settings)
         self.clocks = ClockMonitor(node, self.view, calls)
         self._read_reports = ReadReports(node, self.view, calls)
         self.health = HealthMonitor(node, partitions, calls)
@@ -72,6 +74,7 @@ class ClusterCoordinator:
         member.relay.tick()
         self.node.mode.tick()
         self._settings_sync.tick()
+        self._missed_kills.tick()
         self.clocks.tick()
         self._read_reports.tick()
         self._founding.tick()
@@ -125,3 +128,6 @@ class ClusterCoordinator:
 
     def change_settings(self, change: SettingsChange) -> None:
         self._settings_sync.change(change)
+
+    def note_missed_kill(self, nodes: list[int], user: bytes) -> None:
+        self._missed_kills.note(nodes, user)

@@ -1,7 +1,8 @@
 """Replicated mode: broadcasts the commands that concern every node's clients or scripts.
 
 Such a command runs on every reachable node, and the replies are merged into one. A node that does
-not reply in time is left out. The same RPCs carry subscriber counts and the CLIENT PAUSE state.
+not reply in time is left out, and CLIENT KILL then fails. The same RPCs carry subscriber counts and
+the CLIENT PAUSE state.
 """
 
 from collections.abc import Callable
@@ -43,6 +44,10 @@ SUBSCRIBERS_WANTED: Final = b"SUBSCRIBERS-WANTED"
 
 UNBLOCK_TIMED_OUT: Final = (
     b"TRYAGAIN a node did not reply in time; the client may or may not be unblocked"
+)
+KILL_INCOMPLETE: Final = (
+    b"ERR no reply from %b, where matching clients may still be connected; the other nodes have "
+    b"killed %d. Repeat the command when all nodes are up"
 )
 
 # Merges the nodes' replies into one; this node's own reply comes first.
@@ -147,7 +152,7 @@ class Broadcaster:
         known = client.inbox.peer_replies = client.inbox.peer_replies or {}
         requests: dict[bytes | int, Argv] = {}  # by a script's name, or like `known`
         for command, argv, sent in calls:
-            known[id(sent)] = []
+            known[id(sent)] = {}
             if command.name in BROADCAST_COMMANDS:
                 requests[id(sent)] = argv
                 self._notify_silent(command, argv)
@@ -158,7 +163,7 @@ class Broadcaster:
 
         def answered(key: bytes | int, replies: dict[int, Reply]) -> None:
             if isinstance(key, int):
-                known[key] = list(replies.values())
+                known[key] = replies
             else:
                 self._load_sources(list(replies.values()))
             del requests[key]
@@ -195,8 +200,7 @@ class Broadcaster:
     def _run_for(self, client: Session, command: Command, argv: Argv) -> None:
         known = (client.inbox.peer_replies or {}).pop(id(argv), None)
         if known is not None:
-            replies = [execute(command.handler, client, argv), *known]
-            self._node.router.answer(client, _merged(client, command, replies))
+            self._node.router.answer(client, self._run_last(client, command, argv, known))
             return
         others, wait = len(self._view.reachable_peers()), client.inbox.begin_wait(reasons.PEERS)
 
@@ -214,7 +218,7 @@ class Broadcaster:
         def kill_locally(replies: dict[int, Reply]) -> None:
             """Run CLIENT KILL locally last, because it may close the calling client."""
             is_awaited = wait.is_pending
-            merged = _merge_client_kill([execute(command.handler, client, argv), *replies.values()])
+            merged = self._run_last(client, command, argv, replies)
             if is_awaited:
                 self._node.router.answer(client, merged)
                 wait.end()
@@ -234,6 +238,27 @@ class Broadcaster:
             self._call(self._view.reachable_peers(), argv, kill_locally)
         else:
             self._call([self._view.own_number, *self._view.reachable_peers()], argv, answer_all)
+
+    def _run_last(
+        self, client: Session, command: Command, argv: Argv, replies: dict[int, Reply]
+    ) -> Reply:
+        """Run a command on this node, and merge its reply with those that the peers have sent."""
+        own = execute(command.handler, client, argv)
+        merged = _merged(client, command, [own, *replies.values()])
+        silent = sorted(self._view.nodes.keys() - {self._view.own_number, *replies})
+        if command.name != b"CLIENT|KILL" or not silent or merged is OK:
+            return merged
+        if len(argv) > 3:  # it has filters, rather than an address
+            if not isinstance(merged, int):
+                return merged
+            filters = self._node.client_filters(argv)
+            if filters.finds_all(merged):
+                return merged
+            self._node.note_missed_kill(silent, filters)
+        nodes = [self._view.nodes[number] for number in silent]
+        names = " and ".join([f"node {each.host}:{each.port} ({each.node_id})" for each in nodes])
+        killed = merged if isinstance(merged, int) else 0
+        return CommandError(KILL_INCOMPLETE % (names.encode(), killed))
 
     def _pause(self, argv: Argv, began_ms: int, answer: Callable[[list[Reply]], None]) -> None:
         """Broadcast CLIENT PAUSE; reply once all nodes pause and the last write is applied.

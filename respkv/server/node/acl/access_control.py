@@ -13,13 +13,21 @@ from functools import partial
 from typing import Final
 
 from respkv.base.config import Config, ConfigError
-from respkv.base.config.tokenizer import to_bytes
 from respkv.base.errors import CommandError
+from respkv.base.semantics import REMOVED_PASSWORDS_SEMANTICS
 from respkv.data.acl.commands import EDITED, NAMES_NEWER_COMMAND, STARTED, load_command
 from respkv.data.acl.denial import CHANNEL, COMMAND, KEY
 from respkv.data.acl.file import AclFile
 from respkv.data.acl.sort_patterns import sort_denial
-from respkv.data.acl.user import DEFAULT, User, hash_of, literal_rules, user_of
+from respkv.data.acl.user import (
+    DEFAULT,
+    User,
+    digest_of,
+    hash_of,
+    literal_rules,
+    unrestricted_rules,
+    user_of,
+)
 from respkv.data.acl.without_quorum import allowed_without_quorum
 from respkv.data.commands.table import NO_AUTH, SCRIPT, Argv, Command, resolve, resolve_logged
 from respkv.data.keyspace.cluster_wide.users import Users
@@ -31,13 +39,14 @@ from respkv.replication.replica.principal import NEVER_RECHECKED, NOT_CURRENT, P
 from respkv.replication.replica.replica import Replica
 from respkv.server.node.acl.acl_log import CERTIFICATE, PASSWORD, AclLog, AclLogEntry
 from respkv.server.node.acl.confirmations import Confirmations
-from respkv.server.node.acl.files import declared_users
+from respkv.server.node.acl.files import declared_users, is_in_doubt, source_of, without_file
 from respkv.server.node.acl.hash_logins import Credentials, HashLogins
 from respkv.server.node.acl.password_edit import PasswordEdit
 from respkv.server.node.clients.client_info import describe
 from respkv.server.node.clients.internal_client import InternalClient
-from respkv.server.node.clients.login import UNKNOWN, UNSURE
+from respkv.server.node.clients.login import CURRENT, UNKNOWN, UNSURE
 from respkv.server.node.clients.session import Session
+from respkv.server.node.shared_settings import SharedSettings
 from respkv.server.node.waiting.inbox import Wait
 from respkv.server.pubsub.broker import PATTERN
 from respkv.server.runtime.loop import Loop
@@ -45,14 +54,13 @@ from respkv.server.runtime.loop import Loop
 logger = logging.getLogger("respkv")
 
 # The name of the marker that is persisted with the users' rules. It holds the digest of the ACL
-# file that the node loaded last and, if the users came from `user` lines, a digest of the
-# configuration file's path. A node without a marker has never known the cluster's users.
+# file that the node loaded last, and that file's source (see `files.py`). A node without a marker
+# has never known the cluster's users.
 MARKER: Final = b""
 BEFORE_RECORD: Final = b" = "  # between the marker and the record of `password_edit.py`, if any
 NO_FILE: Final = b"-"
 HTTP_CLIENT: Final = b"respkv-http"  # the name of the connections of `respkv http`
 FETCH_TICKS: Final = 10  # interval at which a node without replicas fetches the ACL
-ALL_PERMISSIONS: Final = b"~* &* +@all"
 CHANGED: Final = (
     b"NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. "
     b"This command is no longer allowed for the following reason: %b"
@@ -66,8 +74,14 @@ COMMIT_POLL_SECONDS: Final = 0.005  # while a replica has applied entries that a
 EMPTY_FILE: Final = "aclfile %s declares no users: loading it removes all users"
 EMPTY_FILE_OPENS: Final = (
     "aclfile {path} declares no users: loading it would remove all users, and allow access "
-    "without a password. Restore the file, or start without aclfile to keep the stored users. To "
-    "remove them on purpose, write this line into it: user default on nopass ~* &* +@all"
+    "without a password. Restore the file, or keep the stored users by replacing aclfile with "
+    "users-without-aclfile keep. To remove them on purpose, write this line into it: "
+    "user default on nopass ~* &* +@all"
+)
+DROP_OPENS: Final = (
+    "users-without-aclfile drop would allow access without a password: set requirepass too. For "
+    "open access, start once with users-without-aclfile keep, and change the users with ACL "
+    "DELUSER and ACL SETUSER"
 )
 EMPTY_FILE_STAYS_OPEN: Final = (
     "SECURITY WARNING: aclfile %s is empty (it declares no users), so any client that can connect "
@@ -82,10 +96,6 @@ PASSWORD_EDITED: Final = (
     "requirepass was edited, and is now the only password of the user default. If a file declares "
     "that user, update it with ACL SAVE or CONFIG REWRITE"
 )
-PASSWORD_UNUSED: Final = (
-    "requirepass has no effect: the user default has ACL rules with other passwords. Replace them "
-    "with ACL SETUSER default resetpass >PASSWORD, or restart with a new requirepass"
-)
 
 
 class AccessControl:
@@ -94,6 +104,7 @@ class AccessControl:
     def __init__(
         self,
         config: Config,
+        settings: SharedSettings,
         clients: dict[int, Session],
         replicas: Callable[[], list[Replica]],
         loop: Loop,
@@ -120,7 +131,7 @@ class AccessControl:
         self._file: AclFile | None = None  # read at startup; None once the log has recorded it
         self._waiting_for_file: list[Callable[[bool], None]] = []
         self._file_refusal = b""
-        self.password_edit = PasswordEdit(config)
+        self.password_edit = PasswordEdit(config, settings)
         self._waiting_for_edit: list[Callable[[], None]] = []
         self._fetched: list[Users] = []  # the newest ACL fetched from a peer, if any
         self._confirmations = Confirmations(loop, self.synchronize)
@@ -155,9 +166,12 @@ class AccessControl:
             return rules
         if rules is None:
             hashed = self._config.password_hash
-            first = b"#" + hashed if hashed else b"nopass"
-            return b"on %b %b" % (first, ALL_PERMISSIONS)
+            return unrestricted_rules([b"#" + hashed if hashed else b"nopass"])
         return self.password_edit.applied_to(rules)
+
+    def stored_default(self) -> bytes | None:
+        """Return the rules of `default`, if it has its own."""
+        return self.rules_of(DEFAULT) if DEFAULT in self.rules else None
 
     def lines(self, names: list[bytes]) -> list[bytes]:
         """Return these users as ACL LIST shows them."""
@@ -239,37 +253,36 @@ class AccessControl:
 
     # --- startup -----------------------------------------------------------------------------
 
-    def load_at_startup(self, persisted: dict[bytes, bytes], password_edited: bool = False) -> None:
+    def load_at_startup(self, persisted: dict[bytes, bytes]) -> None:
         """Enforce the previous process's users, or a changed ACL file, until the log has been read.
 
-        `password_edited`: the file of the shared options shows an edit of `requirepass`.
-
         Raises:
-            ConfigError: the file is invalid, or it is empty and would remove the password.
+            ConfigError: the file is invalid, was removed, or is empty and would remove the password.
         """
         self.rules = dict(persisted)
         self._marker, _, record = self.rules.pop(MARKER, b"").partition(BEFORE_RECORD)
         self._awaits_data = True
         self._version = -1  # any version in the log is newer
-        digest, _, path_digest = self._marker.partition(b" ")
-        # The `user` lines remain the source even if the last one was removed.
-        if path_digest and path_digest == self._config_path_digest():
-            self._config.declares_users = True
-        self._file = declared_users(self._config)
-        asked_password = self.requires_password
+        digest, _, source = self._marker.partition(b" ")
+        self._file = declared_users(self._config, source)
+        has_lost_file = self._file is None and bool(self.rules) and is_in_doubt(digest, source)
+        if has_lost_file:
+            self._file, source = without_file(self._config, source, list(self.rules))
+            self._marker = b"%b %b" % (digest, source)
+        asked_password, stored = self.requires_password, persisted.get(DEFAULT)
         changed_file = self._file if self._file and self._file.digest != digest else None
         if changed_file is not None:
             self.rules = changed_file.rules
-            self.acl_unverified = True
-        is_open = self._default.without_password
-        self.password_edit.find(
-            record, persisted.get(DEFAULT), self._file, is_open, password_edited
-        )
+        self.password_edit.find(record, stored, self._file, self._default)
         if self._file is not None:
-            self.password_edit.keep_passwords(self._file, user_of(persisted.get(DEFAULT, b"")))
-        self._is_persisted = record == self._password_record()
+            self.password_edit.keep_passwords(self._file, stored)
+        # An edited password may be one that has leaked, and was replaced while this node was down.
+        self.acl_unverified = changed_file is not None or bool(self.password_edit.pending)
+        self._is_persisted = record == self._password_record() and not has_lost_file
         if changed_file is not None:
             opens = asked_password and not self.requires_password
+            if opens and has_lost_file:
+                raise ConfigError(DROP_OPENS)
             if changed_file.is_empty and self._config["aclfile"]:
                 if opens:
                     raise ConfigError(EMPTY_FILE_OPENS.format(path=self._config.acl_path))
@@ -284,10 +297,6 @@ class AccessControl:
     def _password_record(self) -> bytes:
         return self.password_edit.record(self._default) if DEFAULT in self.rules else b""
 
-    def _config_path_digest(self) -> bytes:
-        path = self._config.path
-        return b"" if self._config["aclfile"] or not path else hash_of(to_bytes(path))[:16]
-
     def mark_unverified_if_new(self) -> None:
         """Mark the ACL unverified on a joined node that has never known the cluster's users."""
         if self._awaits_data and not self._marker:
@@ -298,7 +307,7 @@ class AccessControl:
 
     def record_file(self, digest: bytes) -> None:
         """Record that the log has seen the ACL file with this digest, which this node now has."""
-        self._marker = b"%b %b" % (digest, self._config_path_digest())
+        self._marker = b"%b %b" % (digest, source_of(self._config))
         self._file = None
         self._is_persisted = False
         self.poll()
@@ -313,6 +322,9 @@ class AccessControl:
             return
         self._waiting_for_file.append(done)
         if len(self._waiting_for_file) == 1:
+            if users is not None:
+                self.password_edit.note_removed(users.removed)
+                self.password_edit.keep_removed_out(file, users.rules.get(DEFAULT))
             argv = load_command(file, EDITED if is_edited else STARTED, self._semantics_in_use())
             self._submit(argv, partial(self._file_answered, file))
 
@@ -348,8 +360,7 @@ class AccessControl:
         ):
             self._finish_edit(True)
             return
-        first = self.rules_of(DEFAULT) or b""
-        argv = [b"RESPKV.SETUSER", DEFAULT, first, *self.password_edit.rules()]
+        argv = [b"RESPKV.SETUSER", DEFAULT, b"", *self.password_edit.rules(self.rules[DEFAULT])]
         self._submit(argv, self._edit_answered)
 
     def _edit_answered(self, reply: Reply) -> None:
@@ -416,19 +427,29 @@ class AccessControl:
         is_first = self._version < 0
         if users.version > self._version + 1:  # a user may have been deleted in between
             self.logins_confirmed = 0
+        edit = self.password_edit
+        edit.note_removed(users.removed)
+        has_dropped_edit = edit.review(users.rules.get(DEFAULT))
         asked_password, default = self.requires_password, self._default
         before, self.rules = self.rules, dict(users.rules)
-        self.password_edit.note_change(default, self._default)
+        if self._semantics_in_use() < REMOVED_PASSWORDS_SEMANTICS:  # the leader may keep no digests
+            lost = [each for each in default.passwords if each not in self._default.passwords]
+            edit.note_removed(map(digest_of, lost))
         if asked_password and not self.requires_password:
             logger.warning(NOW_OPEN)
         self._version = users.version
         self._is_persisted = self._is_persisted and before == self.rules and not self.acl_unverified
+        self._is_persisted = self._is_persisted and not (users.removed or has_dropped_edit)
         self.acl_unverified = False
         self._on_changed()
         for client in list(self._clients.values()):
             name = client.login.user_name
             user = self.find(name)
-            is_changed = before.get(name) != self.rules.get(name) or client.login.certificate_names
+            is_changed = (
+                before.get(name) != self.rules.get(name)
+                or client.login.certificate_names
+                or has_dropped_edit
+            )
             if client.login.changes_users or (
                 self.may_stay(client) and not (is_changed and self._has_stale_login(client))
             ):
@@ -441,7 +462,7 @@ class AccessControl:
                 )  # denies the commands already sent
                 self._close(client)
         if is_first:
-            self._warn_of_requirepass()
+            edit.warn_if_unused(self._default)
 
     def _recheck_blocked(self, client: Session, user: User) -> None:
         """End a client's blocked call that the new rules of its user deny."""
@@ -453,11 +474,6 @@ class AccessControl:
             name = client.login.user_name
             self.log_denial(client, refusal.kind, b"toplevel", refusal.target, name)
             call.refuse(CommandError(refusal.message(name)))
-
-    def _warn_of_requirepass(self) -> None:
-        hashed = self._config.password_hash
-        if hashed and hashed not in self._default.passwords:
-            logger.warning(PASSWORD_UNUSED)
 
     def _has_stale_login(self, client: Session) -> bool:
         """Return whether a client must be closed because its credentials are no longer valid.
@@ -478,8 +494,9 @@ class AccessControl:
             user is None or not user.accepts(client.login.password)
         )
 
-    def password_changed(self) -> None:
-        """Close HTTP connections whose password CONFIG SET requirepass has invalidated."""
+    def password_changed(self, old_hash: bytes) -> None:
+        """Handle a CONFIG SET of this node's requirepass: close the outdated HTTP connections."""
+        self.password_edit.note_removed(filter(None, [digest_of(old_hash)]))
         for client in list(self._clients.values()):
             self.close_outdated_http(client)
 
@@ -489,6 +506,15 @@ class AccessControl:
             if not client.login.changes_users and self._has_stale_login(client):
                 client.switch_user(self._principal(client.login.user_name), User())
                 self._close(client)
+
+    def end_old_logins(self, is_named: Callable[[bytes], bool]) -> None:
+        """Close these users' clients whose password is gone, now or once the ACL is confirmed."""
+        self._logins += 1
+        self.confirmed_version = -1
+        for client in self._clients.values():
+            if is_named(client.login.user_name):
+                client.login.number = self._logins
+        self.close_stale_logins()
 
     def close_outdated_http(self, client: Session) -> None:
         """Close a connection of the HTTP server if its credentials are no longer valid.
@@ -572,6 +598,8 @@ class AccessControl:
         user = client.permissions
         if command.flags & NO_AUTH:
             return
+        if command.name == b"CONFIG|GET":
+            client.login.sees_secrets = client.login.acl_state == CURRENT
         if client.login.acl_state == UNSURE and not allowed_without_quorum(command, argv):
             raise CommandError(NOT_CURRENT)
         if user is None:

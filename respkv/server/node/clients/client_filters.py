@@ -47,6 +47,7 @@ class ClientFilters:
         self._kills = self._skips_caller = argv[1].upper() == b"KILL"
         self._tests: dict[bytes, Test] = {}
         self._ids: dict[bytes, set[int]] = {}
+        self._user = b""
         words = deque(argv[2:])
         while words:
             name = words.popleft().upper()
@@ -55,11 +56,21 @@ class ClientFilters:
             if name.removeprefix(_NOT) == b"ID":
                 self._tests[name] = self._id_test(name, words)
             elif name != b"SKIPME":
+                self._user = words[0] if name == b"USER" else self._user
                 self._tests[name] = self._test(name, words.popleft())
             elif words[0].lower() in (b"yes", b"no"):
                 self._skips_caller = words.popleft().lower() == b"yes"
             else:
                 raise BadSyntax
+
+    @property
+    def whole_user(self) -> bytes:
+        """The user whose clients all match; empty if there is another filter."""
+        return self._user if len(self._tests) == 1 else b""
+
+    def finds_all(self, count: int) -> bool:
+        """Return whether these many clients are all that the filters could match on any node."""
+        return (b"ADDR" in self._tests and count > 0) or 0 < len(self._ids.get(b"ID", ())) <= count
 
     def match(self, client: Session, caller: Session) -> bool:
         """Return whether a client passes all filters."""

@@ -27,6 +27,7 @@ class Login:
         self.certificate_names: list[bytes] | None = None  # if they chose the user, or `default`
         self.number = 0  # of that login on this node
         self.acl_state = UNKNOWN
+        self.sees_secrets = False  # the ACL was current when its last CONFIG GET arrived
         self.changes_users = False  # its ACL change is answered even if that deletes its user
         self.prepared: PreparedPermissions | None = None  # those of `Session.permissions`
         self.limited_user = b""  # the user whose permissions limit its scripts; empty: no limit

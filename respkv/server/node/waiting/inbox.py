@@ -81,7 +81,7 @@ class Inbox:
         self.is_ending = False  # the connection closes once everything has run
         self.returned_runs = 0  # at the start of `runs`: what the current stretch has put back
         # What the peers have answered for these requests, by the `id` of their arguments.
-        self.peer_replies: dict[int, list[Reply]] | None = None
+        self.peer_replies: dict[int, dict[int, Reply]] | None = None
         self.on_ready: Callable[[], None] | None = None
         self._partial_ms = 0  # when the parser's incomplete request began to arrive; 0: none has
         self._ready = ready

@@ -21,7 +21,7 @@ from respkv.data.commands.table import (
 )
 from respkv.data.keyspace.cluster_wide.functions import unpack
 from respkv.data.keyspace.cluster_wide.indexes import IndexDefinitions
-from respkv.data.keyspace.cluster_wide.settings import EDIT, RESET, SET
+from respkv.data.keyspace.cluster_wide.settings import EDIT, MISSED_KILL, REMOVED, RESET, SET
 from respkv.data.keyspace.cluster_wide.versioned import ALL, DROP, PUT
 from respkv.data.keyspace.positions.requests import unwrapped
 from respkv.data.wire.request import RequestParser
@@ -31,11 +31,12 @@ from respkv.replication.replica.protocol.forward import commands_of
 from respkv.tools.backup.history.source import PartitionHistory
 
 FLUSHES: Final = (b"FLUSHALL", b"FLUSHDB")
+CONFIGURE: Final = b"RESPKV.CONFIGURE"
 # The internal commands that are shown, and their names. `_arguments` hides their passwords.
 _SHOWN_AS: Final = {
     b"RESPKV.USERS": b"ACL",
     b"RESPKV.LIBRARIES": b"FUNCTION",
-    b"RESPKV.CONFIGURE": b"CONFIG",
+    CONFIGURE: b"CONFIG",
 }
 IMPORT: Final = b"RESPKV.IMPORT"
 POPULATE: Final = b"RESPKV.POPULATE"
@@ -162,7 +163,8 @@ def writes_in(partition: PartitionHistory, entry: Entry) -> Iterator[Write]:
             is_anonymous = not user and entry.semantics < HISTORY_SEMANTICS
             write = Write(time_ms, write_id, db, user, name, argv, b"", is_anonymous)
             if name in _SHOWN_AS:
-                if partition.number == 0:  # the others only copy its changes
+                is_note = name == CONFIGURE and argv[3].startswith(MISSED_KILL)
+                if partition.number == 0 and not is_note:  # the others only copy its changes
                     name = _SHOWN_AS[name]
                     action = _SUBCOMMANDS[name][argv[2]]
                     call = [name, action, *_arguments(name, argv[2], argv[3:])]
@@ -188,9 +190,9 @@ def _arguments(name: bytes, action: bytes, items: Argv) -> Argv:
         return items
     if name == b"FUNCTION":
         return [unpack(item).code for item in items]
-    if name == b"ACL":  # an item without a name is the history of ACL files
+    if name == b"ACL":  # an item without a name is the history of files and passwords
         return [_PASSWORD_RULE.sub(_HIDDEN, item) for item in items if not item.startswith(b" ")]
-    pairs = zip(items[::2], items[1::2], strict=True)
+    pairs = [pair for pair in zip(items[::2], items[1::2], strict=True) if pair[0] != REMOVED]
     return [
         word for at, value in pairs for word in (at, _HIDDEN if at == b"requirepass" else value)
     ]

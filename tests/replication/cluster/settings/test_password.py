@@ -54,7 +54,9 @@ def test_the_password_protects_every_node_and_is_stored_as_a_hash(
     last.kill()
     restart(second)
     assert (accepted(cluster, ""), accepted(cluster, "open-sesame")) == ([False], [True])
-    assert values(cluster, "requirepass", "open-sesame") == ["open-sesame"]
+    assert values(cluster, "requirepass", "open-sesame") == [""]  # no leader confirms the login
+    restart(first)
+    wait_until(lambda: values(cluster, "requirepass", "open-sesame") == ["open-sesame"] * 2)
 
 
 def test_a_node_that_missed_the_password_closes_the_clients_that_it_let_in() -> None:
