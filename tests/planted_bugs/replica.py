@@ -39,7 +39,7 @@ BUGS = [
         [
             (
                 "        for watched in transaction.watches:\n            batch.log(",
-                "        if not transaction._watch_broken(self.keyspace):\n"
+                "        if transaction._abort_reply(self.keyspace, None) is None:\n"
                 "            transaction.watches = []\n"
                 "        for watched in transaction.watches:\n"
                 "            batch.log(",

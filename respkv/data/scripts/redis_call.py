@@ -149,7 +149,7 @@ class Caller:
             return self._call_checked(argv)
         if not command.accepts(len(argv)):
             raise CommandError(WRONG_ARITY)
-        if command.since:
+        if command.since and len(argv) != command.former_arity:
             self._check_semantics(command, argv)
         if self._slot is not None:
             self._check_slot(command, argv)

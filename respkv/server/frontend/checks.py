@@ -26,7 +26,11 @@ def passes_checks(session: Session, node: Node, command: Command, argvs: list[Ar
         or command.flags & NEVER_FAST
         or (command.flags & _NO_FAST_WRITE != 0 and command.flags & WRITE != 0)
         or command.subcommands
-        or (command.since != 0 and command.needs_upgrade(count, node.semantics_in_use()))
+        or (
+            command.since != 0
+            and count != command.former_arity
+            and command.needs_upgrade(count, node.semantics_in_use())
+        )
         or not command.accepts(count)
         or (count > LONG_ITEMS and node.environment.refuses_huge)
         or (session.subscriptions is not None and session.resp == 2)

@@ -83,6 +83,15 @@ def test_of_transactions_in_flight_together_only_one_wins(place: Placement, body
         client.close()
 
 
+def test_a_transaction_that_is_replayed_in_parts_is_decided_once() -> None:
+    large: list[Command] = [["SET", f"k{number}", b"x" * 300_000] for number in range(15)]
+    with placed("leader", "--enable-debug-command", "yes") as place:
+        for conditions, size in (("XX k0", 0), ("NX k0", 15)):
+            place.node.pipeline("MULTI", *large, f"EXEC {conditions}")
+            assert place.node.call("DBSIZE") == size
+            assert len(digests(place)) == 1
+
+
 def test_conditions_see_the_earlier_writes_of_the_pipeline_and_no_later_ones(place):
     for body in BODIES:
         calls = "SET {t}s 1", "MULTI", *body, "EXEC IFEQ {t}s 1", "SET {t}s 2"
