@@ -1,6 +1,6 @@
 """Checks that a released version applies entries as this one does, as a rolling upgrade requires.
 
-python -m tests.compare_releases --released 0.7.0 [--semantics 8] [--seeds 1..400]
+python -m tests.compare_releases --released 0.9.0 [--semantics 10] [--seeds 1..400]
 
 Random calls of every command run in this version, under semantics that both versions know. The
 released version replays the logged entries, and must then produce the same snapshot.
@@ -13,6 +13,7 @@ import_source()  # before any module is imported as compiled code, which rejects
 
 import argparse
 import logging
+import re
 import subprocess
 import sys
 import tempfile
@@ -21,6 +22,7 @@ from struct import Struct
 from typing import Final
 
 from respkv.base.entry import NOOP, Entry
+from respkv.base.semantics import ANSWER_SEMANTICS
 from respkv.data.keyspace.keyspace import Keyspace
 from respkv.data.keyspace.snapshots.chunk_format import Digest
 from respkv.data.keyspace.snapshots.state import dump_state, state_digest
@@ -30,6 +32,7 @@ from tests.fuzz.commands_search import LARGE_BYTES, Search
 from tests.harness.releases import semantics_of, unpack
 
 HEAD: Final = Struct("<QQBHI")  # entry header for REPLAY: index, time, kind, semantics, size
+STORES_PLACES: Final = re.compile(rb"GEO(SEARCH|RADIUS.*)STORE", re.IGNORECASE | re.DOTALL)
 REPLAY: Final = r"""
 import logging, os, struct, sys
 if os.path.exists("respkv/base"):  # since 0.9.0
@@ -72,6 +75,12 @@ class Leader(Ours):
         super().__init__(proves=False)
         self.is_followed = True
         self.log: list[Entry] = []
+
+    def call(self, argv: Argv, resp: int = 2) -> bytes:
+        """Run a call, unless its effect is RESPKV.GEOSTORE and the release lacks that."""
+        if self.semantics < ANSWER_SEMANTICS and STORES_PLACES.search(b" ".join(argv)):
+            return b"-ERR not compared\r\n"
+        return super().call(argv, resp)
 
     def follow(self, entry: Entry) -> None:
         """Record an entry for the released version."""

@@ -1,6 +1,6 @@
 """Checks that the commands which a release refused have no effect when this version replays its log.
 
-python -m tests.compare_replay --released 0.7.0 [--count 3]
+python -m tests.compare_replay --released 0.9.0 [--count 3]
 
 A server of that release receives generated calls of every new or changed data command: alone, in a
 transaction, and in a script that stores the reply. It is killed, and this version opens its directory.

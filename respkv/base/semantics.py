@@ -8,11 +8,13 @@ Keep the constants `Final` integer literals, which mypyc inlines into compiled c
 
 from typing import Final
 
+from respkv import __version__
+
 SEMANTICS: Final = 11  # the newest that this release supports
 # The newest of the previous release. A node raises lower ones to it at its start, so only the replay
 # of entries compares a number below it.
-LIVE_SEMANTICS_MIN: Final = 9
-TOO_OLD: Final = "runs a release before 0.8.0; upgrade it to 0.8.0 first"  # it lacks those
+LIVE_SEMANTICS_MIN: Final = 10
+TOO_OLD: Final = f"runs a release before 0.9.0; upgrade it to {__version__}"  # it lacks those
 RELEASE_0_6_SEMANTICS: Final = 8  # the newest of releases 0.6.0 and 0.7.0
 DEFAULT_SEMANTICS: Final = 3  # of release 0.1.0, whose files name none
 
@@ -61,20 +63,15 @@ LAG_SEMANTICS: Final = 9  # the lag of a group omits trimmed entries; RESPKV.ONC
 # A takeover makes a topology without a quorum, and RESPKV.FEEDGAP marks the writes that it may lose.
 TAKEOVER_SEMANTICS: Final = 9
 
-# Lua's `bit`, cmsgpack and struct treat huge numbers and `bin` as Valkey does, and the names of a
-# library's functions may differ only in case.
-LUA_SEMANTICS: Final = 10
 SCAN_SEMANTICS: Final = 10  # the state has the generations of scans, also for a value's elements
 BLOOM_8_SEMANTICS: Final = 10  # EXPANSION 0, error rates up to 0.25, and the errors of Redis 8
 NOPERM_SEMANTICS: Final = 10  # a denial at a command's log position has the text of Redis 7.2
-UNDO_RETURN_SEMANTICS: Final = 10  # after an undo, the leader returns the followers' batches
 # Every import refuses the writes of clients, also blocked ones, and answers PFCOUNT.
 READ_ONLY_IMPORT_SEMANTICS: Final = 10
 # Commands check their arguments, print doubles and send events as Valkey 9.1 and Redis 8.8 do.
 ANSWER_SEMANTICS: Final = 10
 # An entry of effects and an RPC to a leader name their users, and RESPKV.RESTORE UNDO exists.
 HISTORY_SEMANTICS: Final = 10
-DELIVERY_SEMANTICS: Final = 10  # `redeliver-keys`: RESPKV.CONFIRM, RESPKV.RETURN and their state
 
 # MOVE has REPLACE, SISMEMBER and the ZRANGE family have XX, and EXEC has conditions (RESPKV.IF).
 VALKEY_9_2_SEMANTICS: Final = 11

@@ -56,7 +56,7 @@ def run_takeover(
 
 def _join_address(plan: dict[str, Any], target: Target) -> str:
     """Return a survivor's address for the old nodes; empty if none is known."""
-    host, _, port = plan.get("join", "").rpartition(":")
+    host, _, port = plan["join"].rpartition(":")
     if host:
         return f"{host}:{port}"
     # A node that was grown from a standalone server does not know its host.

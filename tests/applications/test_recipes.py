@@ -22,13 +22,6 @@ from tests.manual.pages import examples
 
 pytestmark = pytest.mark.ecosystem
 
-ACQUIRE_OF_0_8 = """
-if redis.call('EXISTS', KEYS[1]) == 1 then return nil end
-local token = redis.call('INCR', KEYS[2])
-redis.call('SET', KEYS[1], token, 'EX', ARGV[1])
-return token
-"""
-
 
 class Crash(BaseException):
     """Ends a worker at once, as a kill would: no recipe catches it."""
@@ -286,17 +279,6 @@ def test_tokens_rise_when_the_clock_goes_back() -> None:
         ahead = next_token(recipes)
         server.restore_time()
         assert [next_token(recipes), next_token(recipes)] == [ahead + 1, ahead + 2]
-
-
-def test_the_lock_excludes_that_of_0_8_and_has_higher_tokens(recipes: ModuleType) -> None:
-    def acquire_as_before() -> int | None:
-        return recipes.client.eval(ACQUIRE_OF_0_8, 2, "lock:report", "token:report", 600)
-
-    old = acquire_as_before()
-    assert recipes.acquire("report", 600) is None
-    recipes.release("report", old)
-    assert old < recipes.acquire("report", 600) < 2**53
-    assert acquire_as_before() is None
 
 
 def test_logins_and_logouts_last(in_both_modes: tuple) -> None:

@@ -4,19 +4,19 @@ import json
 
 import pytest
 
+from respkv import __version__
+from respkv.base.semantics import SEMANTICS
 from tests.harness.dev_cluster import respkv
-from tests.harness.local_cluster import replies_of
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.releases import unpack
 from tests.replication.cluster.membership.admin import wait_for_log
 
 pytestmark = pytest.mark.system
-ADVICE = "runs a release before 0.8.0; upgrade it to 0.8.0 first"
+ADVICE = f"runs a release before 0.9.0; upgrade it to {__version__}"
 
 
-def test_a_member_refuses_older_peers_until_they_run_0_8_0(tmp_path):
-    older, last = unpack("0.7.0", tmp_path / "older"), unpack("0.8.0", tmp_path / "last")
-    with LocalReplicated(tmp_path, source=older) as cluster:
+def test_a_member_refuses_older_peers_until_they_are_upgraded(tmp_path):
+    with LocalReplicated(tmp_path, source=unpack("0.8.0", tmp_path / "older")) as cluster:
         early, *others = cluster.nodes
         assert early.call("SET", "before", "1") == b"OK"
         early.stop()
@@ -26,14 +26,28 @@ def test_a_member_refuses_older_peers_until_they_run_0_8_0(tmp_path):
         assert early.open_links() == 0
         for node in others:
             node.stop()
-            node.source = last
+            node.source = None
             node.launch()
         cluster.wait_ready()
         assert [node.call("INCR", "before") for node in cluster.nodes] == [2, 3, 4]
 
 
+def test_an_older_release_is_upgraded_while_all_nodes_are_stopped(tmp_path):
+    with LocalReplicated(tmp_path, source=unpack("0.8.0", tmp_path / "older")) as cluster:
+        assert cluster.nodes[0].call("SET", "before", "1") == b"OK"
+        for node in cluster.nodes:
+            node.stop()
+        for node in cluster.nodes:
+            node.source = None
+            node.launch()
+        cluster.wait_ready()
+        upgraded = respkv("cluster", "upgrade", "--port", str(cluster.nodes[0].port))
+        assert f"version {SEMANTICS} is in use on 3 of 3 nodes" in upgraded.stdout
+        assert [node.call("INCR", "before") for node in cluster.nodes] == [2, 3, 4]
+
+
 def test_a_new_node_founds_no_cluster_with_older_peers(tmp_path):
-    cluster = LocalReplicated(tmp_path, source=unpack("0.7.0", tmp_path / "older"))
+    cluster = LocalReplicated(tmp_path, source=unpack("0.8.0", tmp_path / "older"))
     first = min(cluster.nodes, key=lambda node: node.port)  # the one that would propose
     first.source = None
     try:
@@ -44,31 +58,18 @@ def test_a_new_node_founds_no_cluster_with_older_peers(tmp_path):
         cluster.__exit__()
 
 
-def test_requests_and_counts_of_0_8_0_are_understood(tmp_path):
-    def dry_run(node):
-        result = respkv("cluster", "shard", "--dry-run", "--json", "--port", str(node.port))
-        return json.loads(result.stdout)
-
-    with LocalReplicated(tmp_path, source=unpack("0.8.0", tmp_path / "last")) as cluster:
-        new, old, other = cluster.nodes
-
-        def send_without_crlf():
-            with old.connect() as connection:
-                connection.sendall(b"*3\r\n$6\r\nAPPEND\r\n$1\r\nk\r\n$1\r\nabc")
-                return replies_of(connection, 1)
-
-        assert send_without_crlf() == [1]
-        for node in cluster.nodes:
-            node.kill()
-        new.source = other.source = None
+def test_nodes_of_the_last_release_and_this_one_answer_each_other(tmp_path):
+    with LocalReplicated(tmp_path, source=unpack("0.9.0", tmp_path / "last")) as cluster:
+        new, old, _ = cluster.nodes
+        shas = [old.call("SCRIPT", "LOAD", f"return {number}") for number in range(2)]
+        new.stop()
+        new.source = None
         new.launch()
-        other.launch()
-        assert respkv("wait-ready", "--port", str(new.port)).returncode == 0
-        old.launch()
         cluster.wait_ready()
-        assert cluster.leader() is not old
-        assert send_without_crlf() == [2]
-        assert new.call("GET", "k") == b"aa"
-        for report in map(dry_run, (new, old)):
-            assert (report["cross_slot"], report["watched_seconds"]) == ({}, None)
-            assert "unknown for how long" in report["warnings"][-1]
+        assert [new.call("EVALSHA", sha, "0") for sha in shas] == [0, 1]
+        for node in new, old:
+            assert node.pipeline("SET k v", "WAITAOF 1 2 0") == [b"OK", [1, 2]]
+            result = respkv("cluster", "shard", "--dry-run", "--json", "--port", str(node.port))
+            report = json.loads(result.stdout)
+            assert (report["cross_slot"], report["nodes_not_counted"]) == ({}, 0)
+            assert report["watched_seconds"] < 300

@@ -8,7 +8,6 @@ import sys
 from contextlib import ExitStack, closing
 from typing import Any, Final
 
-from respkv.base.semantics import HISTORY_SEMANTICS
 from respkv.cli.backup import common
 from respkv.tools.admin.formatting import plural, shown
 from respkv.tools.backup.errors import BackupError
@@ -40,12 +39,7 @@ def run(options: argparse.Namespace) -> int:
     selection = Selection(os.fsencode(options.undo_user), since_ms, until_ms)
     with ExitStack() as resources:
         router = resources.enter_context(closing(Router(options.target, options.timeout)))
-        semantics = [each["semantics"] for each in target_status(router)["replicas"]]
-        if semantics and max(semantics) < HISTORY_SEMANTICS:
-            raise BackupError(
-                "the target cannot undo writes yet: upgrade all its nodes, and run respkv cluster "
-                "upgrade"
-            )
+        target_status(router)  # which refuses a target that cannot undo
         fence = Fence(router, RUN_PREFIX)
         unfinished_restore(router, None)
         log = LiveLog(open_store(options.url), since_ms, options.target, options.timeout, resources)

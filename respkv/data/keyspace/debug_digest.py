@@ -7,39 +7,29 @@ combined by XOR. Our own `state_digest` covers more, the order of unordered type
 from functools import partial
 from typing import Final
 
-from respkv.base.semantics import ANSWER_SEMANTICS, SEMANTICS
 from respkv.base.steps import Steps
 from respkv.data.keyspace.key_walk import KeyWalk
 from respkv.data.keyspace.keyspace import Keyspace
 from respkv.data.keyspace.type_table.base import hashed, mixed
-from respkv.data.keyspace.type_table.basic import old_zset_digest
 from respkv.data.keyspace.type_table.table import TYPES
 from respkv.data.keyspace.types.values import Container, Value, type_name
-from respkv.data.keyspace.types.zset import ZSet
 
 EMPTY: Final = 0
 
 
-def value_digest(
-    value: Value, has_deadline: bool, digest: int = EMPTY, semantics: int = SEMANTICS
-) -> int:
-    """Return the digest of a value, mixed into `digest`, as all nodes with these semantics do."""
+def value_digest(value: Value, has_deadline: bool, digest: int = EMPTY) -> int:
+    """Return the digest of a value, mixed into `digest`."""
     declared = TYPES[type_name(value)]
     digest = mixed(digest, declared.object_type.to_bytes(4, "big"))
     whole = value.unpacked() if isinstance(value, Container) else value
-    if semantics < ANSWER_SEMANTICS and isinstance(whole, ZSet):
-        digest = old_zset_digest(digest, whole)
-    else:
-        digest = declared.digest(digest, whole)
+    digest = declared.digest(digest, whole)
     if has_deadline:
         digest ^= hashed(b"!!expire!!")
     return digest
 
 
-def _add_key(
-    totals: dict[int, int], db: int, semantics: int, key: bytes, value: Value, has_deadline: bool
-) -> bool:
-    digest = value_digest(value, has_deadline, mixed(EMPTY, key), semantics)
+def _add_key(totals: dict[int, int], db: int, key: bytes, value: Value, has_deadline: bool) -> bool:
+    digest = value_digest(value, has_deadline, mixed(EMPTY, key))
     totals[db] = totals.get(db, EMPTY) ^ hashed(digest.to_bytes(20, "big"))
     return False
 
@@ -49,7 +39,7 @@ def dataset_digest(keyspaces: list[Keyspace], expired_before_ms: int = 0) -> Ste
     totals: dict[int, int] = {}  # by database number
     new_walk = partial(KeyWalk, expired_before_ms=expired_before_ms, needs_values=True)
     walks = [
-        new_walk(keyspace, db, inspect=partial(_add_key, totals, db, keyspace.node.semantics))
+        new_walk(keyspace, db, inspect=partial(_add_key, totals, db))
         for keyspace in keyspaces
         for db, database in keyspace.databases.items()
         if database.size()

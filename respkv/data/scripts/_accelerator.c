@@ -82,7 +82,6 @@ typedef struct {
     PyObject *argv;       /* borrowed from the caller of `run`; NULL while no script runs */
     long program;
     Py_ssize_t key_count;
-    int is_before_upgrade; /* as in guard.lua */
 } Bridge;
 
 /* --- Values ---------------------------------------------------------------------------------- */
@@ -469,26 +468,17 @@ static int encode_json(Lua *L) {
 
 /* --- bit ------------------------------------------------------------------------------------- */
 
-/* As `bits_of` in bit.lua, which is left with NaN, and with huge numbers before the upgrade. */
+/* As `bits_of` in bit.lua, which is left with NaN. */
 static int read_bits(Lua *L, int at, uint32_t *bits) {
     if (lua_type(L, at) != NUMBER)
         return 0;
     double number = lua_tonumber(L, at), sum = number + 0x1.8p52;
-    if (!(fabs(number) < 0x1p51)) {
-        Bridge *bridge = lua_touserdata(L, UPVALUE);
-        if (isnan(number) || bridge->is_before_upgrade)
-            return 0;
-    }
+    if (isnan(number))
+        return 0;
     uint64_t words;
     memcpy(&words, &sum, sizeof words);
     *bits = (uint32_t)words;
     return 1;
-}
-
-static int set_before_upgrade(Lua *L) {
-    Bridge *bridge = lua_touserdata(L, UPVALUE);
-    bridge->is_before_upgrade = lua_toboolean(L, 1);
-    return 0;
 }
 
 /* An operation on exactly `count` numbers, `a` and `b`. */
@@ -534,7 +524,6 @@ static int install(Lua *L) {
         {"decode_json", decode_json}, {"encode_json", encode_json}, {"tobit", tobit},
         {"bnot", bnot}, {"band", band}, {"bor", bor}, {"bxor", bxor}, {"lshift", lshift},
         {"rshift", rshift}, {"arshift", arshift}, {"rol", rol}, {"ror", ror},
-        {"set_before_upgrade", set_before_upgrade},
     };
     lua_createtable(L, 0, 0);
     for (size_t at = 0; at < Py_ARRAY_LENGTH(functions); at++) {

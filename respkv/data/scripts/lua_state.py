@@ -18,7 +18,6 @@ from typing import Any, Final
 import respkv
 from respkv import REDIS_VERSION
 from respkv.base.errors import REFUSAL_PREFIXES, CommandError, Refused, ScriptTooSlow, copy_of
-from respkv.base.semantics import LUA_SEMANTICS, SEMANTICS
 from respkv.base.system import system
 from respkv.data.commands.common.lost_values import lost_error
 from respkv.data.keyspace.cluster_wide.functions import Code, Function, Libraries
@@ -108,7 +107,6 @@ class LuaState:
         self._caller: Caller | None = None
         self._decoder: NativeDecoder | None = None
         self.is_broken = False  # a script was cut off midway
-        self._semantics = SEMANTICS  # that the sandbox follows
         self._is_running = False
         self._must_abort = False  # the script has been asked to abort
         self._is_inline_read = False
@@ -130,7 +128,6 @@ class LuaState:
         (
             *(self._compile, self._run, self._add, self._collect, self._take, self.seed),
             self._load_library,
-            self._set_before_upgrade,
         ) = sandbox(table(host), table(chunks))
         self.memory.restrict()
         self.collected_bytes = self.memory_bytes()  # its size when it last had no garbage
@@ -139,7 +136,6 @@ class LuaState:
         """Free the state. Lua refers to the host functions, so they must not refer to Lua."""
         self._compile = self._run = self._add = self._collect = self._take = self.seed = None
         self._runtime = self._load_library = self._decoder = self._run_accelerated = None
-        self._set_before_upgrade = None
         self.memory.close()
         self._functions.clear()
         self._added.clear()
@@ -220,7 +216,6 @@ class LuaState:
         self._is_inline_read = keyspace.context.effects is None
         self._checkpoints = 0
         self.memory.begin(keyspace.node.memory_budget)
-        self._follow_semantics(keyspace)
         self._registered = []
         self._loaded = code
         self._load_until = keyspace.node.command_stats.clock() + LOAD_SECONDS_MAX
@@ -281,7 +276,6 @@ class LuaState:
         self.refusal = b""
         self.resp = 2
         self.memory.begin(keyspace.node.memory_budget)
-        self._follow_semantics(keyspace)
         if self.memory.budget is not None:
             caller.reserve = self._require
         if len(argv) > PORTION + 3 or sum(len(each) for each in argv) > STEP_BYTES:
@@ -294,11 +288,6 @@ class LuaState:
         arguments: list[Any] = argv[1:]
         arguments[0], arguments[1] = number, count
         return self._guarded(self._run, arguments)
-
-    def _follow_semantics(self, keyspace: Keyspace) -> None:
-        if keyspace.node.semantics != self._semantics:
-            self._semantics = keyspace.node.semantics
-            self._set_before_upgrade(self._semantics < LUA_SEMANTICS)
 
     def _guarded(self, run: Any, arguments: list[Any]) -> Any:
         self._is_running = True

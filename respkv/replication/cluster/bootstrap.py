@@ -195,7 +195,7 @@ class Bootstrapper:
                 problems.append(f"{_shown(peer)} refuses: {refusal}")
                 continue
             if answer is not None and not _is_well_formed(kind, answer):
-                problems.append(f"the server at {_shown(peer)} is not respkv 0.8.0 or later")
+                problems.append(f"the server at {_shown(peer)} is not respkv 0.9.0 or later")
             elif kind == STATUS and isinstance(answer, list) and _is_too_old(answer):
                 problems.append(f"the node at {_shown(peer)} {TOO_OLD}")
         return problems

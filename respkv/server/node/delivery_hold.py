@@ -9,7 +9,6 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from respkv.base.semantics import DELIVERY_SEMANTICS
 from respkv.base.steps import Waits
 from respkv.data.wire.reply import OK, Reply
 from respkv.data.wire.run import Argv
@@ -42,8 +41,7 @@ def confirming_before_stop(node: Node) -> Waits:
     """Once the clients are closed, wait until nobody would return a job that one of them has."""
     replica = node.router
     if isinstance(replica, Replica):
-        if replica.raft.semantics >= DELIVERY_SEMANTICS:
-            node.mode.call_peers(_peers(node), [STOPPED], _ignore)
+        node.mode.call_peers(_peers(node), [STOPPED], _ignore)
         confirm = partial(replica.confirmations.confirm_before_stop, replica)
         yield from _waiting(node, CONFIRM_MS_MAX, confirm)
 
@@ -91,9 +89,7 @@ def _holding(node: Node, replica: Replica, answered: Callable[[Reply], None]) ->
 
 def _redelivering(node: Node) -> Replica | None:
     replica = node.router
-    if not isinstance(replica, Replica) or replica.raft.semantics < DELIVERY_SEMANTICS:
-        return None
-    return replica if node.config["redeliver-keys"] else None
+    return replica if isinstance(replica, Replica) and node.config["redeliver-keys"] else None
 
 
 def _has_new_delivery(replica: Replica) -> bool:

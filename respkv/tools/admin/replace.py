@@ -30,7 +30,7 @@ class NodeReplacement:
         """Like `Goal.is_reached`; also update `summary`. The new node may be replaced in turn."""
         summary = self.summary
         rows = {each["id"]: each for each in membership["members"]}
-        while successor := membership.get("replaced", {}).get(summary["new"]):
+        while successor := membership["replaced"].get(summary["new"]):
             summary["new"] = successor
             self._goal = Goal(["REPLACE"], {"new": successor, "version": membership["version"]})
         if row := rows.get(summary["new"]):

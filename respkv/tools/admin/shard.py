@@ -27,7 +27,6 @@ def plan_sharding(target: Target, is_dry_run: bool, show: Callable[[str], None])
         return report
     if not (report["ok"] or is_dry_run):
         raise Refused(report["obstacle"])
-    report.setdefault("watched_seconds", None)  # a node of 0.8.0 does not say
     report["warnings"] += _breakage(report) + _blind_spots(report)
     show(
         f"the cluster will have {report['partitions']} partitions, with replication factor "
@@ -92,13 +91,7 @@ def _blind_spots(report: dict[str, Any]) -> list[str]:
     found, seconds = [], report["watched_seconds"]
     if count := report["nodes_not_counted"]:
         found.append(f"the commands of {plural(count, 'node')} that did not answer are not counted")
-    if seconds is None:
-        found.append(
-            "it is unknown for how long requests have been watched, because a node runs an older "
-            "release. Its last restart or CONFIG RESETSTAT has cleared its counts, so commands that "
-            "would break may be missing: upgrade all nodes, and check again a day later"
-        )
-    elif seconds < DAY_SECONDS:
+    if seconds < DAY_SECONDS:
         found.append(
             f"requests have been watched for only {_duration(seconds)}, since a restart, a new or "
             "removed node, or CONFIG RESETSTAT. Commands that would break may be missing: check "

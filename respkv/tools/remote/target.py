@@ -14,7 +14,7 @@ from respkv.tools.remote.slot_map import parse_members
 if TYPE_CHECKING:
     import ssl
 
-_UNSUPPORTED_RELEASE: Final = re.compile(r"0\.[0-7]\.")
+_UNSUPPORTED_RELEASE: Final = re.compile(r"0\.[0-8]\.")
 
 
 class Target:
@@ -78,8 +78,8 @@ class Target:
             release = parse_info(client.call_text("INFO", "server")).get("respkv_version", "")
         if _UNSUPPORTED_RELEASE.match(release):
             raise Refused(
-                f"{self.host}:{self.port} runs respkv {release}, and this tool needs 0.8.0 or "
-                "later: upgrade the server to 0.8.0 first, with the tools of that release"
+                f"{self.host}:{self.port} runs respkv {release}, and this tool needs 0.9.0 or "
+                "later: upgrade the server, or use the tools of its release"
             )
 
     def peer(self, host: str, port: int) -> "Target":

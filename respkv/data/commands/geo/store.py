@@ -24,14 +24,12 @@ def store_result(
         else:
             keyspace.delete(key)
         return
-    words = interleave(list(map(_score_text, scores)), members)
-    if members and keyspace.context.semantics >= ANSWER_SEMANTICS:
+    if members:
         event = b"geosearchstore" if name.upper() == b"GEOSEARCHSTORE" else b"georadiusstore"
+        words = interleave(list(map(_score_text, scores)), members)
         run_logged(keyspace, [GEOSTORE, key, event, *words])
     else:
         run_logged(keyspace, [b"DEL", key])
-        if members:
-            run_logged(keyspace, [b"ZADD", key, *words])
 
 
 @command(name="RESPKV.GEOSTORE", arity=-5, flags=WRITE | INTERNAL, group="internal",

@@ -392,11 +392,3 @@ def _digest_text(score: float) -> bytes:
     if score == 0 or not isfinite(score):
         return b"%g" % score
     return grisu_text(score) if score > 0 else b"-" + grisu_text(-score)
-
-
-def old_zset_digest(digest: int, zset: ZSet) -> int:
-    """Mix a sorted set into a digest as the previous release does, with 17 digits for a score."""
-    for start, end in zset.ranges():
-        for member, score in zip(*zset.rows(start, end), strict=True):
-            digest ^= _pair_digest(member, b"%.17g" % score)
-    return digest

@@ -42,8 +42,6 @@ local function bits_of(name, place, value, given)
     return 0
   elseif number > -2 ^ 51 and number < 2 ^ 51 then
     return (number + ROUNDING) % WORD
-  elseif guard.is_before_upgrade then
-    return floor(number) % WORD
   end
   local part = frexp(number + ROUNDING)
   return (part < 0 and -part or part) * 2 ^ 53 % WORD

@@ -12,8 +12,6 @@ local error, getinfo, gcinfo, getmetatable, rawget, select, setmetatable, sethoo
 
 local guard = {}
 
-guard.is_before_upgrade = false -- the cluster is below LUA_SEMANTICS, so a node of 0.8.0 may run the next script
-
 -- --- time -------------------------------------------------------------------------------------------
 
 local STEPS = 5000 -- instructions between two checkpoints, about 50 us

@@ -114,7 +114,7 @@ local function register(table_name, ...)
     complain("wrong number of arguments to redis.register_function")
   end
   local found = count == 1 and named(...) or positional(...)
-  local name = guard.is_before_upgrade and lower(found.name) or found.name
+  local name = found.name
   if not find(name, "^[%w_]+$") then
     complain(BAD_NAME)
   elseif known[name] then
@@ -122,7 +122,7 @@ local function register(table_name, ...)
   end
   known[name] = true
   local callback = found.callback
-  host.registered(found.name, found.flags, found.description, numbered(function()
+  host.registered(name, found.flags, found.description, numbered(function()
     guard.is_function = true -- until it returns, code that it compiles gets its globals
     put_environment(environment)
     return (callback(globals.KEYS, globals.ARGV))

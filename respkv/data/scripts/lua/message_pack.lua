@@ -321,7 +321,7 @@ local function read_uint64(at) -- as times in milliseconds are
   local a, b, c, d, e, f, g, h = byte(data, at, at + 7)
   if not h then
     error("Missing bytes in input.", 0)
-  elseif a >= 0x80 and not guard.is_before_upgrade then
+  elseif a >= 0x80 then
     a = a - 0x100 -- Redis reads it into a signed integer
   end
   return (((a * 256 + b) * 256 + c) * 256 + d) * 2 ^ 32 + (((e * 256 + f) * 256 + g) * 256 + h), at + 8
@@ -372,17 +372,6 @@ local function sized(size, read_sized)
   end
 end
 
--- Redis does not know the `bin` types.
-local function bin_reader(size)
-  local read_bin = sized(size, take)
-  return function(at)
-    if not guard.is_before_upgrade then
-      refuse_format()
-    end
-    return read_bin(at)
-  end
-end
-
 local function define(first, last, reader)
   for mark = first, last do
     READERS[mark] = reader
@@ -398,7 +387,7 @@ end)
 define(0xA0, 0xBF, function(at, _, mark)
   return take(at, mark - 0xA0)
 end)
-define(0xC0, 0xDF, refuse_format)
+define(0xC0, 0xDF, refuse_format) -- also the `bin` types, which Redis does not know
 define(0xE0, 0xFF, function(at, _, mark)
   return mark - 0x100, at
 end)
@@ -408,7 +397,6 @@ for mark, reader in next, {
   [0xCC] = of_size(1, byte), [0xCD] = of_size(2, to_integer), [0xCE] = read_uint32, [0xCF] = read_uint64,
   [0xD0] = of_size(1, to_integer, true), [0xD1] = of_size(2, to_integer, true),
   [0xD2] = of_size(4, to_integer, true), [0xD3] = of_size(8, to_integer, true),
-  [0xC4] = bin_reader(1), [0xC5] = bin_reader(2), [0xC6] = bin_reader(4),
   [0xD9] = sized(1, take), [0xDA] = sized(2, take), [0xDB] = sized(4, take),
   [0xDC] = sized(2, read_array), [0xDD] = sized(4, read_array),
   [0xDE] = sized(2, read_map), [0xDF] = sized(4, read_map),

@@ -241,13 +241,6 @@ local function collect()
   return has_ended
 end
 
-local function set_before_upgrade(is_before)
-  guard.is_before_upgrade = is_before
-  if accelerator then
-    accelerator.set_before_upgrade(is_before)
-  end
-end
-
 collectgarbage("setstepmul", 10000) -- collect a few large strings as promptly as many small ones
 guard.watch()
 if accelerator then
@@ -258,4 +251,4 @@ for name in next, private do
   host.globals[name] = nil
 end
 
-return compile, run_with_values, add, collect, replies.take, seed, load_library, set_before_upgrade
+return compile, run_with_values, add, collect, replies.take, seed, load_library

@@ -65,7 +65,7 @@ end
 -- Returns the number of padding bytes before an item at an offset. Redis masks the offset, also if the
 -- alignment is no power of 2, as for "!i3".
 local function padding(at, alignment)
-  if alignment <= 1 or guard.is_before_upgrade and 32 % alignment ~= 0 then
+  if alignment <= 1 then
     return 0
   end
   return common_bits(alignment - common_bits(at, alignment - 1), alignment - 1)
@@ -88,9 +88,7 @@ local function packed_number(code, size, number)
   elseif code == "d" then
     return binary.double(number)
   end
-  if guard.is_before_upgrade then
-    number = number > -2 ^ 64 and number < 2 ^ 64 and number or 2 ^ 63
-  elseif not (number >= -2 ^ 63 and number < 2 ^ 64) then -- as C converts them on x86-64
+  if not (number >= -2 ^ 63 and number < 2 ^ 64) then -- as C converts them on x86-64
     number = number > 0 and 0 or 2 ^ 63
   end
   number = number < 0 and -floor(-number) or floor(number)
@@ -115,7 +113,7 @@ local function value_of(code, piece, is_little)
     return binary.to_float(piece)
   elseif code == "d" then
     return binary.to_double(piece)
-  elseif code == "i" and #piece > 8 and #piece % 8 ~= 0 and not guard.is_before_upgrade then
+  elseif code == "i" and #piece > 8 and #piece % 8 ~= 0 then
     return wide_signed(piece)
   end
   return binary.to_integer(#piece > 8 and sub(piece, -8) or piece, find(code, "%l") ~= nil)

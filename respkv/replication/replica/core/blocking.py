@@ -12,7 +12,6 @@ from functools import partial
 from typing import Final
 
 from respkv.base.errors import CommandError, SlotMoved, Unblocked
-from respkv.base.semantics import DELIVERY_SEMANTICS
 from respkv.data.commands.common.blocking import POPS, BlockedReply, unblock_reply
 from respkv.data.commands.streams.idle_claims import claimable_keys
 from respkv.data.commands.table import Command, resolve_logged
@@ -252,8 +251,6 @@ class BlockedClients:
         token = b"%d.%d.%d.%d" % (raft.node_id, self.node_starts, raft.term, self._token_count)
         serial, now_ms = self._proposals.current.serial, replica.runtime.monotonic_ms()
         mask = confirmations.mask_of(client, command, argvs[0])
-        if raft.semantics < DELIVERY_SEMANTICS:
-            mask = b""
         argv = [self._caller_command.name, token, b"%d" % left_ms]
         if mask:
             confirmations.submitted(replica, client, token)

@@ -6,7 +6,6 @@ The messages and their sequence numbers are in `protocol/forward.py`.
 from typing import Final
 
 from respkv.base.entry import FORWARDED, Entry
-from respkv.base.semantics import UNDO_RETURN_SEMANTICS
 from respkv.data.commands.table import FREES, WRITE
 from respkv.replication.consensus.raft import FOLLOWER
 from respkv.replication.replica.batch import QUEUED, SENT, Batch
@@ -385,8 +384,6 @@ class Forwarder:
 
     def announce_undo(self, replica: ReplicaBase, undone: Batch, undo: Undo) -> None:
         """Tell the followers of an undo, and return their batches that have no entry."""
-        if replica.raft.semantics < UNDO_RETURN_SEMANTICS:
-            return
         origin = undone.origin
         firsts = self._unaccept(replica, self._proposals.unproposed())
         for node, sender in self.window.senders.items():

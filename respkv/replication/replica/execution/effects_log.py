@@ -8,7 +8,6 @@ position must advance exactly as it will when the payload is replayed.
 from typing import Final
 
 from respkv.base.errors import Refused, ScriptUndone
-from respkv.base.semantics import HISTORY_SEMANTICS
 from respkv.data.commands.generic.once import REPLY_COMMAND
 from respkv.data.commands.table import BLOCKING, Argv, lookup
 from respkv.data.keyspace.context import FINISHING, Effects
@@ -146,7 +145,7 @@ class EntryEffects(Effects):
 
     def _log_context(self, db: int) -> None:
         principal = self.principal
-        if principal.name != self._user and self._keyspace.context.semantics >= HISTORY_SEMANTICS:
+        if principal.name != self._user:
             self._user = principal.name
             self._put(principal.encode_name())
         if db != self._db:

@@ -216,7 +216,7 @@ def _digest_value(session: ClientSession, argv: Argv) -> Reply:
         if found is not None:
             database = found[0].databases[session.db]
             has_deadline = database.deadline(key) is not None
-            digest = value_digest(found[1], has_deadline, semantics=found[0].node.semantics)
+            digest = value_digest(found[1], has_deadline)
         replies.append(shown(digest))
     return replies
 

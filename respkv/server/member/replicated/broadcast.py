@@ -34,7 +34,6 @@ PAUSE_RETRY_SECONDS: Final = 0.05  # while there is no leader
 
 # RPCs between nodes, in addition to the broadcast commands below.
 GET_SCRIPT: Final = b"SCRIPT-TEXT"
-WITH_PIN: Final = b"WITH-PIN"  # asks for a pinned script in an array, which 0.8.0 needs
 PAUSED_NODES: Final = b"PAUSED-NODES"
 STATE: Final = b"STATE"
 SUBSCRIBERS: Final = b"SUBSCRIBERS"
@@ -158,7 +157,7 @@ class Broadcaster:
                 self._notify_silent(command, argv)
             # More would evict each other.
             for sha in self._node.scripts.missing(command, argv)[:EVAL_SCRIPTS_MAX]:
-                requests[sha] = [GET_SCRIPT, sha, WITH_PIN]
+                requests[sha] = [GET_SCRIPT, sha]
         wait = client.inbox.begin_wait(reasons.PEERS)
 
         def answered(key: bytes | int, replies: dict[int, Reply]) -> None:

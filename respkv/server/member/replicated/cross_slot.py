@@ -15,8 +15,7 @@ from respkv.server.node.node import Node
 from respkv.server.pubsub.broker import CHANNEL, PATTERN
 
 REQUEST: Final = b"CROSS-SLOT"
-# An argument of the request, and a field of its reply. Release 0.8.0 ignores the argument, and would
-# take the field for a command's count.
+# A field of the reply. It is also an argument of the request, without which 0.9.0 omits it.
 WATCHED: Final = "watched-ms"
 HOUR_MS: Final = 3_600_000
 HOURS: Final = 24
@@ -51,7 +50,7 @@ class CrossSlotCounts:
 
         def merge(replies: dict[int, Reply]) -> None:
             reports = [json.loads(each) for each in replies.values() if isinstance(each, bytes)]
-            watched = [each.pop(WATCHED) // 1000 for each in reports if WATCHED in each]
+            watched = [each.pop(WATCHED) // 1000 for each in reports]
             counts = sum(map(Counter[str], reports), Counter[str]())
             done(
                 {
@@ -60,22 +59,21 @@ class CrossSlotCounts:
                     "keyspace_subscribers": counts.pop("psubscribe", 0),
                     "cross_slot": dict(counts.most_common()),
                     "nodes_not_counted": len(view.nodes) - len(reports),
-                    "watched_seconds": min(watched) if len(watched) == len(reports) else None,
+                    "watched_seconds": min(watched),
                 }
             )
 
         nodes = [view.own_number, *view.reachable_peers()]
         self._partitions.node_calls.call(nodes, [REQUEST, WATCHED.encode()], merge)
 
-    def _report(self, _: int, argv: Argv, answered: Answered) -> None:
+    def _report(self, _: int, __: Argv, answered: Answered) -> None:
         counts = Counter(select=sum([each.db != 0 for each in self._node.clients.values()]))
         if self._node.config["notify-keyspace-events"]:
             counts["psubscribe"] = sum(map(_gets_notifications, self._node.clients.values()))
         for hour in self._node.environment.cross_slot:
             counts.update(hour)
-        if WATCHED.encode() in argv:
-            since_ms = max(self._complete_since_ms, self._node.stats_reset_ms)
-            counts[WATCHED] = min(self._node.runtime.monotonic_ms() - since_ms, HOURS * HOUR_MS)
+        since_ms = max(self._complete_since_ms, self._node.stats_reset_ms)
+        counts[WATCHED] = min(self._node.runtime.monotonic_ms() - since_ms, HOURS * HOUR_MS)
         answered(json.dumps(counts).encode())
 
 

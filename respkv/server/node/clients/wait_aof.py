@@ -19,8 +19,6 @@ from respkv.server.runtime.node_runtime import NodeRuntime
 
 # The RPC. Each argument is an entry, as "partition term index"; the reply lists those on disk.
 FSYNC: Final = b"FSYNC"
-# An argument that asks 0.8.0 to match the terms of compacted entries too. It names no partition.
-EXACT: Final = b"-1 0 0"
 POLL_SECONDS: Final = 0.001  # for a local fsync
 RETRY_SECONDS_MIN: Final = 0.002  # for peers that lack an entry
 RETRY_SECONDS_MAX: Final = 0.2
@@ -165,7 +163,7 @@ class FsyncWait:
             entries = [wanted[at] for at, holders in self._holders.items() if peer not in holders]
             if entries and peer not in self._asked:
                 self._asked.add(peer)
-                self._checks.call([peer], [FSYNC, EXACT, *entries], partial(self._answered, peer))
+                self._checks.call([peer], [FSYNC, *entries], partial(self._answered, peer))
 
     def _entries(self) -> dict[int, bytes]:
         """Return, by partition, an entry that only a log with the client's writes can have.

@@ -13,7 +13,6 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from respkv.base.errors import CommandError, DataDamaged, LeadersChanged
-from respkv.base.semantics import HISTORY_SEMANTICS
 from respkv.data.commands.arguments import int64_or_none
 from respkv.data.commands.table import Command, resolve_logged
 from respkv.data.storage.damage import RecordDamaged
@@ -106,7 +105,7 @@ class LeaderRpc:
         is_flush = argv[0].upper() in (b"FLUSHALL", b"FLUSHDB")
         delay_ms = min(self._clock.delayed_ms, DELAYED_MS) if is_flush else TIMEOUT_MS
         payload = encode_command(argv)
-        if client.principal.name and self._view.semantics >= HISTORY_SEMANTICS:
+        if client.principal.name:
             payload = client.principal.encode_name() + payload
         self._call(partition, payload, client, None, on_split, delay_ms)
 

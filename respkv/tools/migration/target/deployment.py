@@ -75,7 +75,7 @@ class Deployment:
         self.id: str = status["ids"][0]
         self.is_cluster_mode = self.router.is_cluster_mode
         self.databases: int = 1 if self.is_cluster_mode else status["databases"]
-        self.module_options: dict[str, Any] = status.get("module_options", {})
+        self.module_options: dict[str, Any] = status["module_options"]
         self._is_splitting: bool = status["is_splitting"]
         layout = layout_of(status)
         self.partition_of_slot = layout.partition_of_slot()

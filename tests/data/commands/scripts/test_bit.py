@@ -1,9 +1,7 @@
 """Lua's `bit` on numbers that do not fit into 32 bits."""
 
-import pytest
-
 from tests.data.commands.comparison import replies_test
-from tests.data.commands.reference import REDIS_8, VALKEY, Ours
+from tests.data.commands.reference import REDIS_8, VALKEY
 
 FUNCTIONS = "tobit bnot bswap tohex band bor bxor lshift rshift arshift rol ror".split()
 NUMBERS = ",".join(
@@ -39,16 +37,3 @@ ERRORS = """
     EVAL "return {pcall(bit.band, {})}" 0
     """
 test_errors_match_redis = replies_test({"errors": ERRORS}, REDIS_8)
-
-
-@pytest.mark.parametrize("call", ["tobit(%s)", "bxor(%s, 5)", "rshift(%s, 3)", "tohex(%s)"])
-def test_the_remainder_of_an_argument_gives_the_result_of_0_8(call: str) -> None:
-    old = "local function old(n) return math.abs(n) < 2^51 and n or math.floor(n) % 2^32 end"
-    replies = []
-    for semantics, argument in (9, "n + 0"), (10, "old(n + 0)"):
-        ours = Ours(proves=False)
-        ours.semantics = semantics
-        loop = f"for at, n in ipairs({{{NUMBERS}}}) do r[at] = bit.{call % argument} end"
-        replies.append(ours.call([b"EVAL", f"{old} local r = {{}} {loop} return r".encode(), b"0"]))
-    assert replies[0] == replies[1]
-    assert replies[0].startswith(b"*34\r\n")

@@ -264,3 +264,11 @@ def test_the_libraries_of_a_cluster_fit_into_one_entry(handlers: Ours) -> None:
     assert replies[:10] == [b"$2\r\nn%d\r\n" % n for n in range(10)]
     assert replies[10] == b"-ERR function libraries are limited to 32 MiB in total in a cluster\r\n"
     assert handlers.call([b"FUNCTION", b"DELETE", b"n1"]) == b"+OK\r\n"
+
+
+def test_the_names_in_a_library_may_differ_only_in_case() -> None:
+    twins = "".join([f"redis.register_function('{name}', function() end) " for name in "fF"])
+    ours = Ours()
+    assert ours.call([b"FUNCTION", b"LOAD", f"#!lua name=l\n{twins}".encode()]) == b"$1\r\nl\r\n"
+    assert ours.call([b"FCALL", b"f", b"0"]) == b"$-1\r\n"
+    ours.check_replicas()

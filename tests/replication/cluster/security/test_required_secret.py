@@ -195,7 +195,7 @@ def test_a_running_deployment_of_the_last_release_gets_its_first_secret(tmp_path
     def upgrade():
         return cluster_cli(first, "upgrade", *login)
 
-    with LocalReplicated(tmp_path, source=unpack("0.8.0", tmp_path / "release")) as cluster:
+    with LocalReplicated(tmp_path, source=unpack("0.9.0", tmp_path / "release")) as cluster:
         first, second, third = cluster.nodes
         unchanged = first.options
         wait_until(lambda: first.pipeline(CLOSING[0]) == [b"OK"])
