@@ -80,3 +80,4 @@ PICKS_SEMANTICS: Final = 11  # random picks look at their key before they refuse
 # goes by hashes obeys COUNT, and RESPKV.ONCE does not store its pages.
 SCAN_COUNT_SEMANTICS: Final = 11
 REMOVED_PASSWORDS_SEMANTICS: Final = 11  # every leader logs the digests of removed passwords
+LIST_DEADLINE_SEMANTICS: Final = 11  # a delivery returns with the deadline of its vanished list

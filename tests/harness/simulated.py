@@ -189,6 +189,10 @@ class SimulatedNode(Node):
     def resume(self) -> None:
         self.machine.resume()
 
+    def work(self, seconds: float) -> None:
+        """Keep the event loop busy from now on, as a slow command does."""
+        self.machine.run_slow_command(round(seconds * 1000))
+
     def hang_disk(self, seconds: float) -> None:
         """Delay every fsync until `seconds` from now."""
         self.machine.disk_hangs_until = self.machine.world.now + round(seconds * 1000) * MILLISECOND

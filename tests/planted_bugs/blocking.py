@@ -6,7 +6,7 @@ BUGS = [
     PlantedBug(
         "blocked calls of a dead node are kept",
         "server/member/multiraft/partitions.py",
-        [("            replica.node_changed(number, up)\n", "            pass\n")],
+        [("replica.node_changed(number, up, number in self.detector.silent)", "pass")],
         scenario="crashed-consumer",
     ),
     PlantedBug(

@@ -51,7 +51,7 @@ BUGS = [
         test="test_a_close_near_a_failure_returns_the_job_of_a_worker",
     ),
     _bug("a first pop is suspect too", "client.blocking_calls > 1", "client.blocking_calls > 0"),
-    _bug("an old failure still counts", "max(closed_ms - SUSPECT_MS, self", "max(0, self"),
+    _bug("an old failure still counts", "max(time_ms - SUSPECT_MS, self", "max(0, self"),
     PlantedBug(
         "redelivery: an unwritten reply confirms",
         _CONFIRMATIONS,
@@ -68,9 +68,21 @@ BUGS = [
     ),
     _bug(
         "silence never confirms",
-        "delivery.taken_ms <= silent_ms",
+        "now_ms - pop.received_ms >= SILENT_MS",
         "False",
-        test="test_a_confirmed_job_does_not_return[silence]",
+    ),
+    _bug(
+        "silence confirms during a failure",
+        " and not self._is_near_failure(replica, now_ms)",
+        "",
+        test="test_silence_confirms_no_job_whose_copy_a_failure_holds_up",
+    ),
+    _bug("a slow command is a freeze", "replica.runtime.freezes", "replica.outages.leader_stalls"),
+    _bug(
+        "a peer's slow command is a failure",
+        "is_silent and ",
+        "False and ",
+        test="test_a_slow_command_doubles_no_job_of_a_worker_that_exits",
     ),
     _bug(
         "a node keeps jobs that no client holds",
@@ -80,15 +92,15 @@ BUGS = [
     _bug("the leader waits for a lost node", "elif node in lost_nodes and", "elif False and"),
     _bug(
         "a stop does not confirm",
-        "yield from _waiting(node, CONFIRM_MS_MAX, confirm)",
-        "yield 0",
+        "replica.confirmations.confirm_before_stop(replica)\n    return",
+        "pass\n    return",
         "server/node/delivery_hold.py",
     ),
-    _bug("a peer's stop is a failure", "elif peer not in self._stopped:", "else:"),
+    _bug("a peer's stop is a failure", "peer not in self._stopped and ", ""),
     _bug(
         "a stop does not wait for copies",
-        "lambda: not _has_new_delivery(replica)",
-        "lambda: True",
+        "if not _has_new_delivery(replica):",
+        "if True:",
         "server/node/delivery_hold.py",
         test="test_a_stop_lets_every_job_be_copied_that_was_handed_out",
     ),

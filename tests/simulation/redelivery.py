@@ -4,9 +4,12 @@ python -m tests redelivery [--seed N | --seeds A..B] [--seconds 36] [--only KIND
 
 A seed runs a replicated group or a standalone server, and is of one kind:
 
-- `planned`: graceful restarts and leadership transfers. No job may be doubled.
+- `planned`: graceful restarts of one node or all, leadership transfers and slow commands. No job
+  may be doubled.
 - `single`: one fault or planned event at a time. The jobs of a node that stays away must return.
 - `random`: the overlapping faults of the general simulation.
+
+In every kind, no fault may double a job that was received more than 7 s before it.
 
 A run of 100 seeds or more also fails if no job was confirmed, returned or doubled.
 """
@@ -32,6 +35,7 @@ SEEDS_MIN = 100  # for `MUST_HAPPEN`
 MUST_HAPPEN = (
     *("jobs checked", "jobs confirmed", "jobs returned", "jobs doubled", "dropped jobs returned"),
     *("jobs of absent nodes returned", "pops given up", "clean stops", "transfers"),
+    *("stops of all nodes", "slow commands"),
     *[f"jobs popped by a worker that {habit}" for habit in dict.fromkeys(HABITS)],
 )
 
@@ -46,7 +50,9 @@ class Events:
         self._world = cluster.world
         self._events: list[Event] = [self._restart]
         if not cluster.is_standalone:
-            self._events += [self._restart, self._transfer] if is_planned else [self._transfer]
+            planned = [self._restart, self._restart_all, self._slow_command]
+            self._events += [self._transfer, *planned * is_planned]
+        self._is_planned = is_planned
         if not is_planned:
             self._events += [self._crash, self._crash, self._freeze, self._hang_disk]
             self._events += [] if cluster.is_standalone else [self._isolate]
@@ -55,7 +61,8 @@ class Events:
         """Begin an event, and schedule the next."""
         cluster, world = self._cluster, self._world
         event = self._events[world.rng.below(len(self._events))]
-        is_long = event not in (self._restart, self._transfer) and world.happens(300)
+        is_fault = not self._is_planned and event not in (self._restart, self._transfer)
+        is_long = is_fault and world.happens(300)
         duration_ms = LONG_MS + 100 if is_long else world.between(50, 2500)
         if world.now + (duration_ms + 500) * MILLISECOND > _healing(cluster):
             return
@@ -68,6 +75,19 @@ class Events:
     def _restart(self, node: SimulatedNode, duration_ms: int) -> None:
         self._cluster.repairs.outages[node.id] = duration_ms * MILLISECOND
         node.handle(node.shut_down)
+
+    def _restart_all(self, _: SimulatedNode, duration_ms: int) -> None:
+        """Stop the nodes at about the same time, as Compose does, and start them together."""
+        self._world.count("stops of all nodes")
+        for node in self._cluster.nodes.values():
+            delay = self._world.between(0, (1, 20, 400)[self._world.rng.below(3)] * MILLISECOND)
+            self._world.after(delay, partial(self._restart, node, duration_ms))
+
+    def _slow_command(self, _: SimulatedNode, duration_ms: int) -> None:
+        """Keep all nodes busy for about the same time, so that the leader keeps its term."""
+        self._world.count("slow commands")
+        for node in self._cluster.nodes.values():
+            node.run_slow_command(duration_ms + self._world.between(0, 200))
 
     def _transfer(self, node: SimulatedNode, _: int) -> None:
         for leader in self._cluster.nodes.values():

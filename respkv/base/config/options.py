@@ -756,7 +756,7 @@ _OPTIONS: Final = (
     ),
     Option(
         "redeliver-keys",
-        "celery* queue:* rq:queue:*",
+        "celery* queue:* rq:queue:* huey.redis.* @kombu",
         parsers.key_prefixes,
         True,
         "lists whose elements return if the reply to BLPOP, BRPOP or BLMPOP may not have arrived, "

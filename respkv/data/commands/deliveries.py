@@ -4,7 +4,7 @@ from respkv.base.errors import WrongType
 from respkv.data.commands.lists import push_to
 from respkv.data.commands.table import FREES, INTERNAL, WRITE, Argv, command
 from respkv.data.keyspace.context import WRITING
-from respkv.data.keyspace.deliveries import Delivery
+from respkv.data.keyspace.deliveries import NO_DEADLINE, Delivery
 from respkv.data.keyspace.keyspace import Keyspace
 from respkv.data.storage.damage import RecordLost
 from respkv.data.wire.reply import Reply
@@ -29,13 +29,14 @@ def return_deliveries(keyspace: Keyspace, tokens: list[bytes]) -> None:
     """Push elements to the ends that they were popped from; a token that has ended is skipped."""
     deliveries, selected_db = keyspace.deliveries, keyspace.db_index
     for token in tokens:
-        delivery = deliveries.remove(token)
+        delivery = deliveries.by_token.get(token)
         if delivery is None:
             continue
         if _push_back(keyspace, delivery):
-            deliveries.returned += len(delivery.elements)
+            deliveries.returned += delivery.count
         else:
-            deliveries.dropped += len(delivery.elements)
+            deliveries.dropped += delivery.count
+        deliveries.remove(token)
     keyspace.select(selected_db)
 
 
@@ -52,8 +53,14 @@ def _push_back(keyspace: Keyspace, delivery: Delivery) -> bool:
     if delivery.db >= len(keyspace.databases):  # it was empty when `databases` was lowered
         return False
     keyspace.select(delivery.db)
+    key, deadline_ms = delivery.key, keyspace.deliveries.deadline_of(delivery)
     try:
-        push_to(keyspace, delivery.key, delivery.elements[::-1], delivery.is_left)
+        needs_deadline = deadline_ms != NO_DEADLINE and not keyspace.holds(key)
+        if needs_deadline and deadline_ms < keyspace.now_ms:
+            return False
+        push_to(keyspace, key, delivery.elements()[::-1], delivery.is_left)
     except WrongType, RecordLost:
         return False
+    if needs_deadline:
+        keyspace.set_deadline(key, deadline_ms)
     return True

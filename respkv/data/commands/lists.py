@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import Final, cast
 
 from respkv.base.errors import BadSyntax, CommandError, NoSuchKey, WrongArity, WrongType
+from respkv.base.semantics import LIST_DEADLINE_SEMANTICS
 from respkv.data.commands.arguments import (
     INT32_MAX,
     INT32_MIN,
@@ -57,7 +58,7 @@ from respkv.data.commands.table import (
     Argv,
     command,
 )
-from respkv.data.keyspace.deliveries import Delivery
+from respkv.data.keyspace.deliveries import NO_DEADLINE, Delivery
 from respkv.data.keyspace.event_classes import GENERIC, LIST
 from respkv.data.keyspace.keyspace import Keyspace
 from respkv.data.keyspace.types.list import List, MemoryList, PackedList, bounds, new_packed_list
@@ -455,10 +456,10 @@ def _pop_many(
         popped = _pop_in_parts(list_, count, left)
     else:
         popped = items = list_.pop_some(count, left)
-    _after_pop(keyspace, key, list_, left)
     if is_delivery:
         delivery = Delivery(keyspace.db_index, key, left, items, keyspace.now_ms)
-        keyspace.deliveries.note_pop(delivery, wanted.keys, read_part)
+        keyspace.deliveries.note_pop(delivery, wanted.keys, _deadline(keyspace, key), read_part)
+    _after_pop(keyspace, key, list_, left)
     return [key, popped]
 
 
@@ -554,11 +555,19 @@ def _pop_one(keyspace: Keyspace, argv: Argv, key: bytes, is_delivery: bool) -> R
         return NOT_SERVED
     left = argv[0].upper() == b"BLPOP"
     item = list_.pop(left)
-    _after_pop(keyspace, key, list_, left)
     if is_delivery:
         delivery = Delivery(keyspace.db_index, key, left, [item], keyspace.now_ms)
-        keyspace.deliveries.note_pop(delivery, argv[1:-1])
+        keyspace.deliveries.note_pop(delivery, argv[1:-1], _deadline(keyspace, key))
+    _after_pop(keyspace, key, list_, left)
     return [key, item]
+
+
+def _deadline(keyspace: Keyspace, key: bytes) -> int:
+    """Return the deadline that a delivery keeps for its list, which the pop may remove."""
+    deadline_ms = keyspace.deadline(key)
+    if deadline_ms is None or keyspace.context.semantics < LIST_DEADLINE_SEMANTICS:
+        return NO_DEADLINE
+    return deadline_ms
 
 
 @serves("BLMPOP", type_name="list")

@@ -6,22 +6,32 @@ delivery.
 """
 
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from struct import Struct
 from typing import Final
 
+from respkv.data.keyspace.cache.backing import Backing
+from respkv.data.keyspace.spilled import SpilledStrings
 from respkv.data.keyspace.strings.packed import pack_counted, unpack_counted
 from respkv.data.keyspace.types.memory_estimate import SLOT_BYTES, STRING_BYTES
 
 REDELIVERED: Final = 0x31  # a call's mask has "1" or "0" for each of its keys
 ELEMENTS_BYTES_MAX: Final = 16 << 20  # a BLMPOP of more is not kept: it may exceed the memory
 DELIVERY_BYTES: Final = 400  # beside its key and its elements
+NO_DEADLINE: Final = -1
+# Once the deliveries take a quarter of the cache's size and this much, further ones go to disk.
+RESIDENT_BYTES_MIN: Final = 1 << 20
+SPILLED_BYTES_MIN: Final = 4 << 10  # a smaller one takes less than its connection
 
 _TOTALS: Final = Struct("<sQQ")
-_DELIVERY: Final = Struct("<sIQ?")
+_DELIVERY: Final = Struct("<sIQB")  # the last has these flags:
+_IS_LEFT: Final = 1
+_HAS_DEADLINE: Final = 2  # which then follows
+_DEADLINE: Final = Struct("<Q")
 
 
 class Delivery:
-    """The elements of one pop, in the order of its reply. Once recorded, it never changes."""
+    """The elements of one pop, in the order of its reply. Once recorded, only `db` changes."""
 
     def __init__(
         self, db: int, key: bytes, is_left: bool, elements: list[bytes], taken_ms: int
@@ -29,20 +39,37 @@ class Delivery:
         self.db = db
         self.key = key
         self.is_left = is_left
-        self.elements = elements
         self.taken_ms = taken_ms  # log time
+        self.resident = elements  # empty if they are spilled
+        self.spilled: SpilledStrings | None = None
+        self.count = 0  # of the elements
+        self.payload_bytes = 0  # the length of the key and all elements
 
-    def payload_bytes(self) -> int:
-        """Return the length of the key and all elements."""
-        size = len(self.key)
-        for element in self.elements:
-            size += len(element)
-        return size
+    def measure(self) -> None:
+        """Set `count` and `payload_bytes`, once the elements are complete."""
+        self.count, self.payload_bytes = len(self.resident), len(self.key)
+        for element in self.resident:
+            self.payload_bytes += len(element)
+
+    def elements(self) -> list[bytes]:
+        """Return the elements; raises OSError if they cannot be read."""
+        return self.resident if self.spilled is None else self.spilled.read()
 
     def memory_bytes(self) -> int:
         """Return an estimate, which is the same on all replicas."""
-        overhead = DELIVERY_BYTES + (STRING_BYTES + SLOT_BYTES) * len(self.elements)
-        return overhead + self.payload_bytes()
+        return DELIVERY_BYTES + (STRING_BYTES + SLOT_BYTES) * self.count + self.payload_bytes
+
+    def resident_bytes(self) -> int:
+        """Return the part of `memory_bytes` that is in this node's memory."""
+        return self.memory_bytes() if self.spilled is None else DELIVERY_BYTES + len(self.key)
+
+
+class _Destination:
+    """A list to which elements may return, with the deadline that it has or last had."""
+
+    def __init__(self) -> None:
+        self.deliveries = 0
+        self.deadline_ms = NO_DEADLINE
 
 
 class DeliveryCounts:
@@ -66,24 +93,32 @@ class Deliveries:
         self.by_token: dict[bytes, Delivery] = {}
         self.elements: int = 0
         self.memory_bytes: int = 0
+        self.resident_bytes: int = 0  # the part of that which this node has not spilled
         self.returned: int = 0  # elements, since the first entry of the log
         self.dropped: int = 0  # likewise: those that were to return, but had no list to return to
+        self._destinations: dict[tuple[int, bytes], _Destination] = {}
         # The last blocking pop, until `record`. A call that does not block gets its token afterwards.
         self._popped: Delivery | None = None
         self._keys: list[bytes] = []
+        self._deadline_ms = NO_DEADLINE
         self._read_part: Callable[[], list[bytes]] | None = None
 
     def note_pop(
-        self, pop: Delivery, keys: list[bytes], read_part: Callable[[], list[bytes]] | None = None
+        self,
+        pop: Delivery,
+        keys: list[bytes],
+        deadline_ms: int,
+        read_part: Callable[[], list[bytes]] | None = None,
     ) -> None:
         """Remember a pop of a call with these keys. A long one has `read_part`, and no elements."""
         self._popped, self._keys, self._read_part = pop, keys, read_part
+        self._deadline_ms = deadline_ms
 
     def forget_pop(self) -> None:
         """Undo `note_pop`."""
         self._popped = self._read_part = None
 
-    def record(self, token: bytes, mask: bytes) -> None:
+    def record(self, token: bytes, mask: bytes, backing: Backing) -> None:
         """Keep the pop that was just noted, if there is one and its key is redelivered."""
         pop, read_part = self._popped, self._read_part
         self.forget_pop()
@@ -91,24 +126,56 @@ class Deliveries:
             return
         read_bytes = 0
         while read_part is not None and read_bytes <= ELEMENTS_BYTES_MAX and (part := read_part()):
-            pop.elements += part
+            pop.resident += part
             read_bytes += sum([len(each) + STRING_BYTES + SLOT_BYTES for each in part])
         is_whole = read_part is None or not read_part()
-        if is_whole and (len(pop.elements) == 1 or pop.memory_bytes() <= ELEMENTS_BYTES_MAX):
-            self._add(token, pop)
+        pop.measure()
+        if is_whole and (pop.count == 1 or pop.memory_bytes() <= ELEMENTS_BYTES_MAX):
+            self._add(token, pop, self._deadline_ms, backing)
 
-    def _add(self, token: bytes, delivery: Delivery) -> None:
+    def _add(self, token: bytes, delivery: Delivery, deadline_ms: int, backing: Backing) -> None:
+        if delivery.memory_bytes() >= SPILLED_BYTES_MIN:
+            self._spill_if_full(delivery, backing)
         self.by_token[token] = delivery
-        self.elements += len(delivery.elements)
+        self.elements += delivery.count
         self.memory_bytes += delivery.memory_bytes()
+        self.resident_bytes += delivery.resident_bytes()
+        destination = self._destinations.get((delivery.db, delivery.key))
+        if destination is None:
+            destination = self._destinations[delivery.db, delivery.key] = _Destination()
+        destination.deliveries += 1
+        destination.deadline_ms = deadline_ms
 
-    def remove(self, token: bytes) -> Delivery | None:
-        """End a delivery, and return it; None if it has ended before."""
+    def _spill_if_full(self, delivery: Delivery, backing: Backing) -> None:
+        room, store = max(backing.budget.limit_bytes >> 2, RESIDENT_BYTES_MIN), backing.store
+        if store is None or self.resident_bytes + delivery.memory_bytes() <= room:
+            return
+        if backing.subtables.may_page() and not store.records.is_stalled:
+            with suppress(OSError):  # a full disk: it stays in memory, as records do then
+                delivery.spilled = SpilledStrings(store.file_set, delivery.resident)
+                delivery.resident = []
+
+    def remove(self, token: bytes) -> None:
+        """End a delivery, unless it has ended before."""
         delivery = self.by_token.pop(token, None)
         if delivery is not None:
-            self.elements -= len(delivery.elements)
+            self.elements -= delivery.count
             self.memory_bytes -= delivery.memory_bytes()
-        return delivery
+            self.resident_bytes -= delivery.resident_bytes()
+            destination = self._destinations[delivery.db, delivery.key]
+            destination.deliveries -= 1
+            if destination.deliveries == 0:
+                del self._destinations[delivery.db, delivery.key]
+
+    def deadline_of(self, delivery: Delivery) -> int:
+        """Return the deadline that the list of a present delivery has, or had when it went."""
+        return self._destinations[delivery.db, delivery.key].deadline_ms
+
+    def note_deadline(self, db: int, key: bytes, deadline_ms: int) -> None:
+        """Follow a change of a key's deadline."""
+        destination = self._destinations.get((db, key))
+        if destination is not None:
+            destination.deadline_ms = deadline_ms
 
     def counts(self) -> DeliveryCounts:
         """Return the present numbers."""
@@ -116,7 +183,7 @@ class Deliveries:
 
     def destinations(self) -> set[tuple[int, bytes]]:
         """Return the databases and keys to which elements may return."""
-        return {(each.db, each.key) for each in self.by_token.values()}
+        return set(self._destinations)
 
     def flush(self, db: int) -> None:
         """Forget the deliveries of a database that is being emptied."""
@@ -125,22 +192,28 @@ class Deliveries:
 
     def swap(self, first_db: int, second_db: int) -> None:
         """Let the deliveries follow their keys in SWAPDB."""
-        for token, each in self.by_token.items():
-            if each.db in (first_db, second_db):
-                db = first_db + second_db - each.db
-                self.by_token[token] = Delivery(
-                    db, each.key, each.is_left, each.elements, each.taken_ms
-                )
+        other = {first_db: second_db, second_db: first_db}
+        for each in self.by_token.values():
+            each.db = other.get(each.db, each.db)
+        self._destinations = {
+            (other.get(db, db), key): each for (db, key), each in self._destinations.items()
+        }
 
     def dump(self) -> Iterator[bytes]:
         """Return a snapshot chunk for each present delivery; they may end while it is read."""
-        return map(_chunk_of, list(self.by_token.items()))
+        heads = [_head_of(each, self.deadline_of(each)) for each in self.by_token.values()]
+        return map(_chunk_of, heads, list(self.by_token.items()))
 
-    def load(self, chunk: bytes) -> None:
+    def load(self, chunk: bytes, backing: Backing) -> None:
         """Add a chunk that `dump` has returned."""
-        _, db, taken_ms, is_left = _DELIVERY.unpack_from(chunk)
-        token, key, *elements = unpack_counted(chunk, _DELIVERY.size)
-        self._add(token, Delivery(db, key, is_left, elements, taken_ms))
+        _, db, taken_ms, flags = _DELIVERY.unpack_from(chunk)
+        deadline_ms, at = NO_DEADLINE, _DELIVERY.size
+        if flags & _HAS_DEADLINE:
+            deadline_ms, at = _DEADLINE.unpack_from(chunk, at)[0], at + _DEADLINE.size
+        token, key, *elements = unpack_counted(chunk, at)
+        delivery = Delivery(db, key, flags & _IS_LEFT != 0, elements, taken_ms)
+        delivery.measure()
+        self._add(token, delivery, deadline_ms, backing)
 
     def dump_totals(self) -> bytes:
         """Return `returned` and `dropped` as a snapshot chunk."""
@@ -151,7 +224,12 @@ class Deliveries:
         _, self.returned, self.dropped = _TOTALS.unpack(chunk)
 
 
-def _chunk_of(item: tuple[bytes, Delivery]) -> bytes:
+def _head_of(delivery: Delivery, deadline_ms: int) -> bytes:
+    deadline = b"" if deadline_ms == NO_DEADLINE else _DEADLINE.pack(deadline_ms)
+    flags = (_IS_LEFT if delivery.is_left else 0) | (_HAS_DEADLINE if deadline else 0)
+    return _DELIVERY.pack(b"Q", delivery.db, delivery.taken_ms, flags) + deadline
+
+
+def _chunk_of(head: bytes, item: tuple[bytes, Delivery]) -> bytes:
     token, each = item
-    head = _DELIVERY.pack(b"Q", each.db, each.taken_ms, each.is_left)
-    return head + pack_counted([token, each.key, *each.elements])
+    return head + pack_counted([token, each.key, *each.elements()])

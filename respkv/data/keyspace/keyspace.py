@@ -17,6 +17,7 @@ from respkv.base.semantics import (
     EXACT_WATCH_SEMANTICS,
     FLUSH_PER_KEY_SEMANTICS,
     KEY_ORIGIN_SEMANTICS,
+    LIST_DEADLINE_SEMANTICS,
     PROMPT_EXPIRY_SEMANTICS,
     SCAN_SEMANTICS,
     SEMANTICS,
@@ -36,7 +37,7 @@ from respkv.data.keyspace.command_stats import CommandStats
 from respkv.data.keyspace.context import CommandContext
 from respkv.data.keyspace.counters import COUNTER_MASK, COUNTERS, counter_of, crc_of, crcs_of
 from respkv.data.keyspace.database import Database, Databases
-from respkv.data.keyspace.deliveries import Deliveries, DeliveryCounts
+from respkv.data.keyspace.deliveries import NO_DEADLINE, Deliveries, DeliveryCounts
 from respkv.data.keyspace.event_classes import EXPIRED, GENERIC, HASH, KEY_MISS, NEW
 from respkv.data.keyspace.expires import window_end_ms
 from respkv.data.keyspace.feed import FLUSHED, SWAPPED, Feed
@@ -585,6 +586,7 @@ class Keyspace:
     def set_deadline(self, key: bytes, deadline_ms: int) -> None:
         """Make an existing key expire once now > `deadline_ms`, which is not negative."""
         self.database.set_deadline(self.database.located(key), deadline_ms)
+        self._note_deadline(key, deadline_ms)
         self._count_change(key)
         if self.local.changed is not None:
             self.local.changed.append(key)
@@ -595,10 +597,15 @@ class Keyspace:
         if cached is None or cached.deadline_ms < 0:
             return False
         self.database.clear_deadline(cached)
+        self._note_deadline(key, NO_DEADLINE)
         self._count_change(key)
         if self.local.changed is not None:
             self.local.changed.append(key)
         return True
+
+    def _note_deadline(self, key: bytes, deadline_ms: int) -> None:
+        if self.deliveries.elements and self.context.semantics >= LIST_DEADLINE_SEMANTICS:
+            self.deliveries.note_deadline(self.db_index, key, deadline_ms)
 
     def next_deadline_ms(self) -> int | None:
         """Return when the next sweep of keys is due, up to 1 s after the earliest deadline."""

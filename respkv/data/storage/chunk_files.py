@@ -3,7 +3,7 @@
 from collections.abc import Generator, Iterable
 from contextlib import closing
 from functools import partial
-from itertools import islice
+from itertools import chain, islice
 from typing import Final
 from zlib import crc32
 
@@ -40,6 +40,17 @@ def writing_file(
     yield partial(writer.append, [*batch, b""])
     volume.written_bytes += writer.size * len(copies_of(name))
     return writer.size
+
+
+def write_scratch_file(volume: Volume, name: str, chunks: Iterable[bytes]) -> None:
+    """Write a file at once and without a sync, for this process alone."""
+    size, salt = 0, _salt(name)
+    with closing(volume.fs.open(volume.path(name), create=True)) as file:
+        for chunk in chain(chunks, [b""]):
+            data = frame_chunks(size, [chunk], salt)
+            file.write_at(size, data)
+            size += len(data)
+    volume.written_bytes += size
 
 
 def read_file(volume: Volume, name: str) -> Generator[bytes]:

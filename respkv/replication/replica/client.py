@@ -64,6 +64,7 @@ class Pop:
         self.client = client
         self.token = token
         self.offset = offset  # in the client's output; the reply begins no earlier
+        self.received_ms = 0  # when a tick first found the reply acknowledged
         self.is_unreceived = False  # when TCP was last asked, it had not acknowledged the reply
 
 

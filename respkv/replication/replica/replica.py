@@ -270,9 +270,9 @@ class Replica(ProposalPath):
         if self.routing.forwards_writes and self.leading_term:
             self._expirer.announce(self)
 
-    def node_changed(self, node: int, up: bool) -> None:
-        """Handle a peer going down or coming up."""
-        self._blocked.node_changed(self, node, up)
+    def node_changed(self, node: int, up: bool, is_silent: bool) -> None:
+        """Handle a peer going down or coming up. A silent one is down, although its link is open."""
+        self._blocked.node_changed(self, node, up, is_silent)
 
     def peer_restarted(self, node: int) -> None:
         """Probe where a restarted peer's log ends: it may have lost entries that it acknowledged."""

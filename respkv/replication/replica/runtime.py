@@ -47,8 +47,9 @@ class Runtime(Clock):
     storage: NodeStorage
     peer_clocks: PeerClocks
     awake_ms: int = 0  # a recent `monotonic_ms`; it precedes any stall that is not noticed yet
-    check_stall: Callable[[], None]  # updates `awake_ms`, `freezes` and the replicas' outages
+    check_stall: Callable[[], None]  # updates `awake_ms`, these intervals and the replicas' outages
     freezes: Intervals  # of the process
+    long_turns: Intervals  # in which it ran, or waited for a CPU
     delayed_ms: int = DELAYED_MS  # `late-write-ms`
     late_ms: int = LATE_MS  # or more, if the options let a failover take longer
     clients_work_ms: int = 0  # the time that the batches of this node's clients have taken to run

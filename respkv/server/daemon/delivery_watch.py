@@ -41,7 +41,7 @@ class DeliveryWatch:
             )
         if self._dropped:
             logger.warning(
-                "popped elements that were dropped, because their keys hold no list now: %d",
+                "popped elements that were dropped, because their lists have expired or changed type: %d",
                 self._dropped,
                 extra={"fields": {"event": "elements_dropped", "elements": self._dropped}},
             )

@@ -2,7 +2,8 @@
 
 Celery copies a job that it has just popped over a second connection, perhaps to another node, and
 drops the job if that fails. So before a node closes its clients, all nodes stop handing out jobs,
-and the last ones get time to be copied. The peers then do not take its end for a failure.
+and the last ones get time to be copied. Then all nodes confirm their replies, because the stop may
+take their quorum away. The peers do not take its end for a failure.
 """
 
 from collections.abc import Callable
@@ -21,20 +22,21 @@ STOPPED: Final = b"RESPKV.STOPPED"  # the sender has closed its clients
 POLL_SECONDS: Final = 0.002
 COPY_MS: Final = 250  # for a worker to copy the job that it has got
 STEP_MS_MAX: Final = 500  # for a commit or a peer's answer, which a failure may keep from coming
-CONFIRM_MS_MAX: Final = 1_000
+SETTLE_MS_MAX: Final = 2_000  # until all nodes' confirmations are committed
+CONFIRM_MS_MAX: Final = 1_000  # for the replies that have arrived since
 HOLD_MS_MAX: Final = 3_000  # at a peer, in case the stop takes longer or fails
 
 
 def holding_before_stop(node: Node) -> Waits:
-    """Wait until no node hands out jobs, and the last ones are copied. Other commands still run."""
+    """Wait until no node hands out jobs, and all are confirmed. Other commands still run."""
     replica = _redelivering(node)
     if replica is None:
         return
     answers: list[dict[int, Reply]] = []
     node.mode.call_peers(_peers(node), [STOPPING], answers.append)
-    node.pauses.pops.begin(HOLD_MS_MAX, everything=False)
+    _hold(node, replica, replica.raft.node_id)
     yield from _waiting(node, STEP_MS_MAX, lambda: replica.suspend_blocked() and len(answers) > 0)
-    yield from _waiting(node, COPY_MS, lambda: not _has_new_delivery(replica))
+    yield from _waiting(node, SETTLE_MS_MAX, partial(_confirm_copied, replica))
 
 
 def confirming_before_stop(node: Node) -> Waits:
@@ -54,14 +56,14 @@ def before_removal(node: Node) -> None:
         node.mode.call_peers(_peers(node), [STOPPING, *tokens], _ignore)
 
 
-def handle_stopping(node: Node, _: int, argv: Argv, answered: Callable[[Reply], None]) -> None:
+def handle_stopping(node: Node, peer: int, argv: Argv, answered: Callable[[Reply], None]) -> None:
     """Serve `STOPPING`: answer once this node hands out no job."""
     replica = node.router
     if isinstance(replica, Replica):
         replica.confirmations.adopt(argv[1:])
         if replica.confirmations.has_had_pops:
             is_holding = node.pauses.pops.active
-            node.pauses.pops.begin(HOLD_MS_MAX, everything=False)
+            _hold(node, replica, peer)
             if not is_holding:
                 node.runtime.run_waits(_holding(node, replica, answered))
                 return
@@ -69,12 +71,19 @@ def handle_stopping(node: Node, _: int, argv: Argv, answered: Callable[[Reply], 
 
 
 def handle_stopped(node: Node, peer: int, _: Argv, answered: Callable[[Reply], None]) -> None:
-    """Serve `STOPPED`: hand out jobs again."""
+    """Serve `STOPPED`: hand out jobs again, unless another node is stopping too."""
     if isinstance(node.router, Replica):
         node.router.confirmations.peer_stopped(peer)
-    if node.pauses.pops.active:
-        node.pauses.pops.end()
+        if node.pauses.pops.active and not node.router.confirmations.stopping:
+            node.pauses.pops.end()
     answered(OK)
+
+
+def _hold(node: Node, replica: Replica, stopping: int) -> None:
+    if not node.pauses.pops.active:  # any earlier hold has timed out
+        replica.confirmations.stopping.clear()
+    replica.confirmations.stopping.add(stopping)
+    node.pauses.pops.begin(HOLD_MS_MAX, everything=False)
 
 
 def _holding(node: Node, replica: Replica, answered: Callable[[Reply], None]) -> Waits:
@@ -82,6 +91,7 @@ def _holding(node: Node, replica: Replica, answered: Callable[[Reply], None]) ->
     yield from _waiting(node, STEP_MS_MAX, replica.suspend_blocked)
     answered(OK)
     while pauses.pops.active:
+        _confirm_copied(replica)
         yield POLL_SECONDS
     if not (pauses.stop.active or pauses.transfer.active):  # which keep the calls suspended
         replica.resume_blocked()
@@ -90,6 +100,13 @@ def _holding(node: Node, replica: Replica, answered: Callable[[Reply], None]) ->
 def _redelivering(node: Node) -> Replica | None:
     replica = node.router
     return replica if isinstance(replica, Replica) and node.config["redeliver-keys"] else None
+
+
+def _confirm_copied(replica: Replica) -> bool:
+    """Confirm this node's replies, once all jobs can be copied; return whether no node has any."""
+    if not _has_new_delivery(replica):
+        replica.confirmations.confirm_before_stop(replica)
+    return replica.committed_deliveries.unconfirmed == 0
 
 
 def _has_new_delivery(replica: Replica) -> bool:

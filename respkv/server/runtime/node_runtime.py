@@ -36,7 +36,7 @@ class NodeRuntime(Runtime):
     def __init__(self, loop: Loop, rng: Rng) -> None:
         self.rng = rng
         self.peer_clocks = PeerClocks()
-        self.freezes = Intervals()
+        self.freezes, self.long_turns = Intervals(), Intervals()
         self.has_failed = False  # nothing is applied or sent any more
         self.is_closed = False  # no scheduled call runs any more
         self.current_client: Client | None = None  # the client whose input is being dispatched

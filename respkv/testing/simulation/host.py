@@ -65,6 +65,7 @@ class Host(NodeRuntime):
         self.disk_hangs_until = 0  # no sync completes before this time
         self.busy_until = 0  # see `spend`
         self._work_ms = 0
+        self.long_turns_ms = 0  # the pauses that stand for a slow command, rather than a freeze
         self.quick_syncs = 200  # per mille of syncs that complete inline, within the turn
         self.slow_scripts = 0  # per mille of a script's time checks that suspend it
 
@@ -112,6 +113,9 @@ class Host(NodeRuntime):
     def work_ms(self) -> int:
         """Return the CPU time that `spend` has counted."""
         return self._work_ms
+
+    def runnable_ms(self) -> int:
+        return self.long_turns_ms
 
     def report_bug(self, message: str) -> None:
         """Fail the simulation."""

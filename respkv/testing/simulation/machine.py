@@ -290,6 +290,12 @@ class Machine(Host):
         else:
             self.guard(call)
 
+    def run_slow_command(self, milliseconds: int) -> None:
+        """Pause for a time that counts as a long turn, and not as a freeze."""
+        self.paused = True
+        self.long_turns_ms += milliseconds
+        self.world.after(milliseconds * MILLISECOND, self.resume)
+
     def resume(self) -> None:
         """End a pause, and run the queued calls."""
         if self.alive and self.paused:

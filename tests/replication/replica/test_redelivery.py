@@ -103,7 +103,7 @@ def test_a_confirmed_job_does_not_return(cluster, proof):
         worker.socket.reset()
     elif proof == "kill":
         node.call("CLIENT", "KILL", "TYPE", "normal")
-    cluster.advance({"command": 0.3, "next pop": 0.02, "silence": 31}.get(proof, 3.5))
+    cluster.advance({"command": 0.3, "next pop": 0.02}.get(proof, 3.5))
     assert items(lose(cluster, node)) == []
 
 
@@ -218,6 +218,72 @@ def test_a_close_at_a_frozen_leader_returns_the_job_although_its_term_goes_on(cl
         node.resume()
     cluster.advance(RETURN_SECONDS)
     assert items(leader) == [b"job"]
+
+
+@pytest.mark.parametrize("follower_seconds", [2, 4])
+def test_a_slow_command_doubles_no_job_of_a_worker_that_exits(cluster, follower_seconds):
+    leader, (quick, slow) = cluster.leader(), cluster.followers()
+    workers = [take(node, "job", has_polled=True) for node in cluster.nodes]
+    for node, seconds in (leader, 2), (quick, 2), (slow, follower_seconds):
+        node.work(seconds)
+    cluster.advance(2.05)
+    for worker in workers:
+        worker.close()
+    cluster.advance(2 * RETURN_SECONDS)
+    assert cluster.leader() is leader
+    assert items(leader) == []
+
+
+@pytest.mark.parametrize("fault", ["freeze", "no leader"])
+def test_silence_confirms_no_job_whose_copy_a_failure_holds_up(cluster, fault):
+    node = cluster.leader()
+    worker = take(node, "job", has_polled=True)
+    failed = cluster.nodes if fault == "freeze" else cluster.followers()
+    for each in failed:
+        each.pause()
+    cluster.advance(5)
+    for each in failed:
+        each.resume()
+    cluster.advance(0.5)
+    worker.close()
+    cluster.advance(RETURN_SECONDS)
+    assert items(node) == [b"job"]
+
+
+@pytest.mark.parametrize("gaps", [(0, 0), (0.02, 0.02), (0, 0.3), (0.3, 0), (3, 3)])
+@pytest.mark.parametrize("is_leader_first", [False, True])
+def test_a_stop_of_all_nodes_doubles_nothing(cluster, gaps, is_leader_first):
+    nodes = [cluster.leader(), *cluster.followers()][:: 1 if is_leader_first else -1]
+    workers = [take(node, "job", has_polled=True) for node in nodes * 2]
+    workers[0].close()
+    for node, gap in zip(nodes, (*gaps, 0), strict=True):
+        node.machine.shut_down()
+        cluster.advance(gap)
+    wait_until(lambda: not cluster.running())
+    cluster.start(*nodes)
+    cluster.advance(RETURN_SECONDS)
+    assert items(cluster.leader()) == []
+
+
+def test_no_job_is_handed_out_between_two_stops_that_overlap(cluster):
+    first, (second, last) = cluster.leader(), cluster.followers()
+    worker = worker_at(last)
+    first.call("LPUSH", QUEUE, *map(str, range(20)))
+    received = []
+
+    def work():
+        while (reply := worker.call("BRPOP", QUEUE, "0")) != "closed":
+            received.append(reply[1])
+            cluster.advance(0.2)
+
+    cluster.spawn(work)
+    for node in first, second, last:
+        cluster.advance(0.28)
+        node.machine.shut_down()
+    wait_until(lambda: not cluster.running())
+    cluster.start(*cluster.nodes)
+    cluster.advance(RETURN_SECONDS)
+    assert sorted(map(int, received + items(cluster.leader()))) == list(range(20))
 
 
 def test_a_planned_failover_doubles_nothing(cluster):
@@ -360,7 +426,7 @@ def test_jobs_that_scripts_push_are_redelivered(cluster, is_leader):
         ("FLUSHALL", "DBSIZE", 0),
         ("SWAPDB 0 3", f"LLEN {QUEUE}", 0),
         (f"DEL {QUEUE}", f"LRANGE {QUEUE} 0 -1", [b"1"]),
-        (f"PEXPIRE {QUEUE} 1", f"TTL {QUEUE}", -1),
+        (f"PEXPIRE {QUEUE} 1", f"TTL {QUEUE}", -2),
         (f"SET {QUEUE} text", f"GET {QUEUE}", b"text"),
         ("CONFIG SET maxmemory 1", f"LLEN {QUEUE}", 2),
     ],
@@ -373,6 +439,53 @@ def test_a_return_after_a_change(cluster, change, check, reply):
     assert leader.call(*check.split()) == reply
     moved = leader.pipeline("SELECT 3", f"LRANGE {QUEUE} 0 -1")[1]
     assert moved == ([b"2", b"1"] if change.startswith("SWAPDB") else [])
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "ttl"),
+    [
+        ("EXPIRE {} 100", "PING", range(90, 100)),
+        ("EXPIRE {} 1", "PING", [-2]),
+        ("EXPIRE {} 1", "EXPIRE {} 100", range(90, 100)),
+        ("EXPIRE {} 1", "PERSIST {}", [-1]),
+        ("PING", "EXPIRE {} 100", range(90, 100)),
+    ],
+)
+@pytest.mark.parametrize("pop", ["BRPOP {} 0", "BLMPOP 0 1 {} RIGHT"])
+def test_a_vanished_list_returns_with_its_last_expiry_time(cluster, before, after, ttl, pop):
+    node = cluster.followers()[0]
+    others = [] if after == "PING" else ["other"]
+    node.pipeline(["LPUSH", QUEUE, "job", *others], before.format(QUEUE))
+    worker_at(node).pipeline(pop.format(QUEUE))
+    node.pipeline(after.format(QUEUE), f"RPOP {QUEUE}")
+    keyspace = node.machine.node.replica.keyspace
+    assert state_digest(load_state(dump_state(keyspace))) == state_digest(keyspace)
+    leader = lose(cluster, node)
+    assert leader.call("TTL", QUEUE) in ttl
+    assert items(leader) == [b"job"] * (-2 not in ttl)
+
+
+def test_a_return_leaves_the_expiry_time_of_a_new_list_alone(cluster):
+    node = cluster.followers()[0]
+    node.pipeline(f"LPUSH {QUEUE} job", f"EXPIRE {QUEUE} 1")
+    worker_at(node).call("BRPOP", QUEUE, "0")
+    node.call("LPUSH", QUEUE, "new")
+    leader = lose(cluster, node)
+    assert (items(leader), leader.call("TTL", QUEUE)) == ([b"new", b"job"], -1)
+
+
+@pytest.mark.parametrize(("option", "left"), [(None, 1), ("celery* queue:*", 0)])
+def test_the_default_covers_named_queues_of_celery_and_huey(cluster, option, left):
+    node = cluster.followers()[0]
+    if option:
+        assert node.call("CONFIG", "SET", "redeliver-keys", option) == b"OK"
+    keys = ["mail", "high\x06\x163", "huey.redis.app"]
+    for key in keys:
+        node.call("LPUSH", key, "job")
+    for call in keys[:2], ["high", keys[1]], keys[2:]:
+        assert worker_at(node).call("BRPOP", *call, "1")[1] == b"job"
+    leader = lose(cluster, node)
+    assert [leader.call("LLEN", key) for key in keys] == [left] * 3
 
 
 def test_a_return_is_a_push_for_other_clients(cluster):

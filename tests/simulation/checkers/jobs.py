@@ -14,8 +14,10 @@ from tests.simulation.checkers.observed import UNKNOWN
 REDELIVERED_KEYS = (b"queue:a", b"celery")  # by the default of the option
 OTHER_KEY = b"queues"
 SUSPICION = 3 * SECOND  # rule 3: between a close and a failure
+SILENCE = 3 * SECOND  # rule 4: from the receipt of a job until that confirms it
 SLACK = 500 * MILLISECOND  # for ticks, clock drift, and the interval at which faults are sampled
 CONFIRMATION = 600 * MILLISECOND  # from a proof until its entry is applied, at a steady node
+SAFE_AFTER = 7 * SECOND  # from the receipt of a job; no later fault may double it
 OUTAGE_MIN = 600 * MILLISECOND  # a planned transfer is shorter
 
 
@@ -66,6 +68,7 @@ class Pop:
     key: bytes = b""  # of `jobs`
     jobs: list[bytes] = field(default_factory=list)
     is_answered: bool = False
+    received: int = UNKNOWN
     is_unread: bool = False  # the worker reset the connection while the reply was on its way
     spoke: int = UNKNOWN  # when the node read the first input that was sent after the reply
     closed: int = UNKNOWN  # when the connection ended, if that was earlier
@@ -124,6 +127,10 @@ class JobHistory:
     def _met_fault(self, pop: Pop) -> bool:
         """Return whether the jobs of a pop may return although the worker has them."""
         node, proven = self.nodes[pop.node], min(pop.spoke, pop.closed)
+        since, until = pop.sent - SUSPICION - SLACK, pop.received + SAFE_AFTER
+        has_faults = any([each.faults.overlap(since, until) for each in self.nodes.values()])
+        if not (has_faults or node.delays.overlap(since, until, OUTAGE_MIN)):
+            return False
         if proven == pop.closed and pop.has_other_calls and len(self.nodes) > 1:
             since, proven = proven - SUSPICION - SLACK, proven + SUSPICION + SLACK
             if node.delays.overlap(since, proven, OUTAGE_MIN):
@@ -136,7 +143,9 @@ class JobHistory:
         """Return whether the worker has dropped the jobs, and rule 3 covers that."""
         if not (pop.failed_copy and pop.has_other_calls) or pop.spoke < pop.closed:
             return False
-        if self.nodes[pop.node].stops.overlap(pop.sent, pop.closed + SUSPICION):
+        if any([at.stops.overlap(pop.sent, pop.closed + SUSPICION) for at in self.nodes.values()]):
             return False  # rule 7 confirms it
         losses = self.nodes[pop.failed_copy].losses
-        return any([abs(lost - pop.closed) < SUSPICION - SLACK for lost in losses])
+        near = [lost for lost in losses if abs(lost - pop.closed) < SUSPICION - SLACK]
+        # Silence confirms it, unless the close or the loss comes first.
+        return any([min(lost, pop.closed) < pop.received + SILENCE - SLACK for lost in near])

@@ -16,8 +16,9 @@ if TYPE_CHECKING:
     from tests.simulation.model.cluster import Cluster
     from tests.simulation.model.node import SimulatedNode
 
-HABITS = ("copies", "stays", "connects", "pipelines", "gives up", "copies", "leaves")
+HABITS = ("copies", "stays", "connects", "pipelines", "gives up", "copies", "leaves", "lingers")
 WAIT_MS_MAX = 1_200
+LONG_JOB_MS_MAX = 16_000
 TIMEOUT = 4 * SECOND  # for a reply; the run waits no longer for its clients
 COPY_TIMEOUT = 1_500 * MILLISECOND
 KEYS = (*REDELIVERED_KEYS, OTHER_KEY)
@@ -98,7 +99,8 @@ class Worker(Caller):
     """Pops, works for a while, and pops again.
 
     By its habit it `stays` connected, `connects` for each pop, `leaves` after some pops,
-    `pipelines` its pops, `gives up` before the reply, or `copies` each job at another node.
+    `pipelines` its pops, `gives up` before the reply, `copies` each job at another node, or
+    `lingers` over long jobs.
     """
 
     def __init__(self, cluster: "Cluster", history: JobHistory, habit: str) -> None:
@@ -115,6 +117,8 @@ class Worker(Caller):
         """Go on after the time that a job takes."""
         self._sent += 1
         longest_ms = (5, 200, 900)[self.world.rng.below(3)]
+        if self._habit == "lingers" and self._unproven:
+            longest_ms = LONG_JOB_MS_MAX
         delay = self.world.between(0, longest_ms * MILLISECOND)
         self.world.after(delay, partial(self._resume, self._sent))
 
@@ -201,7 +205,7 @@ class Worker(Caller):
             pop.is_answered = True
             if value is not None and not isinstance(value, CommandError):
                 pop.key, pop.jobs = value[0], value[1] if isinstance(value[1], list) else value[1:]
-                pop.is_unread = not is_current
+                pop.is_unread, pop.received = not is_current, self.world.now
                 self.world.count(f"jobs popped by a worker that {self._habit}", len(pop.jobs))
                 if is_current:
                     self._unproven.append(pop)

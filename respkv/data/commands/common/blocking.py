@@ -192,7 +192,7 @@ def caller(keyspace: Keyspace, argv: Argv) -> Reply:
     `redeliver-keys` also has its mask, and then tokens to confirm, as by RESPKV.CONFIRM.
     """
     mask = argv[3] if len(argv) > 3 else b""
-    keyspace.deliveries.record(argv[1], mask)
+    keyspace.deliveries.record(argv[1], mask, keyspace.backing)
     for at in range(4, len(argv)):
         keyspace.deliveries.remove(argv[at])
     call = keyspace.blocked.by_id.get((keyspace.context.index, keyspace.context.position - 1))

@@ -163,7 +163,7 @@ def _dump_deliveries(keyspace: Keyspace) -> Iterator[bytes]:
 
 
 def _load_deliveries(keyspace: Keyspace, chunk: bytes) -> None:
-    keyspace.deliveries.load(chunk)
+    keyspace.deliveries.load(chunk, keyspace.backing)
 
 
 def _dump_returns(keyspace: Keyspace) -> Iterator[bytes]:

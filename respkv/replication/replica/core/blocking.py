@@ -87,13 +87,13 @@ class BlockedClients:
         """Return the clients whose calls wait for their turn to be blocked again."""
         return [call.client for call in self._dropped]
 
-    def node_changed(self, replica: ReplicaBase, node: int, up: bool) -> None:
+    def node_changed(self, replica: ReplicaBase, node: int, up: bool, is_silent: bool) -> None:
         """Handle a peer going down or coming up; in both cases its clients may be gone."""
         if up:
             self._unreachable.discard(node)
         else:
             self._unreachable.add(node)
-        self.confirmations.peer_changed(replica, node, up)
+        self.confirmations.peer_changed(replica, node, up, is_silent)
         self._drop_calls_of(replica, node)
 
     def tick(self, replica: ReplicaBase) -> None:

@@ -16,11 +16,13 @@ from respkv.replication.replica.core.base import ReplicaBase, internal_command
 from respkv.replication.replica.outages import DELAYED_MS
 
 PIPELINED_MAX: Final = 32  # unconfirmed pops of one connection; older ones count as proven
-SILENT_MS: Final = 30_000  # after this, TCP's acknowledgement of the reply is proof enough
+SILENT_MS: Final = 3_000  # from TCP's acknowledgement of the reply: the worker's time to copy it
 SUSPECT_MS: Final = 3_000  # a close so near to a failure may be the client's reaction to it
 LOST_MS: Final = 2_000  # a node that is absent for less may only lag
 TOKENS_MAX: Final = 1_000  # in one command
 BULK_BYTES_MIN: Final = 6  # that RESP adds to a string
+KOMBU: Final = b"@kombu"  # in `redeliver-keys`: all keys of a BRPOP, if one has the separator
+KOMBU_SEPARATOR: Final = b"\x06\x16"  # between a queue's name and a priority
 
 
 class Confirmations:
@@ -29,6 +31,7 @@ class Confirmations:
     def __init__(self) -> None:
         self._names: set[bytes] = set()
         self._prefixes: list[bytes] = []
+        self._covers_kombu = False
         self._held: dict[bytes, Pop] = {}  # by open connections; also in their `Client.pops`
         self._closed: dict[bytes, int] = {}  # with the time of the close
         self._proven: dict[bytes, int] = {}  # with the serial of the confirming batch, or 0
@@ -39,6 +42,7 @@ class Confirmations:
             0  # a node's start looks like a failure to it, but cost no client a job
         )
         self._failure_ms = -SUSPECT_MS  # when a peer was last found lost
+        self.stopping: set[int] = set()  # the nodes for whose stop this one holds its pops
         self._stopped: set[int] = set()  # the peers whose loss is no failure
         self._absent_ms: dict[int, int] = {}  # on the leader: since when, by node
         self._serial = 0  # of the last batch that `tick` has added to
@@ -47,7 +51,7 @@ class Confirmations:
 
     def configure(self, patterns: list[bytes]) -> None:
         """Redeliver these keys for later calls; a name that ends in a star is a prefix."""
-        self._names = set(patterns)
+        self._names, self._covers_kombu = set(patterns), KOMBU in patterns
         self._prefixes = [each[:-1] for each in patterns if each.endswith(b"*")]
 
     def end(self) -> None:
@@ -66,6 +70,8 @@ class Confirmations:
         keys = keys_of(command, argv) if command.name == b"BLMPOP" else argv[1:-1]
         matches = 0
         for key in keys:
+            if self._covers_kombu and KOMBU_SEPARATOR in key and command.name == b"BRPOP":
+                return b"1" * len(keys)
             matches += self._is_redelivered(key)
         if matches == 0 or matches == len(keys):
             return b"1" * matches
@@ -163,16 +169,23 @@ class Confirmations:
 
     # --- stops and failures ------------------------------------------------------------------
 
-    def peer_changed(self, replica: ReplicaBase, peer: int, is_up: bool) -> None:
-        """Note a failure: a client may have several connections, and close all if one breaks."""
+    def peer_changed(self, replica: ReplicaBase, peer: int, is_up: bool, is_silent: bool) -> None:
+        """Note a failure: a client may have several connections, and close all if one breaks.
+
+        A peer that falls silent just after a slow command of this node is running that command too.
+        """
+        runtime = replica.runtime
+        now_ms = runtime.monotonic_ms()
+        is_busy = is_silent and runtime.long_turns.longest_since(now_ms - SUSPECT_MS) >= DELAYED_MS
         if is_up:
             self._stopped.discard(peer)
-        elif peer not in self._stopped:
-            self._failure_ms = replica.runtime.monotonic_ms()
+        elif peer not in self._stopped and not is_busy:
+            self._failure_ms = now_ms
 
     def peer_stopped(self, peer: int) -> None:
         """Note that a peer is about to end, and has closed its clients when no job was new."""
         self._stopped.add(peer)
+        self.stopping.discard(peer)
 
     def prove_before_stop(self, replica: ReplicaBase) -> list[bytes]:
         """Take all received replies for proven; return the tokens that await their confirmation."""
@@ -221,14 +234,18 @@ class Confirmations:
     def _decide_closed(self, replica: ReplicaBase, is_stopping: bool) -> None:
         now_ms = replica.runtime.monotonic_ms()
         for token, closed_ms in list(self._closed.items()):
-            since_ms = max(closed_ms - SUSPECT_MS, self._first_pop_ms)
-            outage_ms = replica.outages.longest_since(since_ms)
-            stall_ms = replica.outages.leader_stalls.longest_since(since_ms)  # its term went on
-            if self._failure_ms > since_ms or max(outage_ms, stall_ms) >= DELAYED_MS:
+            if self._is_near_failure(replica, closed_ms):
                 del self._closed[token]
             elif is_stopping or now_ms >= closed_ms + SUSPECT_MS:
                 del self._closed[token]
                 self._prove(token)
+
+    def _is_near_failure(self, replica: ReplicaBase, time_ms: int) -> bool:
+        """Return whether, since shortly before a time, a peer failed or this node could not serve."""
+        since_ms = max(time_ms - SUSPECT_MS, self._first_pop_ms)
+        outage_ms = replica.outages.longest_since(since_ms)
+        frozen_ms = replica.runtime.freezes.longest_since(since_ms)  # a leader's term may go on
+        return self._failure_ms > since_ms or max(outage_ms, frozen_ms) >= DELAYED_MS
 
     def _reconcile(self, replica: ReplicaBase, lost_nodes: list[int]) -> None:
         proposals, keyspace = replica.proposals, replica.keyspace
@@ -250,14 +267,12 @@ class Confirmations:
 
     def _orphans(self, replica: ReplicaBase, lost_nodes: list[int]) -> list[bytes]:
         """Return the deliveries that this node must return, and prove those of silent clients."""
-        raft, silent_ms = replica.raft, replica.log_clock.now_ms() - SILENT_MS
+        raft = replica.raft
         orphans: list[bytes] = []
         for token, delivery in replica.keyspace.deliveries.by_token.items():
             pop = self._held.get(token)
             if pop is not None:
-                if delivery.taken_ms <= silent_ms:
-                    self.client_spoke(replica, pop.client, pop.client.received_bytes())
-                    self.awaits_receipt(replica, pop.client)
+                self._check_silence(replica, pop, delivery)
                 continue
             node = node_of(token)
             if node == raft.node_id:
@@ -266,6 +281,17 @@ class Confirmations:
             elif node in lost_nodes and token not in self._proven:
                 orphans.append(token)
         return orphans
+
+    def _check_silence(self, replica: ReplicaBase, pop: Pop, delivery: Delivery) -> None:
+        """Take silence after the reply as proof, unless a failure may be holding up the client."""
+        now_ms, client, end = replica.runtime.monotonic_ms(), pop.client, _end_of(pop, delivery)
+        if pop.received_ms:
+            if now_ms - pop.received_ms >= SILENT_MS and not self._is_near_failure(replica, now_ms):
+                self.client_spoke(replica, client, min(end, client.received_bytes()))
+        elif client.received_bytes() >= end:
+            pop.received_ms, pop.is_unreceived = now_ms, False
+        elif replica.log_clock.now_ms() - delivery.taken_ms >= SILENT_MS:
+            pop.is_unreceived = True  # so TCP's timeout returns the job
 
     def _retry_confirmations(self, replica: ReplicaBase) -> None:
         """Forget the confirmations that are applied, and repeat those whose batch was lost."""
@@ -294,4 +320,4 @@ def _has_no_delivery(replica: ReplicaBase, pop: Pop) -> bool:
 
 def _end_of(pop: Pop, delivery: Delivery) -> int:
     """Return how much output the client has at least, once it has the reply to a pop."""
-    return pop.offset + delivery.payload_bytes() + BULK_BYTES_MIN * (len(delivery.elements) + 1)
+    return pop.offset + delivery.payload_bytes + BULK_BYTES_MIN * (delivery.count + 1)

@@ -98,7 +98,7 @@ def _serve_key(keyspace: Keyspace, db_key: tuple[int, bytes]) -> float:
                 skip += 1
             else:
                 if wanted_type == "list":  # a pop that has woken the feed still awaits its token
-                    keyspace.deliveries.record(call.token, call.mask)
+                    keyspace.deliveries.record(call.token, call.mask, keyspace.backing)
                 blocked_calls.answer(call, reply)
                 call.serving_seconds = clock() - ended
                 ended += call.serving_seconds

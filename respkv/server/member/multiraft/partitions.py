@@ -621,7 +621,7 @@ class Partitions:
             return  # no longer a member
         node.up = up
         for replica in self.groups.values():
-            replica.node_changed(number, up)
+            replica.node_changed(number, up, number in self.detector.silent)
         if up:
             for replica in self.groups.values():
                 if replica.raft.role == LEADER and not replica.raft.is_member(number):

@@ -49,6 +49,7 @@ class Stalls:
         if now_ms - before_ms < STALL_MS:
             return
         frozen_from_ms = min(before_ms + self._runnable_ms - runnable_ms, now_ms)
+        runtime.long_turns.add(before_ms, frozen_from_ms)
         if now_ms - frozen_from_ms >= STALL_MS:
             if self._freeze is not None and frozen_from_ms - self._freeze[1] < TICK_MS:
                 frozen_from_ms = self._freeze[0]

@@ -378,7 +378,7 @@ def unevictable_bytes(replicas: list[Replica], scale: int = 1) -> int:
     used = 0
     for replica in replicas:
         keyspace = replica.keyspace
-        used += keyspace.deliveries.memory_bytes
+        used += keyspace.deliveries.resident_bytes
         used += sum(
             [each.index_bytes() + each.pinned_bytes() for each in keyspace.databases.values()]
         )

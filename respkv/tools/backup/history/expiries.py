@@ -64,7 +64,7 @@ class _Expiries(Observer):
         self._id = self._id._replace(position=self._positions[id(argv)])
         if argv[0] == RETURN and keyspace.local.changed is not None:
             for delivery in filter(None, map(keyspace.deliveries.by_token.get, argv[1:])):
-                self._add_event(delivery.db, [RETURN, delivery.key, *delivery.elements])
+                self._add_event(delivery.db, [RETURN, delivery.key, *delivery.elements()])
         try:
             return handler(keyspace, argv)
         finally:

@@ -139,7 +139,7 @@ OWN: Final = {
         "redelivery_dropped_total",
         "Popped elements that could not return to their lists, in the whole deployment",
     ),
-    "mem_redelivery": ("gauge", "redelivery_bytes", "Memory of the unconfirmed elements"),
+    "mem_redelivery": ("gauge", "redelivery_bytes", "Size of the unconfirmed elements"),
     "respkv_slow_subscribers": ("gauge", "slow_subscribers", "Subscribers that fall behind"),
     "respkv_importing": ("gauge", "importing", "1 while an import is open"),
     "respkv_pending_bytes": ("gauge", "pending_bytes", "Bytes of uncommitted writes"),

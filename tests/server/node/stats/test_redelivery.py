@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from respkv.testing.simulation.machine import DIRECTORY
 from tests.harness.simulated import SimulatedReplicatedCluster, SimulatedServer
 from tests.replication.replica.test_redelivery import (
     QUEUE,
@@ -107,6 +108,31 @@ def test_unconfirmed_elements_count_as_memory_and_the_cache_gives_way():
         server.advance(1)
         assert node.info("memory")["mem_redelivery"] == "0"
         assert storage(node, "cache_limit_bytes") > cache_bytes - size // 2
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("end", ["confirmed", "crash", "crash after a checkpoint"])
+def test_large_running_jobs_wait_on_disk(end):
+    def files():
+        return [each for each in node.machine.disk.names(DIRECTORY) if each.startswith("value-")]
+
+    with SimulatedServer("--cache-memory", "1mb") as server:
+        node, jobs = server.nodes[0], [b"%d" % number * 200_000 for number in range(10)]
+        node.call("RPUSH", QUEUE, *jobs)
+        worker = worker_at(node)
+        worker.send_all(*[f"BLPOP {QUEUE} 0"] * 8, f"BLMPOP 0 1 {QUEUE} LEFT COUNT 2")
+        assert [worker.reply()[1] for _ in range(9)] == [*jobs[:8], jobs[8:]]
+        assert len(files()) == 4  # the others fit into the first MiB
+        if end == "confirmed":
+            worker.call("PING")
+        else:
+            if end == "crash after a checkpoint":
+                node.call("SAVE")
+            node.kill()
+            server.start(node)
+        server.advance(2)
+        assert items(node) == ([] if end == "confirmed" else jobs)
+        assert files() == []
 
 
 def test_the_feed_shows_a_return_as_a_push(cluster):
