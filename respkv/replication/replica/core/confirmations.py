@@ -42,6 +42,7 @@ class Confirmations:
             0  # a node's start looks like a failure to it, but cost no client a job
         )
         self._failure_ms = -SUSPECT_MS  # when a peer was last found lost
+        self._term = self._term_ms = 0  # the term at the last tick, and since when
         self.stopping: set[int] = set()  # the nodes for whose stop this one holds its pops
         self._stopped: set[int] = set()  # the peers whose loss is no failure
         self._absent_ms: dict[int, int] = {}  # on the leader: since when, by node
@@ -215,6 +216,8 @@ class Confirmations:
 
     def tick(self, replica: ReplicaBase, unresponsive: list[int]) -> None:
         """Log what no call has confirmed, and return the elements that no client may have."""
+        if self._term != replica.raft.term:
+            self._term, self._term_ms = replica.raft.term, replica.runtime.monotonic_ms()
         if replica.keyspace.deliveries.by_token or self._proven or self._closed or self._absent_ms:
             self._decide_closed(replica, is_stopping=False)
             self._reconcile(replica, self._lost_nodes(replica, unresponsive))
@@ -244,6 +247,8 @@ class Confirmations:
         """Return whether, since shortly before a time, a peer failed or this node could not serve."""
         since_ms = max(time_ms - SUSPECT_MS, self._first_pop_ms)
         outage_ms = replica.outages.longest_since(since_ms)
+        if self._term_ms <= since_ms:  # a batch that a slow command has made late is no failure
+            outage_ms -= replica.runtime.long_turns.longest_since(since_ms)
         frozen_ms = replica.runtime.freezes.longest_since(since_ms)  # a leader's term may go on
         return self._failure_ms > since_ms or max(outage_ms, frozen_ms) >= DELAYED_MS
 
