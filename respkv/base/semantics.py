@@ -81,3 +81,4 @@ PICKS_SEMANTICS: Final = 11  # random picks look at their key before they refuse
 SCAN_COUNT_SEMANTICS: Final = 11
 REMOVED_PASSWORDS_SEMANTICS: Final = 11  # every leader logs the digests of removed passwords
 LIST_DEADLINE_SEMANTICS: Final = 11  # a delivery returns with the deadline of its vanished list
+NACK_COUNT_SEMANTICS: Final = 11  # XNACK refuses a count of IDs above 31 bits in Redis' words

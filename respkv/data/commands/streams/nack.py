@@ -3,7 +3,7 @@
 from typing import Final
 
 from respkv.base.errors import CommandError, quoted
-from respkv.base.semantics import NEWER_COMMANDS_SEMANTICS
+from respkv.base.semantics import NACK_COUNT_SEMANTICS, NEWER_COMMANDS_SEMANTICS
 from respkv.data.commands.arguments import int64_or_none, parse_int64
 from respkv.data.commands.sizes.rules import LITTLE
 from respkv.data.commands.streams.ids import parse_id
@@ -19,7 +19,7 @@ _COUNT_CHANGES: Final = {b"SILENT": -1, b"FAIL": 0, b"FATAL": DELIVERIES_MAX}
          since=NEWER_COMMANDS_SEMANTICS, size=LITTLE)  # fmt: skip
 def xnack(keyspace: Keyspace, argv: Argv) -> int:
     stream, group = stream_and_group(keyspace, argv)
-    options = NackOptions(argv)
+    options = NackOptions(argv, keyspace.context.semantics >= NACK_COUNT_SEMANTICS)
     released = 0
     for entry_id in [parse_id(raw) for raw in options.ids]:
         delivery = group.delivery(entry_id)
@@ -39,7 +39,8 @@ def xnack(keyspace: Keyspace, argv: Argv) -> int:
 class NackOptions:
     """The mode, the unparsed IDs and the options of XNACK."""
 
-    def __init__(self, argv: Argv) -> None:
+    def __init__(self, argv: Argv, has_32_bit_count: bool) -> None:
+        self._has_32_bit_count = has_32_bit_count
         self._mode = argv[3].upper()
         if self._mode not in _COUNT_CHANGES:
             raise CommandError(b"ERR mode must be SILENT, FAIL, or FATAL")
@@ -65,7 +66,7 @@ class NackOptions:
                 raise CommandError(b"ERR Invalid RETRYCOUNT value, must be >= 0")
             return at + 2
         count = int64_or_none(argv[at + 1])
-        if count is None or count < 1:
+        if count is None or count < 1 or (self._has_32_bit_count and count >> 31):
             raise CommandError(b"ERR numids must be a positive integer")
         self.ids = argv[at + 2 : at + 2 + count]
         if len(self.ids) < count:
