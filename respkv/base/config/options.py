@@ -759,9 +759,8 @@ _OPTIONS: Final = (
         "celery* queue:* rq:queue:* huey.redis.* @kombu",
         parsers.key_prefixes,
         True,
-        "lists whose elements return if the reply to BLPOP, BRPOP or BLMPOP may not have arrived, "
-        "so that a job may run twice after a failure, but is not lost. A name may end in a star; "
-        "empty means none. Cluster mode lacks it",
+        "lists whose elements return if the reply to BLPOP, BRPOP or BLMPOP may not have arrived. "
+        "A name may end in a star, and @kombu stands for Celery's queues; empty means none",
         many=True,
         is_shared=True,
     ),

@@ -39,8 +39,8 @@ EDIT_DROPPED: Final = (
     "which therefore has no effect. To apply the edited value, run CONFIG SET %s with it"
 )
 PASSWORD_UNUSED: Final = (
-    "requirepass has no effect: another password is set for all nodes, and this one is not known "
-    "to be newer. To replace that, run CONFIG SET requirepass, or restart with one that is new"
+    "the configured requirepass has no effect: another password is set for all nodes, and may be "
+    "newer. To replace that, run CONFIG SET requirepass, or restart with one that is new"
 )
 
 
