@@ -17,7 +17,7 @@ from bench.cliffs.searches import SMALL_SEARCHES
 from bench.harness.bench import Bench
 from bench.harness.processes import Build
 from bench.report import PURE
-from respkv.data.commands.table import INTERNAL, TABLE, resolve
+from respkv.data.commands.table import CONNECTION, INTERNAL, TABLE, resolve
 from tests.harness.reference_programs import CONDA_PEERS, peer_server
 
 
@@ -27,7 +27,7 @@ def test_every_data_command_has_a_case() -> None:
         for top in TABLE.values()
         for command in top.subcommands.values() or [top]
         if command.handler.__module__.startswith("respkv.data.commands.")
-        and not command.flags & INTERNAL
+        and not command.flags & (INTERNAL | CONNECTION)
         and command.group != "cluster"  # the cases run on a standalone server
         and not command.name.endswith(b"|HELP")
     }

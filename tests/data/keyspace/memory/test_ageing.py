@@ -45,6 +45,7 @@ TYPES = {
 @pytest.mark.parametrize("kind", TYPES)
 def test_a_drained_collection_takes_about_its_estimate(kind):
     new, add, discard = TYPES[kind]
+    gc.collect()  # or the finalizers of earlier tests' garbage would be traced
     tracemalloc.start()
     try:
         value = new()
