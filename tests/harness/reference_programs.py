@@ -53,10 +53,11 @@ def unpack_reference() -> None:
 @functools.cache
 def redis_7_server() -> str:
     """Return the path of redis-server 7.0, a source of migrations, downloading it if needed."""
-    return str(_unpacked("redis-7") / "redis-server")
+    return str(unpacked("redis-7") / "redis-server")
 
 
-def _unpacked(name: str) -> Path:
+def unpacked(name: str) -> Path:
+    """Return the folder of a Debian package that `tests/reference-server` knows."""
     done = subprocess.run([UNPACK, name], stdout=subprocess.PIPE, text=True)
     if done.returncode:
         raise RuntimeError(f"`tests/reference-server {name}` failed")
@@ -89,7 +90,7 @@ def etcd_server() -> str:
         RuntimeError: the download failed; the script has printed the reason.
     """
     try:
-        folder = _unpacked("etcd")
+        folder = unpacked("etcd")
     except RuntimeError:
         raise RuntimeError("bench runs without etcd if --builds does not name it") from None
     os.environ["PATH"] = os.pathsep.join([str(folder), os.environ["PATH"]])
