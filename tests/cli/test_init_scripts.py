@@ -3,12 +3,14 @@
 import re
 import socket
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 import yaml
 
 from tests.harness.dev_cluster import respkv
+from tests.harness.releases import unpack
 
 pytestmark = pytest.mark.system
 HOSTS = ("10.0.0.1", "10.0.0.2", "10.0.0.3")
@@ -130,6 +132,20 @@ def test_haproxy_and_a_node_share_a_host_only_with_different_ports(tmp_path, hos
     init(folder, "--proxy-port", 6380)
     assert not host.run(*first)
     assert not host.run(*second)
+
+
+def test_a_folder_of_0_9_0_gets_the_new_proxy_with_one_restart(tmp_path: Path, host: Host) -> None:
+    """After a mere reload, the old process would keep its clients for good."""
+    folder, calls = tmp_path / "deploy", tmp_path / "calls"
+    command = [sys.executable, "-m", "respkv", "init", "--dir", str(folder), *HOSTS]
+    subprocess.run(command, cwd=unpack("0.9.0", tmp_path / "old"), check=True, capture_output=True)
+    assert not host.run(folder / "applications", "haproxy")
+    stub = f'systemctl() {{ echo "$1" >> {calls}; }}\n'
+    for _ in range(2):
+        assert not host.run(init(folder) / "applications", "haproxy", stubs=stub)
+    assert calls.read_text().split() == ["restart", "reload-or-restart"]
+    new = init(tmp_path / "new", *HOSTS) / "applications/haproxy.cfg"
+    assert (host.root / "etc/haproxy/haproxy.cfg").read_text() == new.read_text()
 
 
 def test_no_script_takes_a_port_that_is_in_use(tmp_path, host, listener):

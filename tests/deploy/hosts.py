@@ -49,7 +49,7 @@ class Host:
             match request.split():
                 case ["daemon-reload"] | ["enable", _]:
                     pass
-                case ["reload-or-restart" | "start", "haproxy"]:
+                case ["reload-or-restart" | "restart" | "start", "haproxy"]:
                     self._stop_haproxy()
                     self._start_haproxy()
                 case ["stop", "haproxy"]:

@@ -1,6 +1,7 @@
 """Follows docs/deploy/README.md, and fails the leader under an application behind HAProxy."""
 
 import contextlib
+import itertools
 import signal
 import ssl
 import time
@@ -8,7 +9,6 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import httpx
-import redis
 import yaml
 
 from tests.deploy.hosts import Deployment, Host, step
@@ -60,20 +60,17 @@ def cut_off_from_its_peers(leader: Host, followers: list[Host]) -> Iterator[None
     set_links(True)
 
 
-def _connect_to(deployment: Deployment, node: Host) -> redis.Redis:
-    """Return an application that HAProxy has connected to this node."""
-    client = deployment.application()
+def _used_node(deployment: Deployment) -> Host:
+    """Return the node to which HAProxy connects the applications."""
+    addresses = []
 
-    def is_there() -> bool:
-        with contextlib.suppress(*ERRORS):
-            if client.client_info()["laddr"] == f"{node.machine.address}:6379":
-                return True
-        client.close()
-        time.sleep(_POLL_SECONDS)
-        return False
+    def is_known() -> bool:
+        with contextlib.suppress(*ERRORS), deployment.application() as client:
+            addresses.append(client.client_info()["laddr"])
+        return bool(addresses)
 
-    wait_until(is_there)
-    return client
+    wait_until(is_known)
+    return next(node for node in deployment.nodes if f"{node.machine.address}:6379" in addresses)
 
 
 def ready_leader(deployment: Deployment) -> Host:
@@ -99,36 +96,33 @@ def ready_leader(deployment: Deployment) -> Host:
     return leaders[0]
 
 
-def _fail_leader(deployment: Deployment, fault: Fault) -> list[str]:
-    """Time a client of the leader and one of a follower; return the keys that they wrote.
+def _fail_leader(deployment: Deployment, fault: Fault, uses_leader: bool) -> list[str]:
+    """Time a client of the leader, or one of a follower; return the keys that it wrote.
 
-    The result is empty if the leader changed before the fault could begin.
+    The result is empty if another node led when the fault was to begin.
     """
     leader = ready_leader(deployment)
-    followers = [node for node in deployment.nodes if node is not leader]
-    with (
-        _connect_to(deployment, leader) as of_leader,
-        _connect_to(deployment, followers[0]) as of_follower,
-        Writer(of_leader) as first,
-        Writer(of_follower) as second,
-    ):
-        wait_until(lambda: first.keys and second.keys)
+    if (_used_node(deployment) is leader) != uses_leader:
+        with contextlib.suppress(*ERRORS), deployment.client_of(leader) as client:
+            client.execute_command("SENTINEL", "FAILOVER", "mymaster")
+        return []
+    with deployment.application() as application, Writer(application) as writer:
+        wait_until(lambda: writer.keys)
         with deployment.client_of(leader) as client:
             if client.info("partitions")["partition0"]["role"] != "leader":
                 return []
-        with fault(leader, followers):
+        with fault(leader, [node for node in deployment.nodes if node is not leader]):
             in_effect = time.monotonic()
-            writers = first, second
-            wait_until(lambda: all(each.seconds_to_write(in_effect) for each in writers))
-    pauses = [each.seconds_to_write(in_effect) for each in writers]
+            wait_until(lambda: writer.seconds_to_write(in_effect))
+    pause = writer.seconds_to_write(in_effect)
     result = (
-        f"leader {fault.__name__.replace('_', ' ')}: its client wrote again after {pauses[0]:.2f} s,"
-        f" a follower's after {pauses[1]:.2f} s and {len(second.errors)} errors"
+        f"leader {fault.__name__.replace('_', ' ')}: {'its' if uses_leader else "a follower's"}"
+        f" client wrote again after {pause:.2f} s and {len(writer.errors)} errors"
     )
     print(result, flush=True)
-    if max(pauses) > FAILOVER_SECONDS_MAX:
+    if pause > FAILOVER_SECONDS_MAX:
         raise TimedOut(result)
-    return first.keys + second.keys
+    return writer.keys
 
 
 def scrape(host: Host) -> list[str]:
@@ -155,8 +149,9 @@ def run(directory: Path) -> None:
     first.follow_until_it_works(verify_backup)
     deployment.own.follow(*step("6. Monitor"))
     keys = []
-    for fault in (killed, frozen, cut_off, cut_off_from_its_peers):
-        while not (written := _fail_leader(deployment, fault)):
+    faults = killed, frozen, cut_off, cut_off_from_its_peers
+    for fault, uses_leader in itertools.product(faults, (True, False)):
+        while not (written := _fail_leader(deployment, fault, uses_leader)):
             pass
         keys += written
         first.keep_backup_running()

@@ -20,17 +20,20 @@ haproxy)
     done
     claim /etc/haproxy ca.crt=respkv-ca.crt $new_config ||
         fail "this host's HAProxy serves another deployment. To replace that, delete haproxy.cfg and \
-respkv-ca.crt in /etc/haproxy. To serve both, add this folder's two 'listen' sections to its \
+respkv-ca.crt in /etc/haproxy. To serve both, add this folder's 'listen' and 'peers' sections to its \
 configuration, with other names, addresses and CA file"
     if [ ! -d /etc/haproxy ]; then
         apt-get update
         apt-get install -y haproxy
         rm /etc/haproxy/haproxy.cfg # the package's example
     fi
+    action=reload-or-restart
+    # A process without this limit would keep its clients for good, and run no checks for them.
+    [ -z "$new_config" ] || grep -qs hard-stop-after /etc/haproxy/haproxy.cfg || action=restart
     put 644 root /etc/haproxy/respkv-ca.crt < ca.crt
     put 644 root /etc/haproxy/haproxy.cfg < haproxy.cfg
     grep -q respkv /etc/haproxy/haproxy.cfg # stop if the file was kept, and is not merged yet
-    systemctl reload-or-restart haproxy
+    systemctl $action haproxy
     ;;
 prometheus)
     claim @CREDENTIALS@ ca.crt password ||
