@@ -63,7 +63,7 @@ class HAProxy(Process):
     def reload(self) -> None:
         """Do what `systemctl reload haproxy` does, and wait until the old worker stops listening."""
         with (
-            socket.create_connection(("127.0.0.1", self._master_port)) as master,
+            self._master() as master,
             self._logging("Loading success"),
             self._logging("Proxy respkv stopped"),
         ):
@@ -73,7 +73,7 @@ class HAProxy(Process):
         """Wait until a new HAProxy 2.6 would pass its stick table on at a reload."""
 
         def is_synced() -> bool:
-            with socket.create_connection(("127.0.0.1", self._master_port)) as master:
+            with self._master() as master:
                 master.sendall(b"@1 show peers\n")
                 master.shutdown(socket.SHUT_WR)
                 with master.makefile() as reply:
@@ -85,6 +85,12 @@ class HAProxy(Process):
         """Return whether a node may get connections."""
         states = re.findall(rf"respkv/{node.directory.name} is (UP|DOWN)", self.log_text())
         return states[-1:] != ["DOWN"]
+
+    def _master(self) -> socket.socket:
+        """Connect to the master's command line, which opens a moment after each start or reload."""
+        master = socket.socket()
+        self.wait(lambda: not master.connect_ex(("127.0.0.1", self._master_port)))
+        return master
 
     @contextmanager
     def _logging(self, text: str) -> Iterator[None]:

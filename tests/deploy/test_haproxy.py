@@ -82,7 +82,6 @@ def replicated(folder: Path, version: str) -> Iterator[tuple[Site, LocalReplicat
     site = Site(folder, version, list(group.nodes))
     with group, ExitStack() as stack:
         stack.callback(site.proxy.close)
-        site.start_proxy()
         yield site, group
 
 
@@ -190,6 +189,7 @@ def test_a_long_pipeline_gets_all_its_replies_after_a_half_close(
 def test_a_frozen_follower_loses_no_job(tmp_path: Path, version: str) -> None:
     """A Celery worker pops on one connection, copies on another, and closes both if that fails."""
     with replicated(tmp_path, version) as (site, group):
+        site.start_proxy()
         node = group.nodes[site.nodes.index(site.used_node())]
         if node.leads():
             node.call("SENTINEL", "FAILOVER", "mymaster")
@@ -239,7 +239,7 @@ def test_a_crowd_returns_after_a_failover(tmp_path: Path, version: str) -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with replicated(tmp_path, version) as (site, group):
         site.proxy.edit(LONG_CHECK_TIMEOUT, CHECK_TIMEOUT)
-        site.proxy.reload()
+        site.start_proxy()
         node = site.used_node()
         role = "leader" if group.leader() is node else "follower"
         seconds = asyncio.run(_seconds_to_return(site.proxy.port, node))
