@@ -104,7 +104,12 @@ def test_a_host_stays_with_one_node_until_that_fails(tmp_path: Path, version: st
         for _ in range(2):
             site.proxy.reload()
             assert site.used_node() is second
-        second.kill()  # its clients need not wait for the checks
+        second.kill()
+        began = time.monotonic()
+        with Client(site.proxy.port) as early:  # the checks may not have noticed yet
+            with suppress(ConnectionResetError):
+                assert early.call("PING") in (b"PONG", "closed")
+            assert time.monotonic() - began < TWO_CHECKS_SECONDS
         assert site.used_node() is not second
 
 
@@ -171,6 +176,21 @@ def test_a_write_that_is_abandoned_in_a_handshake_never_runs(tmp_path: Path, ver
             assert direct("SET key new") == b"OK"
             relay(queue, tls_port)
             assert direct("GET key") == b"new"
+
+
+def test_a_failed_handshake_does_not_move_the_host(tmp_path: Path, version: str) -> None:
+    with standalone(tmp_path, version, 2) as site, ExitStack() as stack:
+        queues = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in site.nodes]
+        for queue, port in zip(queues, site.proxy.tls_ports, strict=True):
+            site.proxy.edit(f":{port}\n", f":{queue.getsockname()[1]}\n")
+        site.start_proxy()
+        stack.enter_context(Client(site.proxy.port))
+        tried = set()
+        for _ in range(3):
+            (queue,), _, _ = select.select(queues, [], [], WAIT_TIMEOUT_SECONDS)
+            queue.accept()[0].close()
+            tried.add(queue)
+        assert len(tried) == 1
 
 
 def test_a_long_pipeline_gets_all_its_replies_after_a_half_close(
