@@ -96,15 +96,23 @@ def ready_leader(deployment: Deployment) -> Host:
     return leaders[0]
 
 
+def _hand_over(deployment: Deployment, leader: Host, used: Host) -> None:
+    """Move the leadership to the node that HAProxy uses, or away from it."""
+    other = next(node for node in deployment.nodes if node not in (leader, used))
+    with killed(other, []), contextlib.suppress(*ERRORS), deployment.client_of(leader) as client:
+        client.execute_command("SENTINEL", "FAILOVER", "mymaster")  # one follower is left
+        wait_until(lambda: client.info("partitions")["partition0"]["role"] != "leader")
+
+
 def _fail_leader(deployment: Deployment, fault: Fault, uses_leader: bool) -> list[str]:
     """Time a client of the leader, or one of a follower; return the keys that it wrote.
 
     The result is empty if another node led when the fault was to begin.
     """
     leader = ready_leader(deployment)
-    if (_used_node(deployment) is leader) != uses_leader:
-        with contextlib.suppress(*ERRORS), deployment.client_of(leader) as client:
-            client.execute_command("SENTINEL", "FAILOVER", "mymaster")
+    used = _used_node(deployment)
+    if (used is leader) != uses_leader:
+        _hand_over(deployment, leader, used)
         return []
     with deployment.application() as application, Writer(application) as writer:
         wait_until(lambda: writer.keys)

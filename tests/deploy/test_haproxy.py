@@ -4,7 +4,6 @@
 """
 
 import asyncio
-import os
 import resource
 import select
 import signal
@@ -237,7 +236,9 @@ async def _enter(port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]
         await asyncio.sleep(0.05)
 
 
-async def _seconds_to_return(port: int, node: ServerProcess) -> float:
+async def _seconds_to_return(site: Site) -> float:
+    port = site.proxy.port
+
     async def follow(reader: asyncio.StreamReader, old: asyncio.StreamWriter) -> None:
         with suppress(ConnectionError):
             await reader.read()
@@ -248,7 +249,7 @@ async def _seconds_to_return(port: int, node: ServerProcess) -> float:
     with ExitStack() as stack:
         async with asyncio.timeout(2 * WAIT_TIMEOUT_SECONDS):
             pool = await asyncio.gather(*[_enter(port) for _ in range(CROWD)])
-            os.killpg(node.process.pid, signal.SIGKILL)
+            site.used_node().kill_group()
             began = time.monotonic()
             await asyncio.gather(*[follow(*connection) for connection in pool])
         return time.monotonic() - began
@@ -258,9 +259,8 @@ async def _seconds_to_return(port: int, node: ServerProcess) -> float:
 def test_a_crowd_returns_after_a_failover(tmp_path: Path, version: str) -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with replicated(tmp_path, version) as (site, group):
-        site.proxy.edit(LONG_CHECK_TIMEOUT, CHECK_TIMEOUT)
         site.start_proxy()
-        node = site.used_node()
-        role = "leader" if group.leader() is node else "follower"
-        seconds = asyncio.run(_seconds_to_return(site.proxy.port, node))
+        leader = group.leader()
+        seconds = asyncio.run(_seconds_to_return(site))
+        role = "follower" if leader.is_running else "leader"
         print(f"\nHAProxy {version}, {role} killed: {CROWD} clients wrote within {seconds:.1f} s")
