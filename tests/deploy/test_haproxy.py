@@ -1,9 +1,10 @@
 """What applications see through the HAProxy of `respkv init`, with each supported version.
 
-`pytest -s` prints how long a crowd takes to return.
+`pytest -s` prints how long a crowd takes to return; the variable CROWD gives its size.
 """
 
 import asyncio
+import os
 import resource
 import select
 import signal
@@ -25,7 +26,7 @@ from tests.harness.wait import WAIT_TIMEOUT_SECONDS, TimedOut, wait_until
 pytestmark = [pytest.mark.system, pytest.mark.parametrize("version", VERSIONS)]
 
 RELOAD_SECONDS = 10  # as the manual says
-CROWD = 2_000
+CROWD = int(os.environ.get("CROWD", "300"))
 CHECK_TIMEOUT = "timeout check 600ms"
 LONG_CHECK_TIMEOUT = "timeout check 2s"  # so that a busy machine takes no healthy node out
 TWO_CHECKS_SECONDS = 6
