@@ -17,7 +17,7 @@ from typing import Any, Final
 from respkv.server.network.addresses import remote_address
 from respkv.server.network.tls.handshake_queue import HandshakeQueue
 
-HANDSHAKE_SECONDS: Final = 10.0
+HANDSHAKE_SECONDS: Final = 10.0  # for the peer's first message, and again for the rest
 READ_BYTES: Final = 16 << 10  # the maximum TLS record size, so no read splits a record
 HANDSHAKE_RECORD: Final = 22  # the type of an unencrypted handshake message
 
@@ -58,8 +58,7 @@ class TlsTransport:
     def connection_made(self, transport: Any) -> None:
         """Begin the handshake."""
         self.socket_transport = transport
-        loop = asyncio.get_running_loop()
-        self._deadline = loop.call_later(self._seconds, self._handshake_timed_out)
+        self._start_deadline()
         self._do_handshake()
 
     def data_received(self, data: bytes) -> None:
@@ -186,7 +185,9 @@ class TlsTransport:
                 self._ssl.do_handshake()
                 break
             except ssl.SSLWantReadError:
-                self._has_replied |= self._outgoing.pending > 0
+                if self._outgoing.pending and not self._has_replied:
+                    self._has_replied = True
+                    self._start_deadline()
                 self._flush()
             except OSError as error:
                 self._fail(error)
@@ -244,8 +245,15 @@ class TlsTransport:
             on_failure(remote_address(self.socket_transport)[0], error)
 
     def _handshake_timed_out(self) -> None:
-        self._deadline = None
-        self._fail(TimeoutError(f"not finished in {self._seconds:g} s"))
+        if self._early_input:  # it waits in our queue; otherwise a crowd would never shrink
+            self._start_deadline()
+        else:
+            self._fail(TimeoutError(f"not finished in {self._seconds:g} s"))
+
+    def _start_deadline(self) -> None:
+        self._cancel_deadline()
+        loop = asyncio.get_running_loop()
+        self._deadline = loop.call_later(self._seconds, self._handshake_timed_out)
 
     def _cancel_deadline(self) -> None:
         if self._deadline is not None:
