@@ -1,11 +1,13 @@
 {{- $name := include "respkv.name" . }}
-# The address for clients. It leads to the nodes that are ready.
+# The address for clients. It leads to the nodes that are ready. Each pod keeps to one of them, because
+# a worker whose connections lead to different nodes can lose a job when one node freezes.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ toJson $name }}
   labels: {{- include "respkv.labels" . | nindent 4 }}
 spec:
+  sessionAffinity: ClientIP
   selector: {{- include "respkv.nodeLabels" . | nindent 4 }}
   ports:
     - {name: redis, port: 6379, targetPort: redis}
