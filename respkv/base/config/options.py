@@ -11,9 +11,7 @@ _POLICIES: Final = (
     "volatile-lru volatile-lfu volatile-random volatile-ttl allkeys-lru allkeys-lfu allkeys-random "
     "noeviction"
 ).split()
-_ENCODING: Final = (
-    "threshold for the encoding that OBJECT ENCODING reports; does not affect storage"
-)
+_ENCODING: Final = "affects only what OBJECT ENCODING reports"
 
 _OPTIONS: Final = (
     Option("port", "6379", parsers.number(0, 65535), True, "TCP port for clients; 0 disables it"),

@@ -23,6 +23,7 @@ SLOW_TASK = {r"    print": "    __import__('time').sleep(0.1)\n    print"}
 WORKERS = {  # the library, and how its worker's file differs from the page's
     "Celery": ("Celery", "tasks.py", SLOW_TASK),
     "default Celery": ("Celery", "tasks.py", SLOW_TASK | {r"app\.conf\.update\(.*?\n\)\n": ""}),
+    "named Celery": ("Celery", "tasks.py", SLOW_TASK),
     "RQ": ("RQ", "jobs.py", {r"\[queue\]": "[rq.Queue('urgent', connection=connection), queue]"}),
     "Sidekiq": ("Sidekiq", "jobs.rb", {r"    logger": "    sleep 0.5\n    logger"}),
 }
@@ -42,6 +43,10 @@ class Site:
         for db, (name, (library, file, edits)) in enumerate(WORKERS.items()):
             url = f"redis://127.0.0.1:{self.proxy.port}/{db}"
             application = self._applications[name] = Application(library, folders.mktemp(library))
+            if name == "named Celery":
+                application.edit(
+                    file, "task_acks_late", 'task_default_queue="mail", task_acks_late'
+                )
             stack.enter_context(application.producing(url))
             application.submit([0])
             application.producer.wait(application.added)  # it has read the page's settings
