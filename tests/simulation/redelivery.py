@@ -31,6 +31,7 @@ SHAPES = ((3, 1, 2), (3, 1, 2), (3, 1, 2), (3, 1, 2), (5, 1, 2), (3, 1, 2), STAN
 SECONDS = 36
 CALM_START = 4 * SECOND  # at its start, a node finds its peers unreachable
 LONG_MS = 5_000  # an election, the 2 s of rule 6, and time to spare
+STOP_MS_MAX = 4_000  # of the last node, which has no quorum
 SEEDS_MIN = 100  # for `MUST_HAPPEN`
 MUST_HAPPEN = (
     *("jobs checked", "jobs confirmed", "jobs returned", "jobs doubled", "dropped jobs returned"),
@@ -64,6 +65,8 @@ class Events:
         is_fault = not self._is_planned and event not in (self._restart, self._transfer)
         is_long = is_fault and world.happens(300)
         duration_ms = LONG_MS + 100 if is_long else world.between(50, 2500)
+        if event == self._restart_all:
+            duration_ms += STOP_MS_MAX
         if world.now + (duration_ms + 500) * MILLISECOND > _healing(cluster):
             return
         nodes = [node for node in cluster.nodes.values() if node.booted]
@@ -77,7 +80,7 @@ class Events:
         node.handle(node.shut_down)
 
     def _restart_all(self, _: SimulatedNode, duration_ms: int) -> None:
-        """Stop the nodes at about the same time, as Compose does, and start them together."""
+        """Stop the nodes at about the same time, as Compose does, and start them when all are down."""
         self._world.count("stops of all nodes")
         for node in self._cluster.nodes.values():
             delay = self._world.between(0, (1, 20, 400)[self._world.rng.below(3)] * MILLISECOND)

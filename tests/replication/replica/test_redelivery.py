@@ -234,6 +234,24 @@ def test_a_slow_command_doubles_no_job_of_a_worker_that_exits(cluster, follower_
     assert items(leader) == []
 
 
+@pytest.mark.parametrize(("is_deposed", "left"), [(True, [b"job"]), (False, [])])
+def test_a_close_after_a_slow_command_returns_the_job_if_that_ended_the_term(
+    cluster, is_deposed, left
+):
+    leader = cluster.leader()
+    worker = take(leader, "job", has_polled=True)
+    for node in [leader] if is_deposed else cluster.nodes:
+        node.work(2)
+    cluster.advance(1.9)
+    worker.close()
+    cluster.advance(0.8)
+    if not is_deposed:
+        assert leader.call("SENTINEL", "FAILOVER", "mymaster") == b"OK"
+    cluster.advance(RETURN_SECONDS)
+    assert cluster.leader() is not leader
+    assert items(leader) == left
+
+
 @pytest.mark.parametrize("fault", ["freeze", "no leader"])
 def test_silence_confirms_no_job_whose_copy_a_failure_holds_up(cluster, fault):
     node = cluster.leader()

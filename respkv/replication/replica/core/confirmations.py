@@ -13,7 +13,7 @@ from respkv.data.commands.table import Argv, Command, keys_of
 from respkv.data.keyspace.deliveries import Delivery, node_of
 from respkv.replication.replica.client import Client, Pop
 from respkv.replication.replica.core.base import ReplicaBase, internal_command
-from respkv.replication.replica.outages import DELAYED_MS
+from respkv.replication.replica.outages import DELAYED_MS, STALL_MS
 
 PIPELINED_MAX: Final = 32  # unconfirmed pops of one connection; older ones count as proven
 SILENT_MS: Final = 3_000  # from TCP's acknowledgement of the reply: the worker's time to copy it
@@ -247,8 +247,9 @@ class Confirmations:
         """Return whether, since shortly before a time, a peer failed or this node could not serve."""
         since_ms = max(time_ms - SUSPECT_MS, self._first_pop_ms)
         outage_ms = replica.outages.longest_since(since_ms)
-        if self._term_ms <= since_ms:  # a batch that a slow command has made late is no failure
-            outage_ms -= replica.runtime.long_turns.longest_since(since_ms)
+        long_turns = replica.runtime.long_turns
+        if not since_ms < self._term_ms <= long_turns.last_ms + STALL_MS:  # the term outlasted them
+            outage_ms -= long_turns.longest_since(since_ms)
         frozen_ms = replica.runtime.freezes.longest_since(since_ms)  # a leader's term may go on
         return self._failure_ms > since_ms or max(outage_ms, frozen_ms) >= DELAYED_MS
 
