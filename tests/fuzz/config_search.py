@@ -80,7 +80,7 @@ RESPKV_ONLY: Final = {
     "log-bytes-max", "log-format", "memory-limit", "processes", "read-consistency", "redeliver-keys", "refuse-huge-commands", "replica-reads", "requirepass-file",
     "disconnect-on-gap", "late-write-ms", "initial-report-cluster", "initial-report-role",
     "report-role", "save-rdb-file", "sentinel-password", "sentinel-password-file", "sentinel-require-tls",
-    "sentinel-master-name", "sentinel-port", "servers-per-host", "snapshot-log-bytes", "tls-auto-reload-interval",
+    "sentinel-master-name", "sentinel-port", "servers-per-host", "users-without-aclfile", "snapshot-log-bytes", "tls-auto-reload-interval",
     "tls-auth-clients-user", "unixsocketgroup",
 }  # fmt: skip
 NAMES: Final = sorted({*OPTIONS, *ALIASES} - NOT_COMPARED - AS_IN_VALKEY - RESPKV_ONLY)
