@@ -5,6 +5,7 @@ from tests.planted_bugs.bug import PlantedBug
 _SEEDS = "tests redelivery"
 _TESTS = "tests/replication/replica/test_redelivery.py::"
 _CONFIRMATIONS = "replication/replica/core/confirmations.py"
+_HOLD = "server/node/delivery_hold.py"
 
 
 def _bug(name: str, old: str, new: str, file: str = _CONFIRMATIONS, test: str = "") -> PlantedBug:
@@ -94,21 +95,22 @@ BUGS = [
         "a stop does not confirm",
         "replica.confirmations.confirm_before_stop(replica)\n    return",
         "pass\n    return",
-        "server/node/delivery_hold.py",
+        _HOLD,
     ),
-    _bug("a peer's stop is a failure", "peer not in self._stopped and ", ""),
+    _bug("a peer's stop is a failure", "peer not in self.stopped and ", ""),
+    _bug("pops resume before a stop ends the quorum", "and keeps_quorum ", "", _HOLD),
     _bug(
         "a stop does not wait for copies",
         "if not _has_new_delivery(replica):",
         "if True:",
-        "server/node/delivery_hold.py",
+        _HOLD,
         test="test_a_stop_lets_every_job_be_copied_that_was_handed_out",
     ),
     _bug(
         "a removed node confirms nothing",
         "tokens = replica.confirmations.prove_before_stop(replica)",
         "tokens = []",
-        "server/node/delivery_hold.py",
+        _HOLD,
         test="test_the_removal_of_a_node_doubles_nothing",
     ),
     _bug(

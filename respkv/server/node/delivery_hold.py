@@ -71,10 +71,14 @@ def handle_stopping(node: Node, peer: int, argv: Argv, answered: Callable[[Reply
 
 
 def handle_stopped(node: Node, peer: int, _: Argv, answered: Callable[[Reply], None]) -> None:
-    """Serve `STOPPED`: hand out jobs again, unless another node is stopping too."""
-    if isinstance(node.router, Replica):
-        node.router.confirmations.peer_stopped(peer)
-        if node.pauses.pops.active and not node.router.confirmations.stopping:
+    """Serve `STOPPED`: hand out jobs again, unless a stop could end the quorum that confirms them."""
+    replica = node.router
+    if isinstance(replica, Replica):
+        replica.confirmations.peer_stopped(peer)
+        staying = {replica.raft.node_id, *_peers(node)} - replica.confirmations.stopped
+        voters = replica.raft.voters
+        keeps_quorum = 2 * len(staying.intersection(voters)) > len(voters)
+        if node.pauses.pops.active and keeps_quorum and not replica.confirmations.stopping:
             node.pauses.pops.end()
     answered(OK)
 

@@ -283,8 +283,9 @@ def test_a_stop_of_all_nodes_doubles_nothing(cluster, gaps, is_leader_first):
     assert items(cluster.leader()) == []
 
 
-def test_no_job_is_handed_out_between_two_stops_that_overlap(cluster):
-    first, (second, last) = cluster.leader(), cluster.followers()
+@pytest.mark.parametrize(("gap", "is_leader_last"), [(0.28, False), (1, True)])
+def test_no_job_is_handed_out_while_stops_end_the_quorum(cluster, gap, is_leader_last):
+    first, second, last = [cluster.leader(), *cluster.followers()][:: -1 if is_leader_last else 1]
     worker = worker_at(last)
     first.call("LPUSH", QUEUE, *map(str, range(20)))
     received = []
@@ -296,7 +297,7 @@ def test_no_job_is_handed_out_between_two_stops_that_overlap(cluster):
 
     cluster.spawn(work)
     for node in first, second, last:
-        cluster.advance(0.28)
+        cluster.advance(gap)
         node.machine.shut_down()
     wait_until(lambda: not cluster.running())
     cluster.start(*cluster.nodes)

@@ -44,7 +44,7 @@ class Confirmations:
         self._failure_ms = -SUSPECT_MS  # when a peer was last found lost
         self._term = self._term_ms = 0  # the term at the last tick, and since when
         self.stopping: set[int] = set()  # the nodes for whose stop this one holds its pops
-        self._stopped: set[int] = set()  # the peers whose loss is no failure
+        self.stopped: set[int] = set()  # the peers whose loss is no failure
         self._absent_ms: dict[int, int] = {}  # on the leader: since when, by node
         self._serial = 0  # of the last batch that `tick` has added to
         self._confirm_command = internal_command(b"RESPKV.CONFIRM")
@@ -179,13 +179,13 @@ class Confirmations:
         now_ms = runtime.monotonic_ms()
         is_busy = is_silent and runtime.long_turns.longest_since(now_ms - SUSPECT_MS) >= DELAYED_MS
         if is_up:
-            self._stopped.discard(peer)
-        elif peer not in self._stopped and not is_busy:
+            self.stopped.discard(peer)
+        elif peer not in self.stopped and not is_busy:
             self._failure_ms = now_ms
 
     def peer_stopped(self, peer: int) -> None:
         """Note that a peer is about to end, and has closed its clients when no job was new."""
-        self._stopped.add(peer)
+        self.stopped.add(peer)
         self.stopping.discard(peer)
 
     def prove_before_stop(self, replica: ReplicaBase) -> list[bytes]:
