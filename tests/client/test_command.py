@@ -92,7 +92,8 @@ def test_cluster_mode_routes_by_the_wrapped_keys() -> None:
         other = next(node for node in cluster.nodes if node is not leader)
         assert send_all(other)[:4] == ["MOVED"] * 4
         assert send(leader, "ONCE MSET n 1 m 2") == "CROSSSLOT"
-        assert send(leader, "ONCE FLUSHALL") == "ERR"
+        for refused in ("FLUSHALL", "BLPOP n 0", "RESPKV.SEAL"):
+            assert send(leader, f"ONCE {refused}") == "ERR"
         leader.kill()
         cluster.wait_ready()
         assert send_all(cluster.leader_of(b"n")) == first
@@ -109,7 +110,7 @@ def test_sequences_steps_and_refusals(cluster: SimulatedReplicatedCluster) -> No
         "",
         "INCR",
         "NOPE",
-        "BLPOP l 0",
+        "XREAD BLOCK 0 STREAMS s $",
         "PUBLISH c m",
         "ONCE INCR n",
         "RESPKV.SWEEP 1",
@@ -189,14 +190,13 @@ def test_replicas_store_the_same_reply_to_every_command(
     assert repr(node.pipeline(*wrapped)) == repr(other.pipeline(*wrapped))
 
 
-def test_block_is_refused_as_an_option_but_not_as_a_name(
+def test_block_counts_as_an_option_but_not_as_a_name(
     cluster: SimulatedReplicatedCluster,
 ) -> None:
     node, read = cluster.leader(), "GROUP streams block STREAMS block >"
     send(node, "XGROUP CREATE block streams 0 MKSTREAM")
-    assert send(node, f"ONCE XREADGROUP BLOCK 0 {read}") == "ERR"
-    send(node, "XGROUP CREATE s g 0 MKSTREAM; ONCE XREADGROUP BLOCK 0 GROUP g c STREAMS s >")
-    assert send(node, "XADD s 1 a b; XPENDING s g")[0] == 0
+    assert send(node, f"ONCE XREADGROUP BLOCK 10 {read}") is None
+    assert send(node, "ONCE XREAD BLOCK 10 STREAMS block $") == "ERR"
     send(node, "XADD block 1 a b")
     for _ in range(2):
         assert send(node, f"ONCE XREADGROUP {read}") == [[b"block", [[b"1-0", [b"a", b"b"]]]]]

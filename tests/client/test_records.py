@@ -99,11 +99,12 @@ def test_large_replies_evict_neither_small_ones_nor_running_pipelines(
     assert [run(keyspace, f"RESPKV.ONCE {call}") for call in calls] == expected
 
 
-def test_a_huge_pipeline_goes_on_without_its_first_replies(keyspace: Keyspace) -> None:
+def test_a_huge_pipeline_goes_on_without_its_long_replies(keyspace: Keyspace) -> None:
     assert run(keyspace, "RESPKV.ONCE c 1.0 INCR n") == 1
     for step in range(1, 42):
         assert len(run(keyspace, f"RESPKV.ONCE c 1.{step} GETEX large")) == 1 << 20
-    assert run(reloaded(keyspace), "RESPKV.ONCE c 1.0 INCR n") == b"ONCEREPLY"
+    assert run(reloaded(keyspace), "RESPKV.ONCE c 1.0 INCR n") == 1
+    assert run(reloaded(keyspace), "RESPKV.ONCE c 1.1 GETEX large").text.startswith(b"ONCEREPLY")
 
 
 def test_without_room_for_tombstones_counters_are_refused(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -99,8 +99,8 @@ BUGS = [
     ),
     PlantedBug(
         "held blocking call counts as answered",
-        "server/frontend/dispatch.py",
-        [("if not (session.is_waiting or session.closing):", "if True:")],
+        "server/frontend/client_session.py",
+        [("if not (self.is_waiting or self.closing):", "if True:")],
         share="waiting",
     ),
     PlantedBug(

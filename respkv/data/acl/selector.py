@@ -238,8 +238,8 @@ class Selector:
         elif name == b"RESPKV.LARGEST":
             name = b"SCAN"
         elif command.flags & INTERNAL:  # sent by the admin tools; no rule can name these
-            if name in (b"RESPKV.NOTE", b"RESPKV.PIPELINE", b"RESPKV.DENIED"):  # no data access
-                return None
+            if name in (b"RESPKV.NOTE", b"RESPKV.PIPELINE", b"RESPKV.DENIED", b"RESPKV.SEAL"):
+                return None  # no data access
             if name.startswith(
                 (b"RESPKV.IMPORT", b"RESPKV.RESTORE")
             ) and not (  # they write any key

@@ -29,6 +29,16 @@ def allowed_without_quorum(command: Command, argv: Argv) -> bool:
     return command.name in _NAMES or (command.name == b"RESPKV.MEMBERS" and len(argv) == 1)
 
 
+def grants_nothing(command: Command, argv: Argv) -> bool:
+    """Return whether a call needs neither a login nor a permission, although its command does.
+
+    A proxy sends these capabilities before it knows its client's user.
+    """
+    return command.name == b"CLIENT|CAPA" and all(
+        [word.lower() in (b"kill-notice", b"remote") for word in argv[2:]]
+    )
+
+
 def needs_current_acl(command: Command, argv: Argv) -> bool:
     """Return whether a command concerns ACL users, and so needs the latest committed ACL."""
     names: list[bytes] = []

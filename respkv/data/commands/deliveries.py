@@ -34,6 +34,8 @@ def return_deliveries(keyspace: Keyspace, tokens: list[bytes]) -> None:
             continue
         if _push_back(keyspace, delivery):
             deliveries.returned += delivery.count
+            if delivery.client:  # or the client would get the elements from its stored reply too
+                keyspace.requests.erase(delivery.client, delivery.ticket)
         else:
             deliveries.dropped += delivery.count
         deliveries.remove(token)

@@ -26,6 +26,15 @@ _CALL: Final = Struct("<QIIII?")
 _CALLER: Final = Struct("<QB")  # deadline, token length
 
 
+class Ticket:
+    """What RESPKV.ONCE needs to store the reply to a call that it has left blocked."""
+
+    def __init__(self, client: bytes, number: bytes, checksum: int) -> None:
+        self.client = client
+        self.number = number  # the sequence, and any step
+        self.checksum = checksum
+
+
 class BlockedCall:
     """A blocked call: `argv` runs when one of `keys` in database `db` is ready.
 
@@ -50,6 +59,7 @@ class BlockedCall:
         self.deadline_ms = 0  # log time at which the call times out; 0: never
         self.token = b""  # handle by which the client's node cancels the call
         self.mask = b""  # which of its keys are redelivered; see `deliveries.py`
+        self.ticket: Ticket | None = None
         self.is_doubtful = False  # a replay has met a lost value, and cannot tell if it still waits
         self.serving_seconds = 0.0  # on this node, for its statistics
         self.node: int = 0  # the client's node if not the leader; known to the leader only
@@ -172,11 +182,14 @@ class BlockedCalls:
             packed = pack_items(items)
             parts += (_CALL.pack(*numbers, call.bound), pack("<I", len(packed)), packed)
         # Before `CALLER_SEMANTICS` no call has a deadline or a token, and the chunk ends here.
-        if any([call.deadline_ms or call.token for call in self.by_id.values()]):
+        if any([call.deadline_ms or call.token or call.ticket for call in self.by_id.values()]):
             for call in self.by_id.values():
                 parts += (_CALLER.pack(call.deadline_ms, len(call.token)), call.token)
         masks = [call.mask for call in self.by_id.values()]
-        if any(masks):
+        tickets = [_packed(call.ticket) for call in self.by_id.values()]
+        if any(tickets):
+            parts.append(pack_counted(masks + tickets))
+        elif any(masks):
             parts.append(pack_counted(masks))
         return b"".join(parts)
 
@@ -197,8 +210,19 @@ class BlockedCalls:
             if size:
                 self.set_token(call, chunk[at - size : at])
         if at < len(chunk):
-            for call, mask in zip(self.by_id.values(), unpack_counted(chunk, at), strict=True):
+            fields = unpack_counted(chunk, at)
+            for call, mask in zip(self.by_id.values(), fields[:count], strict=True):
                 call.mask = mask
+            for call, packed in zip(self.by_id.values(), fields[count:], strict=False):
+                if packed:
+                    client, number, checksum = unpack_counted(packed, 0)
+                    call.ticket = Ticket(client, number, int(checksum))
+
+
+def _packed(ticket: Ticket | None) -> bytes:
+    if ticket is None:
+        return b""
+    return pack_counted([ticket.client, ticket.number, b"%d" % ticket.checksum])
 
 
 def _remove_from(

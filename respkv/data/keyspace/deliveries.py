@@ -11,6 +11,7 @@ from struct import Struct
 from typing import Final
 
 from respkv.data.keyspace.cache.backing import Backing
+from respkv.data.keyspace.positions.requests import sequence_of
 from respkv.data.keyspace.spilled import SpilledStrings
 from respkv.data.keyspace.strings.packed import pack_counted, unpack_counted
 from respkv.data.keyspace.types.memory_estimate import SLOT_BYTES, STRING_BYTES
@@ -27,6 +28,7 @@ _TOTALS: Final = Struct("<sQQ")
 _DELIVERY: Final = Struct("<sIQB")  # the last has these flags:
 _IS_LEFT: Final = 1
 _HAS_DEADLINE: Final = 2  # which then follows
+_HAS_TICKET: Final = 4  # the client and the ticket precede the token
 _DEADLINE: Final = Struct("<Q")
 
 
@@ -40,6 +42,7 @@ class Delivery:
         self.key = key
         self.is_left = is_left
         self.taken_ms = taken_ms  # log time
+        self.client = self.ticket = b""  # of RESPKV.ONCE; empty without it
         self.resident = elements  # empty if they are spilled
         self.spilled: SpilledStrings | None = None
         self.count = 0  # of the elements
@@ -97,6 +100,7 @@ class Deliveries:
         self.returned: int = 0  # elements, since the first entry of the log
         self.dropped: int = 0  # likewise: those that were to return, but had no list to return to
         self._destinations: dict[tuple[int, bytes], _Destination] = {}
+        self._sequences: dict[bytes, dict[bytes, int]] = {}  # of tickets, by client and token
         # The last blocking pop, until `record`. A call that does not block gets its token afterwards.
         self._popped: Delivery | None = None
         self._keys: list[bytes] = []
@@ -113,6 +117,12 @@ class Deliveries:
         """Remember a pop of a call with these keys. A long one has `read_part`, and no elements."""
         self._popped, self._keys, self._read_part = pop, keys, read_part
         self._deadline_ms = deadline_ms
+
+    def note_ticket(self, client: bytes, ticket: bytes) -> None:
+        """Give a ticket to the pop that was just noted, if there is one."""
+        pop = self._popped
+        if pop is not None:
+            pop.client, pop.ticket = client, ticket
 
     def forget_pop(self) -> None:
         """Undo `note_pop`."""
@@ -137,6 +147,8 @@ class Deliveries:
         if delivery.memory_bytes() >= SPILLED_BYTES_MIN:
             self._spill_if_full(delivery, backing)
         self.by_token[token] = delivery
+        if delivery.client:
+            self._sequences.setdefault(delivery.client, {})[token] = sequence_of(delivery.ticket)
         self.elements += delivery.count
         self.memory_bytes += delivery.memory_bytes()
         self.resident_bytes += delivery.resident_bytes()
@@ -159,6 +171,11 @@ class Deliveries:
         """End a delivery, unless it has ended before."""
         delivery = self.by_token.pop(token, None)
         if delivery is not None:
+            if delivery.client:
+                sequences = self._sequences[delivery.client]
+                del sequences[token]
+                if not sequences:
+                    del self._sequences[delivery.client]
             self.elements -= delivery.count
             self.memory_bytes -= delivery.memory_bytes()
             self.resident_bytes -= delivery.resident_bytes()
@@ -166,6 +183,11 @@ class Deliveries:
             destination.deliveries -= 1
             if destination.deliveries == 0:
                 del self._destinations[delivery.db, delivery.key]
+
+    def tokens_of(self, client: bytes, first: int, last: int) -> list[bytes]:
+        """Return a client's deliveries whose tickets have one of these sequences, newest first."""
+        sequences = self._sequences.get(client, {})
+        return [token for token, each in sequences.items() if first <= each <= last][::-1]
 
     def deadline_of(self, delivery: Delivery) -> int:
         """Return the deadline that the list of a present delivery has, or had when it went."""
@@ -210,8 +232,12 @@ class Deliveries:
         deadline_ms, at = NO_DEADLINE, _DELIVERY.size
         if flags & _HAS_DEADLINE:
             deadline_ms, at = _DEADLINE.unpack_from(chunk, at)[0], at + _DEADLINE.size
-        token, key, *elements = unpack_counted(chunk, at)
+        strings = unpack_counted(chunk, at)
+        client, ticket, token, key, *elements = (
+            strings if flags & _HAS_TICKET else [b"", b"", *strings]
+        )
         delivery = Delivery(db, key, flags & _IS_LEFT != 0, elements, taken_ms)
+        delivery.client, delivery.ticket = client, ticket
         delivery.measure()
         self._add(token, delivery, deadline_ms, backing)
 
@@ -227,9 +253,11 @@ class Deliveries:
 def _head_of(delivery: Delivery, deadline_ms: int) -> bytes:
     deadline = b"" if deadline_ms == NO_DEADLINE else _DEADLINE.pack(deadline_ms)
     flags = (_IS_LEFT if delivery.is_left else 0) | (_HAS_DEADLINE if deadline else 0)
+    flags |= _HAS_TICKET if delivery.client else 0
     return _DELIVERY.pack(b"Q", delivery.db, delivery.taken_ms, flags) + deadline
 
 
 def _chunk_of(head: bytes, item: tuple[bytes, Delivery]) -> bytes:
     token, each = item
-    return head + pack_counted([token, each.key, *each.elements()])
+    ticket = [each.client, each.ticket] if each.client else []
+    return head + pack_counted([*ticket, token, each.key, *each.elements()])

@@ -6,6 +6,7 @@ from typing import Any, Final, Protocol
 from mypy_extensions import mypyc_attr
 
 from respkv.base.errors import CommandError
+from respkv.data.commands.table import Command
 from respkv.data.wire.reply import Reply, encode
 from respkv.data.wire.run import Argv
 from respkv.data.wire.streamed_reply import Encoded
@@ -41,6 +42,7 @@ class SubmittedCall:
 
     def __init__(
         self,
+        command: Command,
         argvs: list[Argv],
         raw: bytes,
         serial: int,
@@ -48,6 +50,7 @@ class SubmittedCall:
         began_ms: int,
         may_lose: bool,
     ) -> None:
+        self.command = command
         self.argvs = argvs  # the same objects as in the batch, which finds them by identity
         self.raw = raw
         self.serial = serial  # of the batch; 0 once its part of a split batch is answered

@@ -331,7 +331,7 @@ def _commit(
         if session.id in node.clients:
             node.router.answer(session, reply)
             node.users.close_outdated_http(session)
-            node.call_soon(wait.end if node.users.may_stay(session) else session.quit)
+            session.end_user_change(wait)
 
     wait = session.inbox.begin_wait(reasons.COMMAND)
     user = session.login.user_name

@@ -312,6 +312,8 @@ class LifeCycle:
             databases=self._config["databases"],
         )
         self._install_replica(replica)
+        with contextlib.suppress(OSError):  # perhaps a full disk: its first use tries again
+            self.node.backups.server_id()  # so that RESPKV.PROBE need not write it
         self.node.recovered_index = replica.raft.last_index
         if not replica.state.is_lost:
             replica.raft.campaign()

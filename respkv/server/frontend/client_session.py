@@ -31,7 +31,7 @@ from respkv.server.frontend.multi import Multi
 from respkv.server.frontend.output import Output
 from respkv.server.network.socket_state import is_broken, unacknowledged_bytes
 from respkv.server.node.clients.client_socket import CLOSED, CLOSING, OPEN
-from respkv.server.node.clients.login import UNKNOWN
+from respkv.server.node.clients.login import LOGIN_ENDED, UNKNOWN
 from respkv.server.node.clients.session import ClientTracking, Session
 from respkv.server.node.node import Node
 from respkv.server.node.waiting import reasons
@@ -234,6 +234,11 @@ class ClientSession(Session):
             if wait.timeout_ms:
                 self._blocked_timer = self.node.call_later(wait.timer_ms / 1000, wait.time_out)
 
+    def await_unblocking(self) -> None:
+        if not (self.is_waiting or self.closing):  # otherwise it waits for a leader
+            self.inbox.begin_wait(reasons.BLOCKED)
+            self.when_answered(self.unblocked)
+
     def unblocked(self) -> None:
         """End the wait of a blocking command, which has been answered."""
         timer, self._blocked_timer, self.blocked = self._blocked_timer, None, None
@@ -261,6 +266,19 @@ class ClientSession(Session):
         self.socket.advance(CLOSING)
         self.inbox.close()
         self.note_input()
+
+    def kill_after_reply(self, cause: bytes) -> None:
+        self.mark_killed(cause)
+        self.stop_requests()
+        self.node.call_soon(self.quit)
+
+    def end_user_change(self, wait: Wait) -> None:
+        """Go on after the client's own change of the users, unless that has ended its login."""
+        if self.node.users.may_stay(self):
+            self.node.call_soon(wait.end)
+        else:
+            self.mark_killed(LOGIN_ENDED)
+            self.node.call_soon(self.quit)
 
     def quit(self) -> None:
         self.stop_requests()
@@ -310,6 +328,7 @@ class ClientSession(Session):
         if self.socket.is_lost:
             self._close_transport()
         else:
+            self.output.send_kill_notice(self)
             self.socket.mark_lost()
             self.socket.transport.abort()
 
@@ -317,6 +336,7 @@ class ClientSession(Session):
         if self.socket.is_lost:
             self.node.call_soon(self.release)
         else:
+            self.output.send_kill_notice(self)
             if self.id not in self.node.clients and self.output_bytes():  # no limit applies now
                 self.node.call_later(LINGER_SECONDS, self.abort)
             self.socket.transport.close()

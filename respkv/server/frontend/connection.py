@@ -266,6 +266,7 @@ class Connection:
             return
         if error is not None:
             self._node.router.answer(session, error)
+            session.mark_killed(b"it broke the protocol")
             if inbox.parser.is_over_limit:
                 limit = self._node.bulk_bytes_max
                 self._node.log_limit(session.label, f"proto-max-bulk-len ({limit} bytes)")
@@ -310,6 +311,7 @@ class Connection:
         if counted > limit or size > max(limit, COMMAND_BYTES_MAX):
             node.stats.input_limit_closes += 1
             node.log_limit(session.label, f"client-query-buffer-limit ({limit} bytes)")
+            session.mark_killed(b"its input is over client-query-buffer-limit")
             session.abort()
         else:
             node.client_memory.update(session)

@@ -11,7 +11,7 @@ from time import perf_counter
 from typing import Final
 
 from respkv.base.errors import CommandError, Discarded, HugeCommand, NeedsUpgrade, NotForSubscribers
-from respkv.data.acl.without_quorum import allowed_without_quorum
+from respkv.data.acl.without_quorum import allowed_without_quorum, grants_nothing
 from respkv.data.commands.common.blocking import is_blocking
 from respkv.data.commands.generic.sort_store import is_logged
 from respkv.data.commands.table import (
@@ -286,6 +286,7 @@ class Dispatcher:
         command = lookup(argv[0])
         if command is None and argv[0].upper() in FROM_BROWSERS:
             node.warn_cross_protocol(session)
+            session.mark_killed(b"it sent an HTTP request")
             session.abort()
             return
         sent = argv  # differs from `argv` for RESPKV.ONCE, whose wrapped call is checked
@@ -295,13 +296,13 @@ class Dispatcher:
                 command = once.resolve_wrapped(argv)
             else:
                 command = resolve(argv)
-            flags = command.flags
+            flags, is_free = command.flags, grants_nothing(command, argv)
             if (
-                not (session.login.authenticated or flags & NO_AUTH)
+                not (session.login.authenticated or flags & NO_AUTH or is_free)
                 and node.users.requires_password
             ):
                 raise CommandError(b"NOAUTH Authentication required.")
-            if needs_acl(session, node, command, argv):
+            if not is_free and needs_acl(session, node, command, argv):
                 if node.loading:
                     self._check_while_loading(command, argv)
                 if self._awaits_acl(command, argv):
@@ -427,9 +428,7 @@ class Dispatcher:
         session, node = self._session, self._node
         if is_blocking(command, argv):
             node.router.submit_write(session, command, [argv], encode_command(argv))
-            if not (session.is_waiting or session.closing):  # otherwise it waits for a leader
-                session.inbox.begin_wait(reasons.BLOCKED)
-                session.when_answered(session.unblocked)
+            session.await_unblocking()
             return
         if command.flags & SCRIPT:
             command, argv = node.scripts.with_source(command, argv)

@@ -2,10 +2,11 @@
 
 from typing import Final
 
-from respkv.base.errors import CommandError, WrongArity
+from respkv.base.errors import CommandError, NeedsUpgrade, WrongArity
+from respkv.base.semantics import SEAL_SEMANTICS
 from respkv.data.acl.user import DEFAULT
 from respkv.data.commands.common.blocking import is_blocking
-from respkv.data.commands.generic.once import NOTE_COMMAND, once, recaller
+from respkv.data.commands.generic.once import NOTE_COMMAND, SEAL_COMMAND, once, recaller
 from respkv.data.commands.generic.sort_store import is_logged
 from respkv.data.commands.key_specs import KeySpec
 from respkv.data.commands.table import (
@@ -46,6 +47,7 @@ IN_MULTI: Final = b"ERR RESPKV.ONCE cannot be queued; wrap the transaction's EXE
 NOT_COVERED: Final = b"ERR RESPKV.ONCE cannot run '%b', which %b; send the command by itself"
 _write_wrappers: Final[dict[Command, Command]] = {}  # caches of `_wrapper_of`
 _read_wrappers: Final[dict[Command, Command]] = {}
+_blocking_wrappers: Final[dict[Command, Command]] = {}
 
 
 class FastPath:
@@ -131,6 +133,8 @@ def resolve_wrapped(call: Argv) -> Command:
     """Like `resolve`, for a wrapped call."""
     if call[0] == PIPELINE.name and len(call) == PIPELINE.arity:
         return PIPELINE
+    if len(call) == 1 and call[0] == SEAL_COMMAND:
+        return TABLE[SEAL_COMMAND]
     return TABLE[NOTE_COMMAND] if call[0] == NOTE_COMMAND and len(call) > 1 else resolve(call)
 
 
@@ -156,11 +160,15 @@ def check(node: Node, session: Session, command: Command, argv: Argv) -> None:
     call, name = argv[ONCE_WORDS:], command.display_name.encode()
     if command.flags & (CONNECTION | INTERNAL) and command.name not in (
         NOTE_COMMAND,
+        SEAL_COMMAND,
         PIPELINE.name,
     ):
         raise CommandError(NOT_COVERED % (name, b"is not a data command"))
     if is_blocking(command, call):
-        raise CommandError(NOT_COVERED % (name, b"may block"))
+        if isinstance(node.router, ClusterRouter) or not command.flags & WRITE:
+            raise CommandError(NOT_COVERED % (name, b"may block"))
+        if node.semantics_in_use() < SEAL_SEMANTICS and not node.loading:
+            raise NeedsUpgrade
     if isinstance(node.router, ClusterRouter) and not keys_of(command, call):
         raise CommandError(NOT_COVERED % (name, b"has no key to select a partition"))
 
@@ -174,8 +182,8 @@ def submit(node: Node, session: Session, command: Command, argv: Argv) -> None:
     if command.flags & SCRIPT:
         command, call = node.scripts.with_source(command, call)
     argv = [ONCE.name, record_name(session, argv[1]), argv[2], *call]
-    writes = is_logged(command, call)
-    wrapper = _wrapper_of(resolve_wrapped(call), writes)
+    writes, may_block = is_logged(command, call), is_blocking(command, call)
+    wrapper = _wrapper_of(resolve_wrapped(call), writes, may_block)
     if node.memory.refusal and writes and command.flags & DENYOOM:
         node.router.submit_read(
             session, wrapper.with_handler(recaller(node.memory.refusal)), [argv]
@@ -183,15 +191,17 @@ def submit(node: Node, session: Session, command: Command, argv: Argv) -> None:
         return
     wrapper = session.as_user(node.tracking.with_tracking(session, wrapper))
     node.router.submit_write(session, wrapper, [argv], encode_command(argv))
+    if may_block:
+        session.await_unblocking()
 
 
-def _wrapper_of(command: Command, writes: bool) -> Command:
+def _wrapper_of(command: Command, writes: bool, may_block: bool = False) -> Command:
     """Return RESPKV.ONCE with the flags and the keys of the command that it wraps."""
-    wrappers = _write_wrappers if writes else _read_wrappers
+    wrappers = _blocking_wrappers if may_block else _write_wrappers if writes else _read_wrappers
     wrapper = wrappers.get(command)
     if wrapper is not None:
         return wrapper
-    flags = command.flags & ~(BLOCKING | MAY_STORE) | WRITE
+    flags = command.flags & ~(BLOCKING | MAY_STORE) | WRITE | (BLOCKING if may_block else 0)
     if not writes:  # replicas may answer a read differently, so the leader logs its reply
         flags = flags & ~DENYOOM | READONLY | HOST_DEPENDENT
     first, last, step = command.keys

@@ -99,6 +99,13 @@ class Output:
             return False
         return True
 
+    def send_kill_notice(self, session: Session) -> None:
+        """Write any notice as the last output, unless that would put it inside a reply."""
+        notice, session.kill_notice = session.kill_notice, b""
+        is_open = self._writer is not None and not self._socket.transport.is_closing()
+        if notice and is_open and self.streamed.current is None:
+            self._socket.transport.write(notice)
+
     def discard(self, session: Session) -> None:
         """Drop all output, because the socket is lost."""
         assert self._socket.is_lost
@@ -485,6 +492,7 @@ class Output:
             self._node.stats.output_limit_closes += 1
             name = "the hard client-output-buffer-limit" if 0 < limit.hard < size else _BEFORE_LOGIN
             self._node.log_limit(session.label, name)
+            session.mark_killed(b"its output is over the limit")
             session.abort()
         elif not limit.soft or size <= limit.soft:
             self._over_soft_since = 0.0
@@ -494,6 +502,7 @@ class Output:
         elif time.monotonic() - self._over_soft_since > limit.seconds:
             self._node.stats.output_limit_closes += 1
             self._node.log_limit(session.label, "the soft client-output-buffer-limit")
+            session.mark_killed(b"its output is over the limit")
             session.abort()
         if size:
             self._node.client_memory.update(session)

@@ -205,6 +205,10 @@ def _has_other_subcommand(argvs: list[Argv]) -> bool:
 def _until_division(command: Command, argvs: list[Argv]) -> int:
     """Return the number of a run's calls up to the first that divides a pipeline, or 0."""
     if command is _ONCE:
+        for position, call in enumerate(once.wrapped_calls(argvs)):
+            inner = lookup(call[0])
+            if inner is not None and inner.accepts(len(call)) and is_blocking(inner, call):
+                return position + 1
         return len(argvs) if any([flags & INDEXED for flags in once.wrapped_flags(argvs)]) else 0
     if command.flags & MAY_DIVIDE & ~BLOCKING:
         return 1

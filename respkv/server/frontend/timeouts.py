@@ -43,6 +43,7 @@ def _time_out(node: Node, client: ClientSession) -> None:
     if client.output_bytes():  # a close would wait for the client to read them
         client.socket.reset()
     else:
+        client.mark_killed(b"it has reached the idle timeout")
         client.close_now()
 
 

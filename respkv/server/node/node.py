@@ -45,6 +45,7 @@ from respkv.server.node.clients.client_filters import ClientFilters
 from respkv.server.node.clients.gaps import Gaps
 from respkv.server.node.clients.internal_client import InternalClient
 from respkv.server.node.clients.library_warnings import LibraryWarnings
+from respkv.server.node.clients.login import LOGIN_ENDED
 from respkv.server.node.clients.memory import ClientMemory
 from respkv.server.node.clients.pause import Pause, Pauses
 from respkv.server.node.clients.room_queue import RoomQueues
@@ -216,7 +217,7 @@ class Node:
             self.change_users,
             self.semantics_in_use,
             process.persist_users,
-            self.close_soon,
+            self._end_login,
             self._acl_in_effect_changed,
         )
         self.conditional = ConditionalCommands(self.clients, loop, runtime, self.drain)
@@ -371,6 +372,18 @@ class Node:
         self.client_totals.add(client)
         self.users.assign_default_user(client)  # from now on, ACL changes apply to this client
         return b""
+
+    def make_remote(self, client: Session) -> None:
+        """Count a client as one of another host from now on.
+
+        Raises:
+            CommandError: protected mode refuses it, so it is closed after this reply.
+        """
+        client.socket.is_local = False
+        if self.protected_mode_refuses(False):
+            self.stats.connections_rejected += 1
+            client.kill_after_reply(b"protected mode refuses it")
+            raise CommandError(PROTECTED_MODE_ERROR)
 
     def _busiest_host(self) -> str:
         """Describe who holds the connections, because no tool can connect to ask."""
@@ -557,19 +570,23 @@ class Node:
         else:
             self.coordinator.confirm_acl(done)
 
+    def read_nothing(self, reader: InternalClient) -> None:
+        """Answer OK after a linearizable read, or else with the error that any read would get."""
+        if self.loading:  # no replica can serve the read yet
+            reader.reply(CommandError(self.readiness.loading_error))
+        else:
+            self.router.read_any(self._barrier_command, [b"RESPKV.USERS", b"", b""], reader)
+
     def confirm_users(self, done: Callable[[bool], None]) -> None:
         """Run a linearizable read as a barrier, so that the local ACL is current afterwards.
 
         `done` receives True once a local replica has applied everything that was committed before
         this call, and False if no leader confirmed the read.
         """
-        if self.loading:  # no replica can serve the read yet
-            done(False)
-            return
         reader = InternalClient(
             0, lambda reply: done(not isinstance(reply, CommandError)), lambda: done(False)
         )
-        self.router.read_any(self._barrier_command, [b"RESPKV.USERS", b"", b""], reader)
+        self.read_nothing(reader)
 
     def _written_indexes(self, client: Session) -> dict[int, int]:
         return self.router.written_indexes(client)
@@ -704,6 +721,10 @@ class Node:
         """Unregister another connection now, and close it after this turn."""
         self.forget(client)
         self.loop.call_soon(client.close_now)
+
+    def _end_login(self, client: Session) -> None:
+        client.mark_killed(LOGIN_ENDED)
+        self.close_soon(client)
 
     def close_when_answered(self, client: Session) -> None:
         """Close a connection once its outstanding commands have been answered."""

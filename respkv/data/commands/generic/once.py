@@ -6,16 +6,21 @@ from typing import Final
 from zlib import crc32
 
 from respkv.base.errors import CommandError, InvariantViolation, NoScript, Refused, RelayedError
-from respkv.base.semantics import ANSWER_SEMANTICS, PARTS_SEMANTICS
+from respkv.base.semantics import ANSWER_SEMANTICS, PARTS_SEMANTICS, SEAL_SEMANTICS
+from respkv.data.commands.common.blocking import BlockedReply
 from respkv.data.commands.common.effects import run_logged
 from respkv.data.commands.common.lost_values import lost_error, spread_loss
+from respkv.data.commands.deliveries import return_deliveries
 from respkv.data.commands.generic.once_replies import settled, with_17_digits
 from respkv.data.commands.key_specs import KeySpec
 from respkv.data.commands.table import (
+    BLOCKING,
     FAST,
+    FREES,
     INTERNAL,
     READONLY,
     SCRIPT,
+    SKIP_MONITOR,
     WRITE,
     Argv,
     Command,
@@ -24,13 +29,16 @@ from respkv.data.commands.table import (
     lookup,
     resolve_logged,
 )
+from respkv.data.keyspace.blocked import Ticket
 from respkv.data.keyspace.keyspace import Keyspace
 from respkv.data.keyspace.positions.requests import (
     ONCE_WORDS,
     Kept,
     deserialize,
+    sequence_of,
     serialize,
     size_of,
+    unwrapped,
 )
 from respkv.data.storage.damage import RecordLost
 from respkv.data.wire.reply import EncodedReply, Reply, encode, is_error
@@ -38,6 +46,7 @@ from respkv.data.wire.streamed_reply import is_long
 
 REPLY_COMMAND: Final = b"RESPKV.REPLY"
 NOTE_COMMAND: Final = b"RESPKV.NOTE"
+SEAL_COMMAND: Final = b"RESPKV.SEAL"
 # A script can return any error text, also that of a refusal. A client asks for the mark through
 # its id, because older releases accept that too.
 MARKED_ID_SUFFIX: Final = b"!mark"
@@ -60,6 +69,8 @@ def _key_positions(argv: Argv) -> list[int]:
 def once(keyspace: Keyspace, argv: Argv) -> Reply:
     """Return the stored reply, or else run the command and store its reply."""
     call = argv[ONCE_WORDS:]
+    if len(call) == 1 and call[0] == SEAL_COMMAND:
+        return seal(keyspace, argv)
     is_logged = keyspace.context.applying
     checksum = _crc32(b"\0".join(call)) if is_logged else checksum_of(call)
     result = keyspace.requests.find(argv[1], argv[2], checksum)
@@ -69,6 +80,11 @@ def once(keyspace: Keyspace, argv: Argv) -> Reply:
     position = keyspace.context.position
     try:
         reply = called.handler(keyspace, call)
+        if called.flags & BLOCKING:
+            if type(reply) is BlockedReply:
+                _leave_blocked(keyspace, Ticket(argv[1], argv[2], checksum))
+                return reply
+            keyspace.deliveries.note_ticket(argv[1], argv[2])
         if is_logged and keyspace.context.semantics >= PARTS_SEMANTICS:
             reply = settled(reply)
     except CommandError as error:
@@ -93,6 +109,38 @@ def once(keyspace: Keyspace, argv: Argv) -> Reply:
     if is_logged or reply is not None or call[0] != NOTE_COMMAND:
         remember(keyspace, argv, checksum, bounded(kept(keyspace, reply)), is_logged)
     return reply
+
+
+def _leave_blocked(keyspace: Keyspace, ticket: Ticket) -> None:
+    """Give its ticket to the call that has just blocked. The entry that serves it stores the reply."""
+    context, now_ms = keyspace.context, keyspace.now_ms
+    keyspace.blocked.by_id[context.index, context.position].ticket = ticket
+    keyspace.requests.note_blocked(now_ms, keyspace.to_unix_ms(now_ms), context.semantics)
+
+
+@command(name="RESPKV.SEAL", arity=1, flags=WRITE | INTERNAL | FREES | SKIP_MONITOR,
+         group="internal", since=SEAL_SEMANTICS)  # fmt: skip
+def seal(keyspace: Keyspace, argv: Argv) -> Reply:
+    """End the request of the RESPKV.ONCE in `argv`, and reply with `Requests.outcome`.
+
+    The client has the replies to its earlier requests, and lacks those to this one.
+    """
+    requests, deliveries, client = keyspace.requests, keyspace.deliveries, argv[1]
+    now_ms, semantics = keyspace.now_ms, keyspace.context.semantics
+    requests.check(client, argv[2])  # a seal that fails changes nothing
+    sequence = sequence_of(argv[2])
+    for token in deliveries.tokens_of(client, 0, sequence - 1):
+        deliveries.remove(token)
+    return_deliveries(keyspace, deliveries.tokens_of(client, sequence, sequence))
+    outcome = requests.outcome(client, argv[2])
+    requests.seal(client, argv[2], now_ms, keyspace.to_unix_ms(now_ms), semantics)
+    return revived(outcome)
+
+
+def call_to_run(keyspace: Keyspace, argv: Argv) -> Argv | None:
+    """Return a call without any RESPKV.ONCE, or None if its ticket would keep it from running."""
+    call = unwrapped(argv)
+    return call if call is argv or keyspace.requests.is_new(argv[1], argv[2]) else None
 
 
 def _wrapped_command(name: bytes) -> Command:
@@ -167,12 +215,15 @@ def remember(keyspace: Keyspace, argv: Argv, checksum: int, reply: Kept, is_logg
     Unless the command `is_logged`, the other replicas get it as an effect.
     """
     if is_logged:
-        unix_ms = keyspace.now_ms + keyspace.clock_offset_ms
-        keyspace.requests.store(
-            checksum, reply, keyspace.now_ms, unix_ms, keyspace.context.semantics
-        )
+        store(keyspace, checksum, reply)
     else:
         run_logged(keyspace, [REPLY_COMMAND, argv[1], argv[2], b"%d" % checksum, serialize(reply)])
+
+
+def store(keyspace: Keyspace, checksum: int, reply: Kept) -> None:
+    """Store the reply to the logged command whose ticket was looked up last."""
+    unix_ms = keyspace.now_ms + keyspace.clock_offset_ms
+    keyspace.requests.store(checksum, reply, keyspace.now_ms, unix_ms, keyspace.context.semantics)
 
 
 def kept(keyspace: Keyspace, reply: Reply) -> Kept:
@@ -199,6 +250,8 @@ def revived(reply: Kept) -> Reply:
         return [revived(each) for each in reply]
     if not isinstance(reply, tuple):
         return reply
+    if len(reply) == 0:  # `DROPPED`
+        return RelayedError(_TOO_LARGE_LINE[1:-2])
     if reply[0].startswith(b"-"):
         return RelayedError(reply[0][1:-2])
     return EncodedReply(reply[0], reply[1])

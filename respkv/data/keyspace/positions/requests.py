@@ -2,6 +2,7 @@
 
 A *ticket* is the command's second argument: a sequence number, or `sequence.step` for one of several
 commands of a request. Steps may arrive in any order. A higher sequence acknowledges all of them.
+A *seal* is stored as a step above all others, after which no further step of its request may run.
 
 The limits and the size estimates decide what is evicted, so they are part of the semantics.
 """
@@ -14,7 +15,7 @@ from typing import Any, Final
 from mypy_extensions import i64
 
 from respkv.base.errors import CommandError
-from respkv.base.semantics import USER_QUOTA_SEMANTICS
+from respkv.base.semantics import SEAL_SEMANTICS, USER_QUOTA_SEMANTICS
 from respkv.data.keyspace.positions.forgotten import Forgotten
 from respkv.data.keyspace.strings.packed import pack_counted, unpack_counted
 
@@ -27,7 +28,10 @@ RECORD_BYTES: Final = 500  # estimated overhead of a record, of a reply, and of 
 REPLY_BYTES: Final = 160
 ITEM_BYTES: Final = 40
 STEP_BYTES: Final = 64  # replaces `REPLY_BYTES` in a record, from `USER_QUOTA_SEMANTICS` on
+SHORT_BYTES: Final = REPLY_BYTES + 16  # dropping such a reply would free next to nothing
+RECENT_MS: Final = 60_000  # for so long after its last step, a request may be running or be sealed
 DIGITS_MAX: Final = 18
+SEAL_STEP: Final = 1_000_000_000_000_000_000  # it has more digits than the step of any ticket
 REPLIES_PER_STEP: Final = 512  # of a dump
 OLDEST_CACHED: Final = 128
 
@@ -45,11 +49,13 @@ OVERFLOWED: Final = (
     b"ONCEREPLY the replies to this request were too large to keep. The command was not run now, "
     b"but may have been run before"
 )
+SEALED: Final = b"ONCESEALED this request was sealed. The command has not run, and never will"
 MISMATCH: Final = b"ONCEMISMATCH this sequence was used for another command; use a new one"
 
 # None, an int, bytes or a str stand for themselves. A tuple holds any other reply in RESP2 and in
 # RESP3. A list holds the replies of a transaction.
 Kept = Any
+DROPPED: Final[Kept] = ()  # in place of the reply to a step that has run
 
 
 def unwrapped(argv: list[bytes]) -> list[bytes]:
@@ -58,6 +64,11 @@ def unwrapped(argv: list[bytes]) -> list[bytes]:
         return argv
     is_wrapped = argv[0] == b"RESPKV.ONCE" or argv[0].upper() == b"RESPKV.ONCE"
     return argv[ONCE_WORDS:] if is_wrapped else argv
+
+
+def sequence_of(ticket: bytes) -> int:
+    """Return the sequence of a valid ticket."""
+    return int(ticket.partition(b".")[0])
 
 
 class Result:
@@ -175,6 +186,34 @@ class Requests:
         Raises:
             CommandError: the command must not run, and its reply is not known.
         """
+        record = self._look_up(client, ticket)
+        if record is None or self._step > record.last_step:
+            return None
+        result = record.result_of(self._step)
+        if result is None:
+            if self._step <= record.dropped_step:
+                raise CommandError(OVERFLOWED)
+            if record.last_step == SEAL_STEP:
+                raise CommandError(SEALED)
+            return None
+        if result.checksum != checksum:
+            raise CommandError(MISMATCH)
+        self.repeats += 1
+        return result
+
+    def is_new(self, client: bytes, ticket: bytes) -> bool:
+        """Return whether `find` would let a command run."""
+        try:
+            return self.find(client, ticket, -1) is None
+        except CommandError:
+            return False
+
+    def check(self, client: bytes, ticket: bytes) -> None:
+        """Raise CommandError if a request is superseded, or may have been forgotten."""
+        self._look_up(client, ticket)
+
+    def _look_up(self, client: bytes, ticket: bytes) -> Record | None:
+        """Return the record of a ticket's request, or None if that request is new."""
         self._parse(ticket)
         if client != self._client:
             self._client, self._record = client, self.records.get(client)
@@ -187,20 +226,54 @@ class Requests:
             return None
         if self._sequence < record.sequence:
             raise CommandError(SUPERSEDED % record.sequence)
-        if self._sequence > record.sequence or self._step > record.last_step:
-            return None
-        result = record.result_of(self._step)
-        if result is None:
-            if self._step <= record.dropped_step:
-                raise CommandError(OVERFLOWED)
-            return None
-        if result.checksum != checksum:
-            raise CommandError(MISMATCH)
-        self.repeats += 1
-        return result
+        return record if self._sequence == record.sequence else None
 
     def store(self, checksum: int, reply: Kept, now_ms: int, unix_ms: int, semantics: int) -> None:
         """Store the result of the command that `find` has just accepted."""
+        record = self._renew(now_ms, semantics)
+        self._add_reply(record, self._step, checksum, reply)
+        self._evict(record.quota, now_ms, unix_ms, semantics)
+
+    def note_blocked(self, now_ms: int, unix_ms: int, semantics: int) -> None:
+        """Like `store`, for a call that has no result yet. It supersedes earlier requests too."""
+        self._evict(self._renew(now_ms, semantics).quota, now_ms, unix_ms, semantics)
+
+    def seal(self, client: bytes, ticket: bytes, now_ms: int, unix_ms: int, semantics: int) -> None:
+        """Let no further step run of a request that has passed `check`."""
+        record = self._look_up(client, ticket)
+        if record is None or record.last_step != SEAL_STEP:
+            self._step = SEAL_STEP
+            self.store(0, None, now_ms, unix_ms, semantics)
+
+    def outcome(self, client: bytes, ticket: bytes) -> list[Kept]:
+        """Return the last step of unknown outcome or -1, then each step that has run and its reply."""
+        record = self._look_up(client, ticket)
+        if record is None:
+            return [-1]
+        outcome: list[Kept] = [record.dropped_step]
+        for step, reply in zip(record.steps, record.replies, strict=True):
+            if step >> 32 != SEAL_STEP:
+                outcome += [step >> 32, reply]
+        return outcome
+
+    def erase(self, client: bytes, ticket: bytes) -> None:
+        """Forget that a step has run, because its effect was undone."""
+        self._parse(ticket)
+        record = self.records.get(client)
+        if record is None or record.sequence != self._sequence:
+            return
+        record = self._changeable(record)
+        self._client, self._record = client, record
+        steps, replies = record.steps, record.replies
+        record.steps, record.replies, record.last_step = [], [], record.dropped_step
+        record.positions.clear()
+        self._resize(record, 0)
+        for step, reply in zip(steps, replies, strict=True):
+            if step >> 32 != self._step:
+                self._add_reply(record, step >> 32, step & 0xFFFFFFFF, reply)
+
+    def _renew(self, now_ms: int, semantics: int) -> Record:
+        """Return the record of the request that was looked up last, with room for a reply."""
         if not self._has_user_quotas and semantics >= USER_QUOTA_SEMANTICS:
             self._begin_user_quotas()
         record = self._record
@@ -212,15 +285,16 @@ class Requests:
             record.sequence, record.last_step = self._sequence, -1
             self._drop_replies(record)
         elif record.size > RECORD_BYTES_MAX:
-            self._drop_replies(record)
-        quota = record.quota
+            self._shrink(record, semantics)
         if record.used_ms != now_ms:
             record.used_ms = now_ms
             self._order.move_to_end(self._client)
-            quota.clients.move_to_end(self._client)
-        self._add_reply(record, self._step, checksum, reply)
+            record.quota.clients.move_to_end(self._client)
+        return record
+
+    def _evict(self, quota: Quota, now_ms: int, unix_ms: int, semantics: int) -> None:
         if quota.large_size > BYTES_MAX:
-            self._drop_large_replies(quota)
+            self._drop_large_replies(quota, now_ms, semantics)
         while quota.size > BYTES_MAX:
             self._forget(quota.clients.oldest(), unix_ms)
 
@@ -350,16 +424,56 @@ class Requests:
         self._resize(record, record.size + size_of(reply) - saved)
 
     def _drop_replies(self, record: Record) -> None:
-        record.steps, record.replies, record.dropped_step = [], [], record.last_step
+        """Forget which steps have run. A seal stays."""
+        is_sealed, last_step = record.last_step == SEAL_STEP, record.last_step
+        if is_sealed:
+            steps = [step >> 32 for step in record.steps if step >> 32 != SEAL_STEP]
+            last_step = max([record.dropped_step, *steps])
+        record.steps, record.replies, record.dropped_step = [], [], last_step
         record.positions.clear()
         self._resize(record, 0)
+        if is_sealed:
+            self._add_reply(record, SEAL_STEP, 0, None)
 
-    def _drop_large_replies(self, quota: Quota) -> None:
-        """Free a quarter of the limit. The records stay, so that running pipelines can go on."""
-        for client in quota.clients.by_client:
-            record = self.records[client]
-            if record.size > LARGE_BYTES:
-                self._drop_replies(self._changeable(record))
+    def _drop_replies_above(self, record: Record, size_max: int) -> None:
+        """Replace the longer replies with `DROPPED`, in a new list: a dump may be reading the old."""
+        replies, size = record.replies.copy(), record.size
+        for position, reply in enumerate(replies):
+            reply_size = size_of(reply)
+            if reply_size > size_max:
+                replies[position] = DROPPED
+                size -= reply_size - REPLY_BYTES
+        record.replies = replies
+        self._resize(record, size)
+
+    def _shrink(self, record: Record, semantics: int) -> None:
+        """Free at least half of a record's replies, beginning with the longest."""
+        half = record.size // 2
+        if semantics >= SEAL_SEMANTICS:
+            for size_max in (LARGE_BYTES, SHORT_BYTES):
+                self._drop_replies_above(record, size_max)
+                if record.size <= half:
+                    return
+        self._drop_replies(record)
+
+    def _drop_large_replies(self, quota: Quota, now_ms: int, semantics: int) -> None:
+        """Free a quarter of the limit. The records stay, so that running pipelines can go on.
+
+        A record that has shrunk is still the oldest. While its request is recent, it loses its short
+        replies only if nothing else frees enough.
+        """
+        for is_sparing in (semantics >= SEAL_SEMANTICS, False):
+            for client in quota.clients.by_client:
+                record = self.records[client]
+                if record.size <= LARGE_BYTES:
+                    continue
+                record = self._changeable(record)
+                if not is_sparing:
+                    self._drop_replies(record)
+                elif now_ms - record.used_ms <= RECENT_MS and DROPPED in record.replies:
+                    self._drop_replies_above(record, LARGE_BYTES)
+                else:
+                    self._shrink(record, semantics)
                 if quota.large_size <= BYTES_MAX - BYTES_MAX // 4:
                     return
 

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from respkv.base.errors import CommandError, Unblocked
-from respkv.data.commands.table import Argv
+from respkv.data.commands.table import Argv, Command, resolve_logged
 from respkv.data.keyspace.blocked import BlockedCall, BlockedCallId
 from respkv.data.wire.reply import NULL_ARRAY, Reply
 from respkv.replication.replica.client import Client
@@ -34,6 +34,7 @@ class BlockedClientCall:
         self.timeout_ms = timeout_ms
         self.timer_ms = timeout_ms
         self.argv = argv
+        self.wrapped: tuple[Command, Argv] | None = None  # as submitted, if a wrapper calls it
         self.db = client.db
         self.keys: list[bytes] = []
         self.is_bound = False
@@ -51,10 +52,13 @@ class BlockedClientCall:
         if self.reason:
             self._request_end(self)
 
-    def reblock_argv(self) -> Argv:
+    def to_reblock(self) -> tuple[Command, Argv]:
         """Return the command that blocks the call again; the original timeout keeps running."""
+        if self.wrapped is not None:  # unchanged, because RESPKV.ONCE stores its checksum
+            return self.wrapped
         name = self.argv[0]
-        return [name, b"BLOCK", b"0", *self.argv[1:]] if name[:5] == b"XREAD" else self.argv
+        argv = [name, b"BLOCK", b"0", *self.argv[1:]] if name[:5] == b"XREAD" else self.argv
+        return resolve_logged(argv), argv
 
     def answered(self, reply: Reply) -> None:
         """Record that the call has ended: served, timed out or unblocked."""

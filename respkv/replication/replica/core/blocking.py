@@ -123,7 +123,7 @@ class BlockedClients:
                 replica.log_internal(self._wake_command, b"%d" % db, key)
                 self._wake_serial = self._proposals.current.serial
 
-    def defers(self, replica: ReplicaBase, client: Client, argv: Argv) -> bool:
+    def defers(self, replica: ReplicaBase, client: Client, command: Command, argv: Argv) -> bool:
         """Block a call without an entry if it is an idle poll; return whether that was done."""
         poll = deferrable_poll(replica, client, argv)
         if poll is None:
@@ -132,6 +132,7 @@ class BlockedClients:
         if not self._begin_deferring().add(replica, call, poll):
             return False
         call.keys, call.is_bound = poll.keys, poll.argv[0] == b"XREADGROUP"
+        call.wrapped = None if command.inner is None else (command, argv)
         client.submitted_call = None
         client.is_blocked = True
         client.block(call)
@@ -250,15 +251,16 @@ class BlockedClients:
         # A standalone server counts no starts, but each of them begins a term.
         token = b"%d.%d.%d.%d" % (raft.node_id, self.node_starts, raft.term, self._token_count)
         serial, now_ms = self._proposals.current.serial, replica.runtime.monotonic_ms()
-        mask = confirmations.mask_of(client, command, argvs[0])
+        called = command.inner or command
+        mask = confirmations.mask_of(client, called, argvs[0][command.inner_at :])
         argv = [self._caller_command.name, token, b"%d" % left_ms]
         if mask:
             confirmations.submitted(replica, client, token)
             argv.append(mask)
             confirmations.carry(serial, argv)
         replica.log_argv(self._caller_command, argv)
-        may_lose = b"0" in mask if mask else command.name in POPS
-        client.submitted_call = SubmittedCall(argvs, raw, serial, token, now_ms, may_lose)
+        may_lose = b"0" in mask if mask else called.name in POPS
+        client.submitted_call = SubmittedCall(command, argvs, raw, serial, token, now_ms, may_lose)
 
     def client_closed(self, replica: ReplicaBase, client: Client) -> None:
         """Cancel the client's blocking command if it is not applied yet, and refuse later ones."""
@@ -345,6 +347,9 @@ class BlockedClients:
         call.logged = blocked_call
         if blocked_call is not None:
             call.keys, call.is_bound = blocked_call.keys, blocked_call.bound
+        submitted = client.submitted_call
+        if submitted is not None and submitted.command.inner is not None:
+            call.wrapped = submitted.command, submitted.argvs[0]
         self._calls[call_id] = call
         client.is_blocked = True
         client.block(call)
@@ -463,8 +468,7 @@ class BlockedClients:
     def _reblock(self, replica: ReplicaBase, call: BlockedClientCall, left_ms: int) -> None:
         """Submit a call whose client is blocked already: it was deferred or dropped."""
         self._reblocking[call.client] = call
-        argv = call.reblock_argv()
-        command = resolve_logged(argv)
+        command, argv = call.to_reblock()
         replica.log_client_context(call.client)
         argvs, raw = [argv], encode_command(argv)
         self._proposals.current.log(raw)

@@ -19,6 +19,7 @@ PIPELINED_MAX: Final = 32  # unconfirmed pops of one connection; older ones coun
 SILENT_MS: Final = 3_000  # from TCP's acknowledgement of the reply: the worker's time to copy it
 SUSPECT_MS: Final = 3_000  # a close so near to a failure may be the client's reaction to it
 LOST_MS: Final = 2_000  # a node that is absent for less may only lag
+SEAL_MS: Final = 60_000  # for the client of a pop with a ticket to say whether it has the reply
 TOKENS_MAX: Final = 1_000  # in one command
 BULK_BYTES_MIN: Final = 6  # that RESP adds to a string
 KOMBU: Final = b"@kombu"  # in `redeliver-keys`: all keys of a BRPOP, if one has the separator
@@ -279,6 +280,8 @@ class Confirmations:
             pop = self._held.get(token)
             if pop is not None:
                 self._check_silence(replica, pop, delivery)
+                continue
+            if delivery.client and replica.log_clock.now_ms() < delivery.taken_ms + SEAL_MS:
                 continue
             node = node_of(token)
             if node == raft.node_id:

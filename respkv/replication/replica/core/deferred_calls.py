@@ -7,6 +7,7 @@ had been logged at once. A restart drops all blocked calls anyway.
 
 from typing import Final
 
+from respkv.data.commands.generic.once import call_to_run
 from respkv.data.commands.idle_polls import IdlePoll, idle_poll
 from respkv.data.keyspace.blocked import BlockedCallId
 from respkv.data.keyspace.local import ConsumerId
@@ -143,4 +144,5 @@ def _idle_poll_in(replica: ReplicaBase, db: int, argv: Argv) -> IdlePoll | None:
         return None
     keyspace.select(db)
     keyspace.context.leader_ms = max(replica.log_clock.now_ms(), keyspace.now_ms)
-    return idle_poll(keyspace, argv)
+    call = call_to_run(keyspace, argv)
+    return None if call is None else idle_poll(keyspace, call)

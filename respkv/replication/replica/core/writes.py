@@ -92,7 +92,7 @@ class WritePath(ReadPath):
             if self._refuses_write(client, command, argvs[0], len(raw), need):
                 return
         self._enter_batch(client, len(raw))
-        if may_block and self._blocked.defers(self, client, argvs[0]):
+        if may_block and self._blocked.defers(self, client, command, argvs[0]):
             return
         is_speculative = flags & SPECULATIVE != 0 and command.is_speculative(
             self.keyspace.node, argvs

@@ -6,9 +6,11 @@ from respkv.base.errors import CommandError, WrongType
 from respkv.base.semantics import ANSWER_SEMANTICS
 from respkv.data.commands.common.blocking import NOT_SERVED, SERVE_FUNCTIONS, ServeFunction
 from respkv.data.commands.common.lost_values import lost_error, spread_loss
+from respkv.data.commands.generic.once import bounded, kept, revived, store
+from respkv.data.commands.generic.once_replies import settled
 from respkv.data.commands.streams.lookup import lookup_readable
 from respkv.data.commands.streams.reads import ReadOptions, no_such_group
-from respkv.data.keyspace.blocked import BlockedCall
+from respkv.data.keyspace.blocked import BlockedCall, Ticket
 from respkv.data.keyspace.context import WRITING
 from respkv.data.keyspace.keyspace import Keyspace
 from respkv.data.keyspace.types.values import type_name
@@ -79,6 +81,9 @@ def _serve_key(keyspace: Keyspace, db_key: tuple[int, bytes]) -> float:
                 spread_loss(keyspace, call.argv, may_block=False)
                 skip += 1
                 continue
+            ticket = call.ticket
+            if ticket is not None and _ends_by_ticket(keyspace, call, ticket):
+                continue
             wanted_type, server = SERVE_FUNCTIONS[call.argv[0].upper()]
             reply: Reply = NOT_SERVED
             if type_name(value) == wanted_type:
@@ -89,6 +94,8 @@ def _serve_key(keyspace: Keyspace, db_key: tuple[int, bytes]) -> float:
                         reply = _read_each(keyspace, call, server)
                     else:
                         reply = _pop_first(keyspace, call, server, wanted_type)
+                    if ticket is not None and reply is not NOT_SERVED:
+                        reply = settled(reply)
                 except RecordLost as loss:  # of its destination
                     spread_loss(keyspace, call.argv, may_block=False)
                     reply = lost_error(loss)
@@ -98,10 +105,26 @@ def _serve_key(keyspace: Keyspace, db_key: tuple[int, bytes]) -> float:
                 skip += 1
             else:
                 if wanted_type == "list":  # a pop that has woken the feed still awaits its token
+                    if ticket is not None:
+                        keyspace.deliveries.note_ticket(ticket.client, ticket.number)
                     keyspace.deliveries.record(call.token, call.mask, keyspace.backing)
+                if ticket is not None:
+                    store(keyspace, ticket.checksum, bounded(kept(keyspace, reply)))
                 blocked_calls.answer(call, reply)
                 call.serving_seconds = clock() - ended
                 ended += call.serving_seconds
+
+
+def _ends_by_ticket(keyspace: Keyspace, call: BlockedCall, ticket: Ticket) -> bool:
+    """End a call without serving it, if its request is sealed, superseded or answered already."""
+    try:
+        result = keyspace.requests.find(ticket.client, ticket.number, ticket.checksum)
+    except CommandError as error:
+        keyspace.blocked.answer(call, error.without_frames())
+        return True
+    if result is not None:
+        keyspace.blocked.answer(call, revived(result.reply))
+    return result is not None
 
 
 def _pop_first(keyspace: Keyspace, call: BlockedCall, serve: ServeFunction, wanted: str) -> Reply:

@@ -108,7 +108,7 @@ def _change(session: ClientSession, argv: Argv, finish: Callable[[], Reply]) -> 
     def end(reply: Reply) -> None:
         node.router.answer(session, reply)
         session.login.changes_users = False
-        node.call_soon(wait.end if node.users.may_stay(session) else session.quit)
+        session.end_user_change(wait)
 
     wait = session.inbox.begin_wait(reasons.COMMAND)
     refresh_all(False, submit)  # nodes also learn which logins precede a password change

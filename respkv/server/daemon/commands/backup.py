@@ -189,12 +189,12 @@ def _status(session: ClientSession, words: Argv) -> Any:
     """STATUS [SPLITS]: describe the deployment and the local replicas, as JSON."""
     if [word.upper() for word in words] not in ([], [b"SPLITS"]):
         raise BadSyntax
-    request = StatusRequest(session, _deployment_ids(session))
+    request = StatusRequest(session, deployment_ids(session))
     request.start()
     return request.wait
 
 
-def _deployment_ids(session: ClientSession) -> list[str]:
+def deployment_ids(session: ClientSession) -> list[str]:
     """Return the deployment's ids; a server that has grown into a cluster has two."""
     cluster, backups = session.node.coordinator, session.node.backups
     if cluster is None:

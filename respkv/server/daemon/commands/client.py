@@ -121,6 +121,10 @@ def client_capa(session: ClientSession, argv: Argv) -> Reply:
         session.library.capabilities = "r"
     if b"stop-notice" in names:
         session.library.wants_stop_notice = True
+    if b"kill-notice" in names:
+        session.library.wants_kill_notice = True
+    if b"remote" in names:
+        session.node.make_remote(session)
     return OK
 
 

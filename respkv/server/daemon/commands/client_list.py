@@ -12,6 +12,7 @@ from respkv.server.node.clients.client_info import describe
 from respkv.server.node.clients.session import Session
 
 _ALWAYS: Final = CONNECTION | NOSCRIPT | LOADING | STALE
+_KILLED: Final = b"CLIENT KILL has selected it"
 
 
 @command(name="CLIENT|INFO", arity=2, flags=_ALWAYS, group="connection", tips=VARIES)
@@ -55,10 +56,10 @@ def client_kill(session: ClientSession, argv: Argv) -> Reply:
 
 def _close(client: Session, caller: ClientSession) -> None:
     if client is caller:
-        caller.stop_requests()
-        caller.node.call_soon(caller.quit)  # after its own reply
+        caller.kill_after_reply(_KILLED)
     else:
         node = caller.node
+        client.mark_killed(_KILLED)
         node.close_soon(client)
         # Commit the cancellation first, so no later push serves it.
         if client.submitted_call is not None:

@@ -5,8 +5,9 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
+from respkv.base.config.parsers import shown_address
 from respkv.base.config.tokenizer import to_bytes, to_text
-from respkv.base.errors import BadSyntax, ClusterDisabled, CommandError
+from respkv.base.errors import BadSyntax, ClusterDisabled, CommandError, TryAgain
 from respkv.data.acl.user import DEFAULT
 from respkv.data.commands.table import (
     ADMIN,
@@ -17,23 +18,27 @@ from respkv.data.commands.table import (
     NO_ASYNC_LOADING,
     NO_AUTH,
     NO_MULTI,
+    SKIP_MONITOR,
     STALE,
     Argv,
     command,
 )
 from respkv.data.keyspace.slots import slot_of
-from respkv.data.wire.reply import OK, Reply, Verbatim
+from respkv.data.wire.reply import OK, Reply, Verbatim, is_error
 from respkv.replication.cluster.client_ids import HTTP_CLIENT_NAME
 from respkv.replication.cluster.planner import NodeReport
+from respkv.replication.cluster.redirect import address_of
 from respkv.replication.cluster.signing import NEEDS_SECRET, accepted_secrets, lacks_secret
 from respkv.replication.cluster.view import PORT_MAX, bus_port
 from respkv.server.daemon.commands import cluster_replies as replies
+from respkv.server.daemon.commands.backup import deployment_ids
 from respkv.server.daemon.commands.cluster import cluster_of
 from respkv.server.frontend.client_session import ClientSession
 from respkv.server.member.coordination.coordinator import ClusterCoordinator
 from respkv.server.member.coordination.split_request import check_split
 from respkv.server.member.coordination.status import members_status, rebalance_plan
 from respkv.server.network.listener import check_can_listen
+from respkv.server.node.clients.internal_client import InternalClient
 from respkv.server.node.host.option_warnings import is_loopback, warn_of_empty_secret
 from respkv.server.node.waiting import reasons
 
@@ -56,9 +61,48 @@ def answer(session: ClientSession, argv: Argv) -> Reply:
     return fields or OK
 
 
-@command(name="RESPKV.PROBE", arity=1, flags=CONNECTION | INTERNAL | NO_AUTH | LOADING | STALE,
-         group="cluster")  # fmt: skip
+def _probe_in_transaction(session: ClientSession, argv: Argv) -> Reply:
+    if len(argv) > 1:
+        raise CommandError(b"ERR RESPKV.PROBE takes no argument inside a transaction")
+    return _health(session)
+
+
+@command(name="RESPKV.PROBE", arity=-1, group="cluster", in_transaction=_probe_in_transaction,
+         flags=CONNECTION | INTERNAL | NO_AUTH | LOADING | STALE | DIVIDES | SKIP_MONITOR)  # fmt: skip
 def probe(session: ClientSession, argv: Argv) -> Reply:
+    """RESPKV.PROBE [QUORUM]: describe the node to a client without a login."""
+    if len(argv) == 1:
+        return _health(session)
+    if len(argv) > 2 or argv[1].upper() != b"QUORUM":
+        raise BadSyntax
+    wait = session.inbox.begin_wait(reasons.COMMAND)
+
+    def answered(reply: Reply) -> None:
+        session.finish(wait, reply if is_error(reply) else _deployment(session))
+
+    session.node.read_nothing(InternalClient(0, answered, lambda: answered(TryAgain())))
+    return wait
+
+
+def _deployment(session: ClientSession) -> Reply:
+    """Return the semantics in use, the mode, the deployment's ids and its members' addresses."""
+    node, cluster = session.node, session.node.cluster
+    try:
+        ids = [each.encode() for each in deployment_ids(session)]
+    except OSError as error:
+        return CommandError(to_bytes(f"ERR the server cannot store its id: {error}"))
+    if cluster is None:
+        return [node.semantics_in_use(), b"standalone", ids, []]
+    addresses = [address_of(each, session.endpoint) for each in cluster.view.nodes.values()]
+    return [
+        node.semantics_in_use(),
+        b"cluster" if node.in_cluster_mode else b"replicated",
+        ids,
+        [to_bytes(shown_address(each.host, each.port)) for each in addresses],
+    ]
+
+
+def _health(session: ClientSession) -> Reply:
     """Return, in the format of INFO, what health checks must know without a login or in a pause.
 
     It also names the connection, because a pause would hold the HTTP process's HELLO.

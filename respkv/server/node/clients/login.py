@@ -14,6 +14,8 @@ UNKNOWN: Final = 0
 CURRENT: Final = 1
 UNSURE: Final = 2
 
+LOGIN_ENDED: Final = b"its user, password or permissions have changed"
+
 
 class Login:
     """The part of a session that `AccessControl` maintains."""

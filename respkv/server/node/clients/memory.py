@@ -100,6 +100,7 @@ class ClientMemory:
         for client, size in evicted:
             self._log(client, size)
             self._on_evicted()
+            client.mark_killed(b"all clients together are over maxmemory-clients")
             client.abort()
 
     def _exhaust_memory(self) -> bool:

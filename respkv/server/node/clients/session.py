@@ -73,6 +73,7 @@ class ClientLibrary:
         self.version = b""
         self.capabilities = ""  # one letter each
         self.wants_stop_notice = False  # see `frontend/draining.py`
+        self.wants_kill_notice = False  # see `Session.mark_killed`
 
 
 class Activity:
@@ -117,6 +118,7 @@ class Session(Client):
         self.streamed_commands: list[Argv] = []  # COMMANDLOG waits for the size of their replies
         self.counted_bytes = 0  # its `buffer_bytes` in `ClientTotals`
         self.last_search: Argv | None = None  # if it may be run again
+        self.kill_notice = b""  # the line that is to precede the close
 
     @property
     def closing(self) -> bool:
@@ -271,6 +273,10 @@ class Session(Client):
             self.when_answered(wait.end)
         return wait
 
+    def await_unblocking(self) -> None:
+        """Let later requests wait for the blocking command that has just been submitted."""
+        raise NotImplementedError
+
     def when_answered(self, call: Callable[[], None]) -> None:
         """Invoke `call` once no command is in flight. Only the holder of the wait may do this."""
         raise NotImplementedError
@@ -314,6 +320,15 @@ class Session(Client):
     @property
     def is_answered(self) -> bool:
         """Whether every command has been answered, and no streamed reply is outstanding."""
+        raise NotImplementedError
+
+    def mark_killed(self, cause: bytes) -> None:
+        """Note that the coming close is meant. A proxy passes those on, and hides all others."""
+        if self.library.wants_kill_notice:
+            self.kill_notice = b"-KILLED the server closes this connection: %b\r\n" % cause
+
+    def kill_after_reply(self, cause: bytes) -> None:
+        """Run no further request, and close once the running command has been answered."""
         raise NotImplementedError
 
     def quit(self) -> None:

@@ -4,9 +4,12 @@ from collections.abc import Iterable
 from typing import Final
 
 from respkv.base.entry import Entry
+from respkv.base.errors import CommandError
+from respkv.data.commands.generic.once import SEAL_COMMAND
 from respkv.data.commands.table import Handler
 from respkv.data.keyspace.event_classes import EXPIRED, HASH
 from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.positions.requests import sequence_of, unwrapped
 from respkv.data.wire.reply import Reply
 from respkv.data.wire.run import Argv
 from respkv.replication.replica.execution.replay import apply_entry, parse_entry
@@ -51,7 +54,8 @@ class _Expiries(Observer):
         has_events = self._search.query.key_matches and self._search.covers(partition, entry)
         local.events, local.on_event = EXPIRED | HASH, self._note_expiry
         local.changed = [] if has_events else None
-        if (number, entry.index) in self._entries or (has_events and RETURN in entry.payload):
+        may_return = has_events and (RETURN in entry.payload or SEAL_COMMAND in entry.payload)
+        if (number, entry.index) in self._entries or may_return:
             runs = parse_entry(entry)
             argvs = [argv for run in runs or () for argv in run[0]]
             self._positions = {id(argv): position for position, argv in enumerate(argvs)}
@@ -62,8 +66,9 @@ class _Expiries(Observer):
 
     def run_command(self, handler: Handler, keyspace: Keyspace, argv: Argv) -> Reply:
         self._id = self._id._replace(position=self._positions[id(argv)])
-        if argv[0] == RETURN and keyspace.local.changed is not None:
-            for delivery in filter(None, map(keyspace.deliveries.by_token.get, argv[1:])):
+        if keyspace.local.changed is not None:
+            tokens = _tokens_to_return(keyspace, argv)
+            for delivery in filter(None, map(keyspace.deliveries.by_token.get, tokens)):
                 self._add_event(delivery.db, [RETURN, delivery.key, *delivery.elements()])
         try:
             return handler(keyspace, argv)
@@ -82,6 +87,19 @@ class _Expiries(Observer):
         event = Write(self._time_ms, self._id._replace(step=EVENT), db, b"", argv[0], argv)
         if self._search.accepts(event):
             self.events.append(event)
+
+
+def _tokens_to_return(keyspace: Keyspace, argv: Argv) -> list[bytes]:
+    if argv[0] == RETURN:
+        return argv[1:]
+    if unwrapped(argv) != [SEAL_COMMAND]:
+        return []
+    try:
+        keyspace.requests.check(argv[1], argv[2])
+    except CommandError:
+        return []
+    sequence = sequence_of(argv[2])
+    return keyspace.deliveries.tokens_of(argv[1], sequence, sequence)
 
 
 def _take_events(keyspace: Keyspace) -> None:

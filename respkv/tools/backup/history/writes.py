@@ -9,6 +9,7 @@ import respkv.server.daemon.commands  # noqa: F401 - declares all commands, whic
 from respkv.base.entry import COMMANDS, FORWARDED, Entry
 from respkv.base.errors import CommandError
 from respkv.base.semantics import HISTORY_SEMANTICS
+from respkv.data.commands.generic.once import SEAL_COMMAND
 from respkv.data.commands.generic.restores import KEPT, undone_keys
 from respkv.data.commands.geo.store import GEOSTORE
 from respkv.data.commands.table import (
@@ -174,7 +175,7 @@ def writes_in(partition: PartitionHistory, entry: Entry) -> Iterator[Write]:
                 yield write._replace(db=0, name=call[0], argv=call)
             elif name == EVICT:
                 yield Write(time_ms, write_id, int(argv[1]), b"", name, argv)
-            elif name == RETURN:
+            elif name in (RETURN, SEAL_COMMAND):
                 yield Write(time_ms, write_id, db, b"", name, [name])
             elif name in (POPULATE, GEOSTORE, _LOGGED_SCRIPT):
                 yield write

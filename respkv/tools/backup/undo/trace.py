@@ -9,6 +9,7 @@ from respkv.base.semantics import HISTORY_SEMANTICS
 from respkv.data.acl.used_keys import used_keys
 from respkv.data.commands.arguments import int64_or_none
 from respkv.data.commands.common.blocking import BlockedReply
+from respkv.data.commands.generic.once import SEAL_COMMAND
 from respkv.data.commands.generic.restores import undone_keys
 from respkv.data.commands.table import BLOCKING, WRITE, Handler, resolve_logged
 from respkv.data.keyspace.blocked import BlockedCallId
@@ -30,7 +31,11 @@ _NOT_KEYS: Final = {
     b"RESPKV.CONFIGURE": "options",
     b"RESPKV.SETINDEXES": "search indexes",
 }
-_WRITES_OF_NODES: Final = {EVICT: "evicted", RETURN: "a job returned to it"}
+_WRITES_OF_NODES: Final = {
+    EVICT: "evicted",
+    RETURN: "a job returned to it",
+    SEAL_COMMAND: "a job returned to it",
+}
 
 Key = tuple[int, bytes]  # database, name
 # An atomic step of a replay: its partition, its entry's index, and its number in the entry.
