@@ -84,4 +84,6 @@ LIST_DEADLINE_SEMANTICS: Final = 11  # a delivery returns with the deadline of i
 NACK_COUNT_SEMANTICS: Final = 11  # XNACK refuses a count of IDs above 31 bits in Redis' words
 # RESPKV.SEAL exists, blocked calls and deliveries may have tickets, and a record of RESPKV.ONCE drops
 # its long replies before the others.
+# RESPKV.SEAL exists, and blocked calls and deliveries may have tickets. RESPKV.ONCE logs some reads
+# instead of their replies, and its records drop long replies before the others.
 SEAL_SEMANTICS: Final = 11

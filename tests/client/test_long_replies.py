@@ -44,6 +44,10 @@ def test_all_forms_store_the_same_replies():
                 first, repeat = first_and_repeat(keyspace, line)
                 assert first[4:] == sent(begin(keyspace, line))
                 assert repeat.startswith(b"*1\r\n-ONCEREPLY")
+            reads = "LRANGE l 0 69", "LRANGE l 70 72", "LRANGE l 70 75", "LINDEX l 80", "SCARD a"
+            for step, line in enumerate(reads):
+                reply = once(keyspace, split(f"RESPKV.ONCE e 1.{step} {line}"))
+                assert sent(reply) == sent(begin(keyspace, line))
             for _ in range(2):
                 reply = once(keyspace, split("RESPKV.ONCE d 1 LPOP l 60"))
                 assert encode(reply, 2) == encode([b"s"] * 60, 2)

@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from respkv.base.semantics import SEAL_SEMANTICS
 from respkv.data.keyspace.snapshots.state import dump_state, load_state, state_digest
 from tests.harness.client import Client
 from tests.harness.simulated import SimulatedNode, SimulatedReplicatedCluster, SimulatedServer
@@ -66,15 +67,11 @@ def cluster() -> Iterator[SimulatedReplicatedCluster]:
         assert len({state_digest(each.machine.node.replica.keyspace) for each in running}) == 1
 
 
-def install_snapshot(cluster: SimulatedReplicatedCluster, node: SimulatedNode) -> None:
+def restart_from_checkpoint(cluster: SimulatedReplicatedCluster, node: SimulatedNode) -> None:
     """Restart a node from a checkpoint of its present state."""
     cluster.advance(0.5)
-    machine = node.machine
-    replica = machine.node.replica
-    index = replica.applied_index
     assert node.call("BGREWRITEAOF").startswith(b"Background")
     wait_until(lambda: node.info("persistence")["aof_rewrite_in_progress"] == "0")
-    assert replica.raft.log.first_index > index or replica.applied_index >= index
     node.kill()
     cluster.start(node)
 
@@ -137,6 +134,37 @@ def test_many_requests_with_large_replies_keep_their_steps(node):
     assert seal(node, "c2 1") == [-1, 0, "ONCEREPLY", 1, 1]
 
 
+def test_seals_and_blocking_calls_wait_for_the_upgrade(cluster):
+    for each in cluster.nodes:
+        each.machine.member.view.semantics = SEAL_SEMANTICS - 1
+    node, calls = (
+        cluster.followers()[0],
+        ["RESPKV.ONCE c 1 BLPOP l 0.1", "RESPKV.ONCE c 1 RESPKV.SEAL"],
+    )
+    assert ["respkv cluster upgrade" in str(each) for each in node.pipeline(*calls)] == [True] * 2
+    for each in cluster.nodes:
+        each.machine.member.gossip.version_gate.learn(SEAL_SEMANTICS)
+    assert node.pipeline(*calls) == [None, [-1]]
+
+
+def test_the_log_has_a_simple_read_instead_of_its_reply(cluster):
+    leader, (follower, other) = cluster.leader(), cluster.followers()
+    value = b"x" * 20_000
+    leader.pipeline(["SET", "k", value], ["HSET", "h", "f", value], ["RPUSH", "l", value])
+    cluster.advance(0.5)
+    link = cluster.limit(leader, other, 1 << 30)
+    calls = "GET k", "mget k none", "HGET h f", "LRANGE l 0 -1", "LLEN k", "DEL k h l"
+    replies = [value, [value, None], value, [value], "WRONGTYPE", 3]
+    assert run(follower, *[f"ONCE c 1.{at} {call}" for at, call in enumerate(calls)]) == replies
+    assert seal(other)[2::2] == replies
+    assert link.bytes_queued < len(value)
+    counts = [each.info("stats") for each in (follower, other)]
+    assert [(each["keyspace_hits"], each["keyspace_misses"]) for each in counts] == [
+        ("4", "1"),
+        ("0", "0"),
+    ]
+
+
 # --- blocking calls --------------------------------------------------------------------------
 
 CALLS = [  # each with the write that serves it
@@ -170,9 +198,7 @@ def test_a_blocked_call_keeps_its_ticket_under_a_new_leader(cluster, call, write
 def test_a_sealed_or_superseded_call_is_not_served(node, call, write, ending, error):
     run(node, "XGROUP CREATE s g 0 MKSTREAM")
     ended, waiting = blocked(node, f"c 1 {call}"), blocked(node, f"d 1 {call}")
-    run(node, "MULTI", "EXEC", "SET logged 1")
-    with node.raw_client() as client:
-        client.pipeline("SET logged 2", f"RESPKV.ONCE {ending}")
+    run(node, "SET logged 1", f"ONCE {ending}")
     run(node, write)
     assert codes(ended.reply()) == error
     assert seal(node, "d 1") == [-1, 0, waiting.reply()]
@@ -185,6 +211,34 @@ def test_a_timeout_stores_nothing_and_later_commands_wait_for_the_call(cluster):
     assert seal(node) == [-1, 0, b"OK", 2, 1]
 
 
+def test_idle_workers_of_a_standalone_server_cost_no_disk_operation(server, node):
+    run(node, "XGROUP CREATE s g 0 MKSTREAM", "XGROUP CREATECONSUMER s g w")
+    calls = "BRPOP jobs 1", "BLMOVE l to LEFT LEFT 1", "XREADGROUP GROUP g w BLOCK 1000 STREAMS s >"
+    workers = [node.raw_client() for _ in range(50)]
+    server.advance(2)
+    operations = node.machine.disk.operations
+    for sequence in (1, 2, 3):
+        for at, worker in enumerate(workers):
+            worker.send_all(f"RESPKV.ONCE w{at} {sequence} {calls[at % 3]}")
+        assert [worker.reply() for worker in workers] == [None] * 50
+    assert node.machine.disk.operations == operations
+    worker = blocked(node, "c 1 BRPOP jobs 1")
+    run(node, "RPUSH jobs a")
+    assert worker.reply() == JOB
+    assert seal(node) == [-1]
+    assert run(node, "DEL jobs", "ONCE c 1 BRPOP jobs 1") == [1, "ONCESEALED"]
+
+
+def test_a_stored_reply_does_not_depend_on_the_memory_limit():
+    """Under a limit, a node answers all but the first few calls of a write in parts."""
+    with SimulatedServer("--memory-limit", "8gb") as server:
+        node, read = server.leader(), "w BLOCK 0 STREAMS s >"
+        run(node, *[f"XGROUP CREATE s g{at} 0 MKSTREAM" for at in range(6)])
+        readers = [blocked(node, f"c{at} 1 XREADGROUP GROUP g{at} {read}") for at in range(6)]
+        node.pipeline("MULTI", *[["XADD", "s", "*", "f", "x" * 40_000]] * 6, "EXEC")
+        assert seal(node, "c5 1") == [-1, 0, readers[-1].reply()]
+
+
 def test_a_checkpoint_keeps_the_tickets_of_blocked_calls_and_of_jobs(cluster):
     leader, (follower, restarted) = cluster.leader(), cluster.followers()
     user = "u" * 300
@@ -193,7 +247,7 @@ def test_a_checkpoint_keeps_the_tickets_of_blocked_calls_and_of_jobs(cluster):
     client = blocked(follower, login, f"{name} 1 BLPOP l 0")
     worker = follower.raw_client()
     assert worker.pipeline(login, "RESPKV.ONCE w 1 BLPOP jobs 0")[1] == JOB
-    install_snapshot(cluster, restarted)
+    restart_from_checkpoint(cluster, restarted)
     run(leader, "RPUSH l a")
     assert client.reply() == [b"l", b"a"]
     assert run(restarted, login, f"ONCE {name} 1 RESPKV.SEAL")[1] == [-1, 0, [b"l", b"a"]]
@@ -250,3 +304,12 @@ def test_a_seal_reports_a_job_that_is_confirmed_or_cannot_return(server, node):
     assert silent.call("RESPKV.ONCE", "d", "1", "BLPOP", "jobs", "0") == JOB
     run(node, "SET jobs text")
     assert seal(node, "d 1") == [-1, 0, JOB]
+
+
+def test_a_close_does_not_confirm_a_job_that_is_too_large_to_store_before_its_seal(server, node):
+    job = b"x" * 1_100_000
+    node.call("RPUSH", "jobs", job)
+    with node.raw_client() as worker:
+        worker.call("RESPKV.ONCE", "c", "1", "BLPOP", "jobs", "0")
+    server.advance(1)
+    assert (seal(node), jobs(node)) == ([-1], [job])

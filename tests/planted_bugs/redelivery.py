@@ -47,8 +47,8 @@ BUGS = [
     ),
     _bug(
         "a close near a failure confirms",
-        "if is_suspect:",
-        "if False:",
+        "if is_suspect or ",
+        "if ",
         test="test_a_close_near_a_failure_returns_the_job_of_a_worker",
     ),
     _bug("a first pop is suspect too", "client.blocking_calls > 1", "client.blocking_calls > 0"),

@@ -58,9 +58,9 @@ def may_reply_in_parts(keyspace: Keyspace) -> bool:
 def serves_many(keyspace: Keyspace) -> bool:
     """Return whether the replies to the blocked calls of one command could fill the memory limit.
 
-    Those replies are not stored, so nodes may decide differently.
+    Nodes may decide differently, so this is false for a reply that RESPKV.ONCE stores.
     """
-    is_limited = keyspace.node.memory_budget is not None
+    is_limited = keyspace.node.memory_budget is not None and not keyspace.blocked.stores_reply
     return is_limited and len(keyspace.blocked.answered) >= SERVED_WHOLE_MAX
 
 

@@ -82,6 +82,7 @@ class BlockedCalls:
         # With a plain dict, finding the first key would walk over all keys served before it.
         self.ready: OrderedDict[tuple[int, bytes], None] = OrderedDict()
         self.answered: list[tuple[BlockedCallId, object]] = []
+        self.stores_reply = False  # of the call that is being served, which has a ticket
         self.answered_nodes: set[int] = set()  # on the leader: the followers of those clients
 
     def add(self, term: int, call: BlockedCall) -> None:

@@ -296,7 +296,8 @@ class Dispatcher:
                 command = once.resolve_wrapped(argv)
             else:
                 command = resolve(argv)
-            flags, is_free = command.flags, grants_nothing(command, argv)
+            flags = command.flags
+            is_free = command.is_subcommand and grants_nothing(command, argv)
             if (
                 not (session.login.authenticated or flags & NO_AUTH or is_free)
                 and node.users.requires_password

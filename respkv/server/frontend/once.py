@@ -21,6 +21,7 @@ from respkv.data.commands.table import (
     READONLY,
     SCRIPT,
     SKIP_MONITOR,
+    SPECULATIVE,
     TABLE,
     WRITE,
     Argv,
@@ -29,7 +30,9 @@ from respkv.data.commands.table import (
     lookup,
     resolve,
 )
+from respkv.data.keyspace.event_classes import KEY_MISS
 from respkv.data.keyspace.positions.requests import ONCE_WORDS
+from respkv.data.scripts.cache import is_evalsha
 from respkv.data.wire.run import encode_command
 from respkv.server.frontend.checks import passes_checks
 from respkv.server.frontend.once_pipeline import submit_pipeline
@@ -45,9 +48,21 @@ CLIENT_ID_BYTES_MAX: Final = 128
 BAD_CLIENT_ID: Final = b"ERR the client id must have 1 to 128 bytes, and no spaces"
 IN_MULTI: Final = b"ERR RESPKV.ONCE cannot be queued; wrap the transaction's EXEC instead"
 NOT_COVERED: Final = b"ERR RESPKV.ONCE cannot run '%b', which %b; send the command by itself"
-_write_wrappers: Final[dict[Command, Command]] = {}  # caches of `_wrapper_of`
-_read_wrappers: Final[dict[Command, Command]] = {}
-_blocking_wrappers: Final[dict[Command, Command]] = {}
+# Every replica gives these reads the same reply, at a cost that the request bounds. Their replies are
+# therefore part of the semantics.
+_REPLICATED_READS: Final = frozenset(
+    b"""
+    GET MGET GETRANGE STRLEN EXISTS HGET HMGET HEXISTS LINDEX LRANGE LLEN SISMEMBER SCARD ZSCORE ZCARD
+    """.split()
+)
+# The kinds of wrappers, as the flags that they add.
+_OF_WRITE: Final = WRITE
+_OF_BLOCKING: Final = WRITE | BLOCKING
+_OF_REPLICATED_READ: Final = WRITE | READONLY
+_OF_READ: Final = WRITE | READONLY | HOST_DEPENDENT  # the leader logs its reply
+_wrappers: Final[dict[int, dict[Command, Command]]] = {  # the cache of `_wrapper_of`
+    kind: {} for kind in (_OF_WRITE, _OF_BLOCKING, _OF_REPLICATED_READ, _OF_READ)
+}
 
 
 class FastPath:
@@ -57,7 +72,7 @@ class FastPath:
         self._user = self._client_id = self._record = b""  # the last call of `record_name`
 
     def submit(self, node: Node, session: Session, argvs: list[Argv], raw: bytes) -> bool:
-        """Submit a run that is not mixed; return False unless it wraps ordinary writes with keys."""
+        """Submit a run that is not mixed; return False unless it wraps scripts or ordinary writes."""
         first = argvs[0]
         if len(first) <= ONCE_WORDS or first[0] != ONCE.name:
             return False
@@ -65,8 +80,7 @@ class FastPath:
         checked = [first] if session.permissions is None else argvs
         if (
             command is None
-            or command.flags & (NOT_ORDINARY | WRITE) != WRITE
-            or not command.keys[0]
+            or not _may_be_fast(node, session, command)
             or session.transaction is not None
             or session.tracking is not None
             or node.memory.refusal
@@ -79,15 +93,36 @@ class FastPath:
         record = self._record
         if not record:
             return False
-        if record != client_id:
+        if command.flags & SCRIPT:
+            called, calls = command, list[Argv]()
             for argv in argvs:
-                argv[1] = record
-            raw = b"".join([encode_command(argv) for argv in argvs])
+                called, call = node.scripts.with_source(command, argv[ONCE_WORDS:])
+                if is_evalsha(called):
+                    return False
+                calls.append([ONCE.name, record, argv[2], *call])
+            wrapper, argvs = (
+                session.as_user(_wrapper_of(resolve(calls[0][ONCE_WORDS:]), _OF_WRITE)),
+                calls,
+            )
+        else:
+            wrapper = _wrapper_of(command, _OF_WRITE)
+            if record != client_id:
+                for argv in argvs:
+                    argv[1] = record
+                raw = b"".join([encode_command(argv) for argv in argvs])
         session.last_command = command.display_name
         node.command_stats.call(command.stats_number, len(argvs))
         session.activity.commands += len(argvs)
-        node.router.submit_write(session, _wrapper_of(command, True), argvs, raw)
+        node.router.submit_write(session, wrapper, argvs, raw)
         return True
+
+
+def _may_be_fast(node: Node, session: Session, command: Command) -> bool:
+    """Return whether `check` accepts every call of a command, and a run needs no division."""
+    if command.flags & (SCRIPT | READONLY) == SCRIPT:
+        # Each message must follow the reply to its script.
+        return session.subscriptions is None and not isinstance(node.router, ClusterRouter)
+    return command.flags & (NOT_ORDINARY | WRITE) == WRITE and command.keys[0] != 0
 
 
 def is_mixed(argvs: list[Argv]) -> bool:
@@ -110,6 +145,29 @@ def wrapped_flags(argvs: list[Argv]) -> list[int]:
             if command is not None:
                 flags.append(command.flags)
     return flags
+
+
+def needs_leader(node: Node, session: Session, argvs: list[Argv]) -> bool:
+    """Return whether a run may wrap a script or a read that only the leader can execute."""
+    for argv in argvs:
+        command = lookup(argv[ONCE_WORDS]) if len(argv) > ONCE_WORDS else None
+        if (
+            command is not None
+            and command.flags & (SPECULATIVE | MAY_STORE | WRITE) != WRITE
+            and not _is_replicated(node, session, command)
+        ):
+            return True
+    return False
+
+
+def _is_replicated(node: Node, session: Session, command: Command) -> bool:
+    """Return whether a read is logged instead of its reply. It then sends no keyspace event."""
+    return (
+        command.name in _REPLICATED_READS
+        and session.tracking is None
+        and not node.notifications.classes & KEY_MISS
+        and node.semantics_in_use() >= SEAL_SEMANTICS
+    )
 
 
 def wrapped_calls(argvs: list[Argv]) -> list[Argv]:
@@ -182,8 +240,12 @@ def submit(node: Node, session: Session, command: Command, argv: Argv) -> None:
     if command.flags & SCRIPT:
         command, call = node.scripts.with_source(command, call)
     argv = [ONCE.name, record_name(session, argv[1]), argv[2], *call]
-    writes, may_block = is_logged(command, call), is_blocking(command, call)
-    wrapper = _wrapper_of(resolve_wrapped(call), writes, may_block)
+    writes = is_logged(command, call)
+    if writes:
+        kind = _OF_BLOCKING if is_blocking(command, call) else _OF_WRITE
+    else:
+        kind = _OF_REPLICATED_READ if _is_replicated(node, session, command) else _OF_READ
+    wrapper = _wrapper_of(resolve_wrapped(call), kind)
     if node.memory.refusal and writes and command.flags & DENYOOM:
         node.router.submit_read(
             session, wrapper.with_handler(recaller(node.memory.refusal)), [argv]
@@ -191,19 +253,19 @@ def submit(node: Node, session: Session, command: Command, argv: Argv) -> None:
         return
     wrapper = session.as_user(node.tracking.with_tracking(session, wrapper))
     node.router.submit_write(session, wrapper, [argv], encode_command(argv))
-    if may_block:
+    if kind == _OF_BLOCKING:
         session.await_unblocking()
 
 
-def _wrapper_of(command: Command, writes: bool, may_block: bool = False) -> Command:
+def _wrapper_of(command: Command, kind: int) -> Command:
     """Return RESPKV.ONCE with the flags and the keys of the command that it wraps."""
-    wrappers = _blocking_wrappers if may_block else _write_wrappers if writes else _read_wrappers
+    wrappers = _wrappers[kind]
     wrapper = wrappers.get(command)
     if wrapper is not None:
         return wrapper
-    flags = command.flags & ~(BLOCKING | MAY_STORE) | WRITE | (BLOCKING if may_block else 0)
-    if not writes:  # replicas may answer a read differently, so the leader logs its reply
-        flags = flags & ~DENYOOM | READONLY | HOST_DEPENDENT
+    flags = command.flags & ~(BLOCKING | MAY_STORE) | kind
+    if kind & READONLY:
+        flags &= ~DENYOOM
     first, last, step = command.keys
     if flags & MOVABLE_KEYS or not first:
         spec = ONCE.specs[0]

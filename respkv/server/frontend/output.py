@@ -103,7 +103,7 @@ class Output:
         """Write any notice as the last output, unless that would put it inside a reply."""
         notice, session.kill_notice = session.kill_notice, b""
         is_open = self._writer is not None and not self._socket.transport.is_closing()
-        if notice and is_open and self.streamed.current is None:
+        if notice and is_open and not (self.streamed.is_midway or self._withheld):
             self._socket.transport.write(notice)
 
     def discard(self, session: Session) -> None:
@@ -342,6 +342,9 @@ class Output:
             long.end_with(TryAgain())
         data, has_more = streamed.next_slice(session, long)
         self._streamed_bytes += len(data)
+        if session.library.wants_kill_notice and not streamed.is_midway:
+            self.check_limits(session)  # while the notice can still take the reply's place
+        streamed.is_midway = has_more and (streamed.is_midway or len(data) > 0)
         if data:
             self._write(session, data)
         if streamed.is_broken:  # a client would take an array that ends in errors for complete

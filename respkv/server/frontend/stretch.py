@@ -239,8 +239,8 @@ def _note_scripts(
     if command is _ONCE:
         for flags in once.wrapped_flags(argvs):
             wrapped |= flags
-            # The leader also logs the reply of a read.
-            pipeline.has_scripts |= flags & (SPECULATIVE | MAY_STORE | WRITE) != WRITE
+        if wrapped & (SPECULATIVE | MAY_STORE | READONLY) or not wrapped & WRITE:
+            pipeline.has_scripts |= once.needs_leader(session.node, session, argvs)
         pipeline.scripts_may_publish |= wrapped & SCRIPT != 0
     elif command.flags & SPECULATIVE:
         pipeline.has_scripts |= not command.accepts(len(argvs[0])) or command.is_speculative(

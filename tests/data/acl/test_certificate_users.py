@@ -52,6 +52,15 @@ def test_a_certificate_logs_its_user_in(server: TlsServer) -> None:
     assert client_of(server, "reader", password="secret").acl_whoami() == "default"
 
 
+def test_reset_drops_the_login_of_a_certificate_for_good(server: TlsServer) -> None:
+    admin, reader, late = server.connect(), client_of(server, "reader"), client_of(server, "late")
+    for client in (reader, late):
+        client.execute_command("RESET")
+    admin.execute_command("ACL SETUSER reader +@all")
+    admin.execute_command(f"ACL SETUSER late {READER}")
+    assert reader.acl_whoami() == late.acl_whoami() == "default"
+
+
 @pytest.mark.parametrize(
     ("field", "name", "uris", "user", "logged"),
     [

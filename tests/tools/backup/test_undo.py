@@ -226,6 +226,27 @@ def test_a_returned_job_is_a_conflict_and_appears_in_the_history(tmp_path, url):
     assert (returned["user"], len(logged_writes(url, "--user", "bad"))) == (None, 1)
 
 
+def test_a_job_that_a_seal_returns_is_a_conflict_and_appears_in_the_history(tmp_path, url):
+    with LocalReplicated(tmp_path, "--redeliver-keys", "jobs") as nodes:
+        source = Deployment(*nodes.nodes)
+        bad = logged_in(source, "bad")
+        source.run("RPUSH jobs first second")
+        since = quiet_moment()
+        with source.connect() as worker:
+            assert worker.pipeline("RESPKV.ONCE c 1 BLPOP jobs 0") == [[b"jobs", b"first"]]
+            bad.run("RPUSH jobs wrong")
+            source.run("RESPKV.ONCE c 1.1 GET jobs:none", "RESPKV.ONCE c 1 RESPKV.SEAL")
+        create(url, source)
+        assert conflicts_of(undo(source, url, since)) == {"jobs": "a job returned to it"}
+    returned = logged_writes(url, "--match", "jobs", "--values")[-1]
+    assert (returned["command"], returned["arguments"]) == ("RESPKV.RETURN", ["jobs", "first"])
+    assert [each["command"] for each in logged_writes(url)][-3:] == [
+        "BLPOP",
+        "RPUSH",
+        "RESPKV.SEAL",
+    ]
+
+
 def test_a_flush_is_undone_key_by_key(source, bad, good, url):
     source.run("MSET a 1 b 1")
     source.run("SET c 1", db=2)

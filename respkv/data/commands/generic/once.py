@@ -26,6 +26,7 @@ from respkv.data.commands.table import (
     Command,
     Handler,
     command,
+    keys_of,
     lookup,
     resolve_logged,
 )
@@ -85,6 +86,8 @@ def once(keyspace: Keyspace, argv: Argv) -> Reply:
                 _leave_blocked(keyspace, Ticket(argv[1], argv[2], checksum))
                 return reply
             keyspace.deliveries.note_ticket(argv[1], argv[2])
+        elif called.flags & READONLY and is_logged and not keyspace.context.is_replayed:
+            _count_hits(keyspace, keys_of(called, call))
         if is_logged and keyspace.context.semantics >= PARTS_SEMANTICS:
             reply = settled(reply)
     except CommandError as error:
@@ -109,6 +112,13 @@ def once(keyspace: Keyspace, argv: Argv) -> Reply:
     if is_logged or reply is not None or call[0] != NOTE_COMMAND:
         remember(keyspace, argv, checksum, bounded(kept(keyspace, reply)), is_logged)
     return reply
+
+
+def _count_hits(keyspace: Keyspace, keys: list[bytes]) -> None:
+    """Add a logged read to the statistics, which omit the lookups of log entries."""
+    hits = sum([keyspace.database.contains(key) for key in keys])
+    keyspace.local.stats.hits += hits
+    keyspace.local.stats.misses += len(keys) - hits
 
 
 def _leave_blocked(keyspace: Keyspace, ticket: Ticket) -> None:

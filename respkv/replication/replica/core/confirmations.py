@@ -9,6 +9,7 @@ the rules.
 from typing import Final
 
 from respkv.data.commands.common.blocking import LIST_POPS
+from respkv.data.commands.generic.once_replies import ARRAY_BYTES_MAX
 from respkv.data.commands.table import Argv, Command, keys_of
 from respkv.data.keyspace.deliveries import Delivery, node_of
 from respkv.replication.replica.client import Client, Pop
@@ -140,7 +141,7 @@ class Confirmations:
         for token in self._release(replica, client, written_bytes):
             if token in unreceived:
                 continue
-            if is_suspect:
+            if is_suspect or _is_only_copy(replica.keyspace.deliveries.by_token.get(token)):
                 self._closed[token] = replica.runtime.monotonic_ms()
             else:
                 self._prove(token)
@@ -325,6 +326,15 @@ def _has_ended(replica: ReplicaBase, pop: Pop) -> bool:
 def _has_no_delivery(replica: ReplicaBase, pop: Pop) -> bool:
     """Return whether that is certain: a script may have flushed it, and yet be undone."""
     return pop.token not in replica.keyspace.deliveries.by_token and not replica.state.speculation
+
+
+def _is_only_copy(delivery: Delivery | None) -> bool:
+    """Return whether a seal may follow the close, and might find no stored reply with the job."""
+    return (
+        delivery is not None
+        and delivery.client != b""
+        and delivery.payload_bytes > ARRAY_BYTES_MAX // 2
+    )
 
 
 def _end_of(pop: Pop, delivery: Delivery) -> int:

@@ -84,6 +84,7 @@ def _serve_key(keyspace: Keyspace, db_key: tuple[int, bytes]) -> float:
             ticket = call.ticket
             if ticket is not None and _ends_by_ticket(keyspace, call, ticket):
                 continue
+            blocked_calls.stores_reply = ticket is not None
             wanted_type, server = SERVE_FUNCTIONS[call.argv[0].upper()]
             reply: Reply = NOT_SERVED
             if type_name(value) == wanted_type:

@@ -36,6 +36,7 @@ class StreamedOutput:
     def __init__(self, node: Node) -> None:
         self.is_pending = False
         self.current: StreamedReply | None = None  # the reply that is being sent
+        self.is_midway = False  # a part of `current` has been written
         self.is_stalled = False  # `current` is not scheduled until the write buffer has drained
         self.is_broken = False  # `current` has failed midway, and cannot be completed
         self.probe: Probe | None = None  # the cold records at which the last slice has ended

@@ -56,6 +56,16 @@ def test_a_client_over_its_input_limit_gets_the_notice():
         assert codes(client.replies(2)) == ["KILLED", "closed"]
 
 
+def test_a_client_whose_reply_is_over_the_output_limit_gets_the_notice():
+    with SimulatedServer("--client-output-buffer-limit", "normal 100kb 0 0") as server:
+        node = server.leader()
+        node.call("RPUSH", "l", *["x" * 50] * 30_000)
+        client = node.raw_client()
+        client.pipeline(NOTICE)
+        client.send_all("LRANGE l 0 -1")
+        assert codes(client.replies(2)) == ["KILLED", "closed"]
+
+
 def test_only_these_capabilities_need_neither_a_login_nor_a_permission():
     with SimulatedServer("--requirepass", "s") as server:
         node = server.leader()
