@@ -13,6 +13,35 @@ from respkv.client.real_time import real_seconds
 
 ASK_FOR_STOP_NOTICE: Final = ("CLIENT", "CAPA", "stop-notice")
 STOP_NOTICE: Final = "STOPPING the node is stopping, and no unanswered command has had an effect"
+# What replaces a `$`: the ID from XREVRANGE with these arguments, or this ID for an empty stream
+LAST_ENTRY: Final = (b"+", b"-", b"COUNT", b"1")
+BEFORE_ALL_ENTRIES: Final = b"0-0"
+
+
+class Timeout:
+    """The timeout among the arguments of a blocking command. `respkv proxy` uses it too."""
+
+    def __init__(self, args: Sequence[Any]) -> None:
+        name = word(args[0])
+        self._is_in_ms = name.startswith("XREAD")
+        self._at = 1 if name.endswith("MPOP") else -1
+        if self._is_in_ms:
+            self._at = block_option_at(args) + 1
+        try:
+            text = args[self._at]
+            self.seconds: float = int(text) / 1000 if self._is_in_ms else float(text)
+        except IndexError, TypeError, ValueError, OverflowError:
+            self.seconds = -1.0  # the server will reject it
+
+    def seconds_left(self, waited_seconds: float) -> float | None:
+        """Return how long the server may still keep the call waiting; None for no limit."""
+        return max(self.seconds - waited_seconds, 0.001) if 0 < self.seconds < 1e9 else None
+
+    def replaced(self, args: Sequence[Any], seconds: float) -> list[Any]:
+        """Return the arguments with another timeout."""
+        changed = list(args)
+        changed[self._at] = b"%d" % round(seconds * 1000) if self._is_in_ms else b"%.3f" % seconds
+        return changed
 
 
 class BlockingCall:
@@ -20,17 +49,9 @@ class BlockingCall:
 
     def __init__(self, args: Sequence[Any]) -> None:
         self._args = [*args[0].split(), *args[1:]]
-        name = word(self._args[0])
-        self._takes = name != "XREAD"
-        self._units_per_second = 1000 if name.startswith("XREAD") else 1
-        self._timeout_at = 1 if name.endswith("MPOP") else -1
-        if name.startswith("XREAD"):
-            self._timeout_at = block_option_at(self._args) + 1
-        try:
-            self._seconds = float(self._args[self._timeout_at]) / self._units_per_second
-        except IndexError, TypeError, ValueError:
-            self._seconds = -1.0  # the server will reject it
-        self._dollars: dict[int, Any] = {} if self._takes else _dollar_ids(self._args)
+        self._takes = word(self._args[0]) != "XREAD"
+        self._timeout = Timeout(self._args)
+        self._dollars: dict[int, Any] = {} if self._takes else dollar_ids(self._args)
         self._began = 0.0  # when it first awaited its reply
         self._open_attempts = 0  # sent, and neither answered nor refused
         self._probe_error = ""  # its code
@@ -45,19 +66,16 @@ class BlockingCall:
 
     def seconds_left(self) -> float | None:
         """Return how long the server may still keep the call waiting; None for no limit."""
-        if not 0 < self._seconds < 1e9:
-            return None
-        return max(self._seconds - (real_seconds() - self._began if self._began else 0), 0.001)
+        return self._timeout.seconds_left(real_seconds() - self._began if self._began else 0)
 
     def commands(self) -> list[tuple[Any, ...]]:
         """Return what to send: the call, behind a probe for each `$` of XREAD."""
         if self.is_answered:
             return [("PING",)]  # its pipeline is sent again, and this keeps its place
-        args = list(self._args)
+        args = self._args
         if self._began and (left := self.seconds_left()) is not None:
-            is_in_ms = self._units_per_second > 1
-            args[self._timeout_at] = round(left * 1000) if is_in_ms else f"{left:.3f}"
-        probes = [("XREVRANGE", key, "+", "-", "COUNT", 1) for key in self._dollars.values()]
+            args = self._timeout.replaced(args, left)
+        probes = [("XREVRANGE", key, *LAST_ENTRY) for key in self._dollars.values()]
         return [*probes, tuple(args)]
 
     def probed_positions(self) -> list[int]:
@@ -66,7 +84,7 @@ class BlockingCall:
 
     def set_end(self, position: int, entries: Any) -> None:
         """Replace a `$` by its stream's last ID, so that a later attempt skips no entry."""
-        self._args[position] = entries[0][0] if entries else "0-0"
+        self._args[position] = entries[0][0] if entries else BEFORE_ALL_ENTRIES
         del self._dollars[position]
 
     def note_failed_probe(self, line: str) -> None:
@@ -93,7 +111,7 @@ class BlockingCall:
             self.is_answered, self.reply = True, reply
 
 
-def _dollar_ids(args: list[Any]) -> dict[int, Any]:
+def dollar_ids(args: list[Any]) -> dict[int, Any]:
     """Return the positions of XREAD's IDs that are `$`, with their keys."""
     first_key = streams_option_at(args) + 1
     count, is_odd = divmod(len(args) - first_key, 2)

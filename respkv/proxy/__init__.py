@@ -1,0 +1,1 @@
+"""`respkv proxy`: keeps an application's connections open, and exact, through a failover."""

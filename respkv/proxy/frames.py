@@ -1,0 +1,77 @@
+"""Finds the ends of a node's replies, which are forwarded as they are."""
+
+from typing import Final
+
+ERROR: Final = ord("-")
+PUSH: Final = ord(">")
+NULLS: Final = (b"*-1\r\n", b"$-1\r\n", b"_\r\n")
+_BLOBS: Final = b"$=!"
+_SEQUENCES: Final = b"*~>"
+_MAP: Final = ord("%")
+_ATTRIBUTES: Final = ord("|")  # a map that precedes its value
+
+
+class Frames:
+    """Cuts a stream into *frames*, which are whole RESP values. It scans no value twice."""
+
+    def __init__(self) -> None:
+        self.held_bytes = 0  # of the incomplete frame
+        self._held: list[bytes] = []
+        self._line = b""  # an incomplete line, which follows `_held`
+        self._skipped = 0  # bytes until the end of a blob
+        self._missing = 1  # values until the end of the frame
+
+    def feed(self, data: bytes) -> list[bytes]:
+        """Return the frames that are now whole.
+
+        Raises:
+            ValueError: a length is not a number.
+        """
+        if self._line:
+            data, self._line = self._line + data, b""
+        frames: list[bytes] = []
+        start, at, missing, size = 0, self._skipped, self._missing, len(data)
+        while at <= size:
+            if not missing:
+                frames.append(self.take_held(data[:at]) if self._held else data[start:at])
+                start, missing = at, 1
+            end = data.find(b"\n", at) + 1
+            if not end:
+                self._line = data[at:]
+                break
+            kind = data[at]
+            if kind in _BLOBS:
+                length = int(data[at + 1 : end])
+                if length >= 0:
+                    end += length + 2
+            elif kind in _SEQUENCES:
+                missing += max(int(data[at + 1 : end]), 0)
+            elif kind in (_MAP, _ATTRIBUTES):
+                missing += 2 * int(data[at + 1 : end]) + (kind == _ATTRIBUTES)
+            at, missing = end, missing - 1
+        if start < min(at, size):
+            self._held.append(data[start:at])
+            self.held_bytes += min(at, size) - start
+        self._skipped, self._missing = max(at - size, 0), missing
+        return frames
+
+    def take_held(self, following: bytes = b"") -> bytes:
+        """Remove and return the beginning of the incomplete frame; `feed` returns only its rest."""
+        held, self._held, self.held_bytes = self._held, [], 0
+        held.append(following)
+        return b"".join(held)
+
+
+def items_of(frame: bytes) -> list[bytes]:
+    """Return the frames within an array."""
+    return Frames().feed(frame[frame.index(b"\n") + 1 :])
+
+
+def text_of(frame: bytes) -> bytes:
+    """Return the content of a bulk string, or of a value that has only one line."""
+    return frame[frame.index(b"\n") + 1 : -2] if frame[0] in _BLOBS else frame[1:-2]
+
+
+def shown(text: bytes) -> str:
+    """Return the beginning of a client's or a node's text, for one line of the log."""
+    return text[:200].decode("latin-1").encode("unicode_escape").decode()

@@ -1,0 +1,123 @@
+"""A connection to a node."""
+
+from collections import deque
+from typing import Final, Protocol
+
+from respkv.data.wire.run import Argv, encode_command
+from respkv.proxy.frames import Frames
+from respkv.proxy.host import Address, Host, Transport
+
+PIECE_BYTES: Final = 256 << 10  # a longer argument is not copied, but written piece by piece
+
+
+class LinkOwner(Protocol):
+    """A session or a probe."""
+
+    def link_received(self, link: "Link", data: bytes) -> None: ...
+    def link_drained(self) -> None: ...
+    def link_lost(self, cause: str) -> None: ...
+
+
+class Link:
+    """Connects at once, and holds its output until then. After `close`, its owner hears nothing."""
+
+    def __init__(self, host: Host, address: Address, owner: LinkOwner) -> None:
+        self.address = address
+        self.frames = Frames()
+        self.transport: Transport | None = None
+        self.is_full = True  # the transport takes no more output
+        self._is_reading = True
+        self._output: deque[bytes | memoryview] = deque()
+        self._owner: LinkOwner | None = owner
+        host.connect(address, self)
+
+    def send(self, requests: list[Argv]) -> int:
+        """Send commands; return the size of their long arguments."""
+        parts: list[bytes] = []
+        long_bytes = 0
+        for argv in requests:
+            size = 0
+            for argument in argv:
+                size += len(argument)
+            if size <= PIECE_BYTES:
+                parts.append(encode_command(argv))
+            else:
+                long_bytes += size
+                self._add_long(parts, argv)
+        self._output.append(b"".join(parts))
+        self._flush()
+        return long_bytes
+
+    def set_reading(self, is_reading: bool) -> None:
+        """Pause or resume the node's replies."""
+        if self.transport is not None and is_reading != self._is_reading:
+            self._is_reading = is_reading
+            if is_reading:
+                self.transport.resume_reading()
+            else:
+                self.transport.pause_reading()
+
+    def close(self, is_orderly: bool = False) -> None:
+        """End the connection. Unless that `is_orderly`, unsent output is dropped."""
+        transport, self._owner, self.transport = self.transport, None, None
+        self._output.clear()
+        if transport is not None:
+            if is_orderly:
+                transport.close()
+            else:
+                transport.abort()
+
+    def _add_long(self, parts: list[bytes], argv: Argv) -> None:
+        parts.append(b"*%d\r\n" % len(argv))
+        for argument in argv:
+            parts.append(b"$%d\r\n" % len(argument))
+            if len(argument) <= PIECE_BYTES:
+                parts.append(argument)
+            else:
+                self._output.append(b"".join(parts))
+                parts.clear()
+                view = memoryview(argument)
+                for at in range(0, len(view), PIECE_BYTES):
+                    self._output.append(view[at : at + PIECE_BYTES])
+            parts.append(b"\r\n")
+
+    def _flush(self) -> None:
+        transport = self.transport
+        while self._output and not (self.is_full or transport is None or transport.is_closing()):
+            transport.write(self._output.popleft())
+
+    def connection_made(self, transport: Transport) -> None:
+        """Send what has waited."""
+        if self._owner is None:
+            transport.abort()
+        else:
+            self.transport, self.is_full = transport, False
+            self._flush()
+
+    def data_received(self, data: bytes) -> None:
+        """Pass replies to the owner."""
+        if self._owner is not None:
+            self._owner.link_received(self, data)
+
+    def eof_received(self) -> bool:
+        """Report the end at once: a transport with unsent output would not."""
+        self.connection_lost(None)
+        return False
+
+    def connection_lost(self, error: Exception | None) -> None:
+        """Report the end, or the failure to connect."""
+        owner = self._owner
+        self.close()
+        if owner is not None:
+            owner.link_lost("it closed the connection" if error is None else str(error))
+
+    def pause_writing(self) -> None:
+        """Hold further output."""
+        self.is_full = True
+
+    def resume_writing(self) -> None:
+        """Go on with the output."""
+        self.is_full = False
+        self._flush()
+        if self._owner is not None and not self.is_full:
+            self._owner.link_drained()

@@ -1,0 +1,66 @@
+"""Drives the proxy on an event loop: listeners, ticks and signals."""
+
+import asyncio
+import logging
+import signal
+from contextlib import suppress
+from typing import Final, cast
+
+from respkv.base.config.parsers import shown_address
+from respkv.proxy.errors import CLOSING
+from respkv.proxy.host import TICK_SECONDS
+from respkv.proxy.monitoring import HttpConnection
+from respkv.proxy.proxy import Proxy
+from respkv.proxy.shared import Options
+from respkv.proxy.sockets import SocketHost
+from respkv.tools.remote.reloading_tls import ReplaceableContext
+
+logger = logging.getLogger("respkv")
+
+BACKLOG: Final = 4096
+STOP_SECONDS: Final = 5.0  # for the commands in flight
+LINGER_SECONDS: Final = 0.1  # for the last replies to leave
+
+
+class UnsuitableNodes(Exception):
+    """The proxy cannot serve these nodes; the text says why."""
+
+
+async def serve(
+    options: Options, tls: ReplaceableContext | None, bind: str, port: int, http_port: int
+) -> None:
+    """Serve until SIGTERM or SIGINT.
+
+    Raises:
+        OSError: a port is not available.
+        UnsuitableNodes: the first nodes that answer are unsuitable.
+    """
+    loop, proxy = asyncio.get_running_loop(), Proxy(SocketHost(tls), options)
+    nodes = proxy.shared.nodes
+    listener = await loop.create_server(
+        lambda: cast(asyncio.Protocol, proxy.accept()), bind, port, backlog=BACKLOG
+    )
+    if http_port:
+        await loop.create_server(
+            lambda: cast(asyncio.Protocol, HttpConnection(proxy)), bind, http_port
+        )
+    for number in (signal.SIGTERM, signal.SIGINT):
+        with suppress(NotImplementedError):  # on Windows
+            loop.add_signal_handler(number, proxy.stop)
+    logger.info("listening on %s", shown_address(bind, port))
+    while not proxy.is_stopping:
+        proxy.tick()
+        if nodes.refusal and not nodes.has_started:
+            proxy.end_sessions(nodes.refusal.encode())
+            raise UnsuitableNodes(nodes.refusal)
+        await asyncio.sleep(TICK_SECONDS)
+    listener.close()
+    deadline = loop.time() + STOP_SECONDS
+    while proxy.shared.sessions and loop.time() < deadline:
+        proxy.stop()  # also for the clients that were accepted meanwhile
+        proxy.tick()
+        await asyncio.sleep(TICK_SECONDS)
+    proxy.end_sessions(CLOSING)
+    nodes.close()
+    await asyncio.sleep(LINGER_SECONDS)
+    logger.info("stopped")

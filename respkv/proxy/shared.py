@@ -1,0 +1,81 @@
+"""What all sessions of a proxy share."""
+
+from collections import OrderedDict
+from dataclasses import dataclass
+from typing import Final, Protocol
+
+from respkv.proxy.host import Address, Host
+from respkv.proxy.nodes import Nodes, NodesOwner
+from respkv.proxy.report import Report
+from respkv.proxy.tickets import Tickets
+
+HANDSHAKES_MAX: Final = 64  # a crowd would delay the probes of its new node
+
+
+@dataclass(frozen=True)
+class Options:
+    """The settings of a proxy."""
+
+    nodes: list[Address]
+    give_up_seconds: float = 0.0  # for all libraries; 0: by library
+    has_certificate: bool = False
+
+
+class Member(Protocol):
+    """A session."""
+
+    def attach(self) -> None: ...
+    def move(self, failed_at: float) -> None: ...
+    def check(self, now: float) -> None: ...
+    def finish(self) -> None: ...
+    def end(self, cause: bytes) -> None: ...
+
+
+class Shared:
+    """The sessions, their node, and the queue of those that need a connection to it."""
+
+    def __init__(self, host: Host, options: Options, owner: NodesOwner) -> None:
+        self.host = host
+        self.options = options
+        self.report = Report()
+        self.tickets = Tickets(host)
+        self.nodes = Nodes(host, options.nodes, self.report, owner)
+        self.sessions: dict[Member, None] = {}
+        self._queued: OrderedDict[Member, None] = OrderedDict()
+        self._failed: dict[Member, None] = {}  # they join the queue once the node has answered
+        self._attaching: dict[Member, None] = {}
+
+    def unattached(self) -> list[Member]:
+        """Return the sessions that wait for a connection, or for its first reply."""
+        return [*self._failed, *self._queued, *self._attaching]
+
+    def enqueue(self, session: Member, has_failed: bool) -> None:
+        """Call the session's `attach` in its turn, and perhaps at once."""
+        if has_failed:
+            self._failed[session] = None
+        elif session not in self._failed:
+            self._queued[session] = None
+            self._admit()
+
+    def dequeue(self, session: Member) -> None:
+        """End a session's wait, or its handshake."""
+        self._failed.pop(session, None)
+        self._queued.pop(session, None)
+        if session in self._attaching:
+            del self._attaching[session]
+            self._admit()
+
+    def retry_failed(self) -> None:
+        """Let all sessions connect, since the node has just answered."""
+        if self._failed:
+            self._queued.update(self._failed)
+            self._failed.clear()
+        self._admit()
+
+    def _admit(self) -> None:
+        while self._queued and len(self._attaching) < HANDSHAKES_MAX:
+            if self.nodes.suspected_at:
+                return
+            session = self._queued.popitem(last=False)[0]
+            self._attaching[session] = None
+            session.attach()

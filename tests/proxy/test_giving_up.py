@@ -1,0 +1,153 @@
+"""Long outages, clients that leave, and the end of the proxy: errors, and nothing done twice."""
+
+import pytest
+
+from tests.proxy.simulated import SimulatedProxy, drop_link, lose_replies, texts
+
+UNKNOWN = "ERR the outcome of the command is unknown: no node was available in time"
+NOT_RUN = "ERR the command was not run: no node was available in time"
+
+
+def client_of(proxy, library: str, version: str):
+    return proxy.client(f"CLIENT SETINFO LIB-NAME {library}", f"CLIENT SETINFO LIB-VER {version}")
+
+
+@pytest.mark.parametrize(
+    ("library", "version", "option", "seconds"),
+    [
+        ("ioredis", "5.8.0", 0, 30),
+        ("redis-py(django-redis_v7)", "8.2.1", 0, 4.5),
+        ("redis-py", "7.1.0", 0, 30),
+        ("go-redis(,go1.27)", "9.22.0", 0, 4.5),
+        ("go-redis(,go1.27)", "9.21.0", 0, 2.7),
+        ("redis-client(sidekiq_v8)", "0.26.1", 0, 2.7),
+        ("redis-py", "8.2.1", 10, 10),
+        ("ioredis", "5.8.0", 1, 1),
+    ],
+)
+def test_a_long_outage_gives_errors_in_time(server, library, version, option, seconds) -> None:
+    proxy = SimulatedProxy(server, give_up_seconds=option)
+    client = client_of(proxy, library, version)
+    server.nodes[0].pause()
+    began = proxy.now()
+    client.send_all("INCR n", "SELECT 0", "INCR n")
+    assert texts(client.replies(4)) == [UNKNOWN, UNKNOWN, NOT_RUN, "closed"]
+    assert seconds <= proxy.now() - began < seconds + 0.2
+    server.nodes[0].resume()
+    server.advance(1)
+    assert server.nodes[0].call("GET", "n") in (None, b"1")
+    assert not proxy.proxy.shared.sessions
+
+
+def test_without_a_quorum_a_write_gets_an_error_and_an_idle_client_stays(cluster) -> None:
+    proxy = SimulatedProxy(cluster, cluster.leader())
+    idle, client = proxy.client("PING"), client_of(proxy, "redis-py", "8.0.0")
+    followers = cluster.followers()
+    for node in followers:
+        node.kill()
+    assert texts([client.call("INCR", "n"), client.reply()]) == [UNKNOWN, "closed"]
+    cluster.start(*followers)
+    assert idle.call("INCR", "n") in (1, 2)
+
+
+def test_a_slow_command_at_a_healthy_node_has_no_limit(server, proxy) -> None:
+    client = client_of(proxy, "redis-py", "8.0.0")
+    server.nodes[0].call("CLIENT", "PAUSE", "6000", "WRITE")
+    assert client.call("INCR", "n") == 1
+
+
+def test_a_blocked_call_has_its_own_timeout_on_top(server, proxy) -> None:
+    client = client_of(proxy, "go-redis", "9.22.0")
+    client.send("BLPOP", "l", "0")
+    server.advance(1)
+    server.nodes[0].kill()
+    server.advance(6)
+    server.start(server.nodes[0])
+    server.nodes[0].call("RPUSH", "l", "x")
+    assert client.reply() == [b"l", b"x"]
+
+
+@pytest.mark.parametrize(("command", "attempts"), [("INCR n", 3), ("EVAL return(1) 0", 2)])
+def test_a_command_that_fails_each_time_is_given_up(server, proxy, command, attempts) -> None:
+    client, sent = proxy.client("PING"), []
+
+    def break_at_the_command(link) -> None:
+        write = link.write
+        name = command.split()[0].encode()
+        link.write = lambda data: (sent.append(1), link.sever()) if name in data else write(data)
+
+    break_at_the_command(proxy.link)
+    proxy.on_link = break_at_the_command
+    assert "was not run: its node has failed each time" in str(client.pipeline(command)[0])
+    assert (len(sent), client.reply()) == (attempts, "closed")
+
+
+def test_nothing_is_sent_for_a_client_that_has_closed_during_a_failure(server, proxy) -> None:
+    client = proxy.client("PING")
+    server.nodes[0].kill()
+    client.send("SET", "k", "late")
+    server.advance(0.3)
+    client.close()
+    server.advance(1)
+    server.start(server.nodes[0])
+    server.advance(0.5)
+    assert server.nodes[0].call("GET", "k") is None
+    assert not proxy.proxy.shared.sessions
+
+
+def test_a_client_that_has_only_finished_sending_gets_its_replies(proxy) -> None:
+    client = proxy.client()
+    client.send_bytes(b"INCR n\r\nSELECT 0\r\nINCR n\r\n")
+    client.socket.near.write_eof()
+    assert client.replies(4) == [1, b"OK", 2, "closed"]
+
+
+def test_an_administrative_command_is_never_resent(server, proxy) -> None:
+    client = proxy.client("PING")
+    lose_replies(proxy, client, "INCR n", "CONFIG SET maxclients 77", "GET n")
+    unknown = "ERR the outcome of the command is unknown: its node has failed"
+    assert texts(client.replies(3)) == [1, unknown, b"1"]
+
+
+def test_a_close_that_the_node_means_is_passed_on(server, proxy) -> None:
+    client = proxy.client("CLIENT SETNAME me")
+    assert server.nodes[0].call("CLIENT", "KILL", "NAME", "me") == 1
+    assert client.reply() == "closed"
+
+
+def test_a_stop_finishes_the_batches_and_seals_blocked_calls(server, proxy) -> None:
+    idle, blocked, busy = proxy.client("PING"), proxy.client("PING"), proxy.client("PING")
+    blocked.send("BLPOP", "l", "0")
+    server.nodes[0].hang_disk(0.2)
+    busy.send_all("INCR n", "SELECT 0", "INCR n")
+    server.advance(0.05)
+    proxy.proxy.stop()
+    assert idle.reply() == "closed"
+    assert busy.replies(4) == [1, b"OK", 2, "closed"]
+    assert texts(blocked.replies(2)) == [
+        "ERR the command was not run: respkv proxy is closing the connection",
+        "closed",
+    ]
+    assert server.nodes[0].pipeline("RPUSH l x", "LLEN l") == [1, 1]
+    assert not proxy.proxy.shared.sessions
+
+
+def test_a_clock_that_is_behind_an_expired_request_is_adjusted(server) -> None:
+    proxy, machine = SimulatedProxy(server), server.nodes[0].machine
+    proxy.client("INCR n")
+    machine.replicas()[0].keyspace.requests.forget_oldest(machine.now_ms())
+    late = SimulatedProxy(server)
+    late.clock_offset_us = -7200 * 10**6
+    late.proxy.shared.tickets.release_id(proxy.proxy.shared.tickets.take_id())
+    assert late.client().pipeline("INCR n", "INCR n") == [2, 3]
+    assert late.report.seals == 0
+    assert len(late.links) > 2
+
+
+def test_an_error_that_a_script_returns_is_its_reply(server, proxy) -> None:
+    client = proxy.client()
+    for text in ("TRYAGAIN later", "ONCEEXPIRED 1", "KILLED twice"):
+        script = f"redis.call('INCR', 'n') return redis.error_reply('{text}')"
+        assert str(client.call("EVAL", script, "0")) == text
+    drop_link(proxy)
+    assert client.call("GET", "n") == b"3"

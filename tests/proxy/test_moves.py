@@ -1,0 +1,183 @@
+"""Failures of nodes are only a pause, and the proxy chooses its node with care."""
+
+import pytest
+
+from respkv.proxy import monitoring
+from respkv.proxy.probe import CLUSTER_MODE, NEEDS_UPGRADE, Probe
+from respkv.proxy.shared import HANDSHAKES_MAX
+from respkv.testing.simulation.faulty_disk import FaultyDisk
+from tests.harness.simulated import SimulatedCluster
+from tests.harness.sockets import let_pass
+from tests.proxy.simulated import SimulatedProxy, texts
+
+SCRIPT = "redis.call('RPUSH', KEYS[2], ARGV[1]) return redis.call('INCR', KEYS[1])"
+FAULTS = {
+    "kill": lambda cluster, node: node.kill(),
+    "freeze": lambda cluster, node: node.pause(),
+    "stop": lambda cluster, node: node.machine.handle(node.machine.shut_down),
+    "cut": lambda cluster, node: cluster.cut(node),
+}
+PAUSES_MAX = {"kill": 0.5, "stop": 0.5, "freeze": 1.6, "cut": 1.6}
+
+
+class Application:
+    """Clients that know each of their replies, and two workers for each of two queues."""
+
+    def __init__(self, proxy: SimulatedProxy) -> None:
+        self.proxy, self.world = proxy, proxy.world
+        self.is_running = True
+        self.longest = 0.0
+        self.produced = 0
+        self.taken = {"celery": [], "mail": []}
+        steps = [self.pipeline, self.transaction, self.script, self.produce]
+        self.tasks = [proxy.cluster.spawn(lambda each=each: self.write(each)) for each in steps]
+        for queue in [*self.taken] * 2:
+            self.tasks.append(proxy.cluster.spawn(lambda queue=queue: self.take(queue)))
+
+    def write(self, step) -> None:
+        client, number = self.proxy.client(), 0
+        while self.is_running:
+            number, began = number + 1, self.proxy.now()
+            step(client, number)
+            self.longest = max(self.longest, self.proxy.now() - began)
+            let_pass(self.world, 0.003)
+
+    def pipeline(self, client, number: int) -> None:
+        replies = client.pipeline("STRLEN p", "APPEND p x", "INCR q", "GET q")
+        assert replies == [number - 1, number, number, b"%d" % number]
+
+    def transaction(self, client, number: int) -> None:
+        replies = client.pipeline("MULTI", "INCR t", "PUBLISH c m", "GET t", "EXEC")
+        assert replies == [b"OK", *[b"QUEUED"] * 3, [number, 0, b"%d" % number]]
+
+    def script(self, client, number: int) -> None:
+        assert client.call("EVAL", SCRIPT, "2", "s", "log", "x") == number
+
+    def produce(self, client, number: int) -> None:
+        self.produced = number
+        replies = client.pipeline(f"LPUSH celery {number}", f"LPUSH mail {number}")
+        assert [type(each) for each in replies] == [int, int], replies
+
+    def take(self, queue: str) -> None:
+        client = self.proxy.client()
+        while (reply := client.call("BRPOP", queue, "1")) or self.is_running:
+            self.taken[queue] += [int(reply[1])] if reply else []
+
+    def finish(self) -> None:
+        self.is_running = False
+        for task in self.tasks:
+            task.result()
+        for numbers in self.taken.values():
+            assert sorted(numbers) == list(range(1, self.produced + 1))
+
+
+@pytest.mark.parametrize("role", ["leader", "follower"])
+@pytest.mark.parametrize("fault", FAULTS)
+def test_a_failed_node_is_only_a_pause(cluster, fault, role, caplog) -> None:
+    node = cluster.leader() if role == "leader" else cluster.followers()[0]
+    proxy = SimulatedProxy(cluster, node)
+    application = Application(proxy)
+    cluster.advance(0.05)
+    FAULTS[fault](cluster, node)
+    cluster.advance(0.01)
+    while proxy.node is node:
+        cluster.advance(0.05)
+    cluster.advance(0.15)
+    application.finish()
+    assert application.longest < PAUSES_MAX[fault]
+    assert (proxy.report.moves, proxy.report.give_ups) == (1, 0)
+    assert f"moved from 127.0.0.1:{node.port} to 127.0.0.1:{proxy.node.port} after a" in caplog.text
+
+
+def test_a_follower_is_kept_when_its_leader_fails(cluster) -> None:
+    proxy = SimulatedProxy(cluster, cluster.followers()[0])
+    application = Application(proxy)
+    cluster.advance(0.05)
+    cluster.leader().pause()
+    cluster.advance(1.5)
+    application.finish()
+    assert proxy.report.moves == 0
+
+
+def test_the_restart_of_a_standalone_server_is_only_a_pause(server, proxy) -> None:
+    application = Application(proxy)
+    server.advance(0.05)
+    server.nodes[0].machine.crash(power_loss=True)
+    server.advance(1)
+    assert monitoring.health(proxy.proxy)[0].startswith("503")
+    server.start(server.nodes[0])
+    application.finish()
+    assert monitoring.health(proxy.proxy)[0].startswith("200")
+
+
+def test_a_node_that_serves_its_clients_is_kept_although_its_probe_is_late(cluster) -> None:
+    proxy = SimulatedProxy(cluster)
+    client = proxy.client()
+    proxy.links[0].is_dropping = True
+    for _ in range(10):
+        client.call("INCR", "n")
+        cluster.advance(0.2)
+    assert proxy.report.moves == 0
+
+
+def test_a_link_that_drops_its_packets_is_replaced(server, proxy) -> None:
+    client = proxy.client("SET n 1")
+    proxy.link.is_dropping = True
+    assert client.call("INCR", "n") == 2
+
+
+def test_members_are_learned_from_the_one_given_node(cluster) -> None:
+    proxy = SimulatedProxy(cluster, nodes=cluster.nodes[:1])
+    client = proxy.client("SET n 1")
+    cluster.nodes[0].kill()
+    assert client.call("INCR", "n") == 2
+
+
+def test_a_crowd_connects_in_turns(server, proxy) -> None:
+    clients = [proxy.client() for _ in range(HANDSHAKES_MAX + 10)]
+    server.nodes[0].pause()
+    for client in clients:
+        client.send("INCR", "n")
+    server.advance(0.1)
+    assert sum(not link.is_probe for link in proxy.links) == HANDSHAKES_MAX
+    server.nodes[0].resume()
+    assert sorted(client.reply() for client in clients) == list(range(1, len(clients) + 1))
+
+
+def test_short_connections_share_one_id(server, proxy) -> None:
+    for _ in range(5):
+        proxy.client("INCR n").close()
+    assert len(server.nodes[0].machine.replicas()[0].keyspace.requests.records) == 1
+
+
+def test_another_deployment_is_adopted_after_its_clients_have_got_errors(server, proxy) -> None:
+    node, client = server.nodes[0], proxy.client("SET n 1")
+    node.kill()
+    node.machine.disk = FaultyDisk(server.world.rng)
+    client.send("INCR", "n")
+    server.start(node)
+    assert texts(client.replies(2)) == [
+        "ERR the command was not run: another deployment has replaced the nodes",
+        "closed",
+    ]
+    assert proxy.client().call("INCR", "n") == 1
+
+
+def test_cluster_mode_is_refused() -> None:
+    with SimulatedCluster() as cluster:
+        proxy = SimulatedProxy(cluster)
+        assert CLUSTER_MODE in str(proxy.client().call("GET", "k"))
+
+
+@pytest.mark.parametrize(
+    "reply",
+    [
+        b"*4\r\n:10\r\n$10\r\nreplicated\r\n*1\r\n$1\r\nx\r\n*0\r\n",
+        b"-ERR wrong number of arguments for 'respkv.probe' command\r\n",
+    ],
+)
+def test_older_semantics_are_refused(proxy, reply) -> None:
+    probe = Probe(proxy, proxy.proxy.shared.nodes.current.address, id)
+    probe.ask(proxy.now())
+    probe._link.data_received(reply)
+    assert (probe.failure, probe.is_unsuitable) == (NEEDS_UPGRADE, True)
