@@ -15,6 +15,7 @@ from tests.planted_bugs import (
     log,
     membership,
     memory,
+    proxy,
     reads,
     redelivery,
     replica,
@@ -51,4 +52,5 @@ BUGS = [
     *feed.BUGS,
     *search.BUGS,
     *sites.BUGS,
+    *proxy.BUGS,
 ]

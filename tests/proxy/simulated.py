@@ -30,6 +30,7 @@ class TappedLink:
         self.requests_left = self.replies_left = UNLIMITED  # bytes
         self.sent, self.received = bytearray(), bytearray()
         self.is_dropping = False  # all its packets
+        self.is_muted = False  # only the replies, and the kernel does not notice
         self._host = host
         self._receiver = receiver
         self.wire = Wire(self, self, 30_000 + len(host.links), node.machine)
@@ -68,7 +69,7 @@ class TappedLink:
         pass
 
     def data_received(self, data: bytes) -> None:
-        if not self.is_dropping:
+        if not (self.is_dropping or self.is_muted):
             passed = data[: self.replies_left]
             self.received += passed
             self.replies_left -= len(data)

@@ -7,10 +7,9 @@ from respkv.proxy.probe import CLUSTER_MODE, NEEDS_UPGRADE, Probe
 from respkv.proxy.shared import HANDSHAKES_MAX
 from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.harness.simulated import SimulatedCluster
-from tests.harness.sockets import let_pass
+from tests.proxy.application import Application
 from tests.proxy.simulated import SimulatedProxy, texts
 
-SCRIPT = "redis.call('RPUSH', KEYS[2], ARGV[1]) return redis.call('INCR', KEYS[1])"
 FAULTS = {
     "kill": lambda cluster, node: node.kill(),
     "freeze": lambda cluster, node: node.pause(),
@@ -18,57 +17,6 @@ FAULTS = {
     "cut": lambda cluster, node: cluster.cut(node),
 }
 PAUSES_MAX = {"kill": 0.5, "stop": 0.5, "freeze": 1.6, "cut": 1.6}
-
-
-class Application:
-    """Clients that know each of their replies, and two workers for each of two queues."""
-
-    def __init__(self, proxy: SimulatedProxy) -> None:
-        self.proxy, self.world = proxy, proxy.world
-        self.is_running = True
-        self.longest = 0.0
-        self.produced = 0
-        self.taken = {"celery": [], "mail": []}
-        steps = [self.pipeline, self.transaction, self.script, self.produce]
-        self.tasks = [proxy.cluster.spawn(lambda each=each: self.write(each)) for each in steps]
-        for queue in [*self.taken] * 2:
-            self.tasks.append(proxy.cluster.spawn(lambda queue=queue: self.take(queue)))
-
-    def write(self, step) -> None:
-        client, number = self.proxy.client(), 0
-        while self.is_running:
-            number, began = number + 1, self.proxy.now()
-            step(client, number)
-            self.longest = max(self.longest, self.proxy.now() - began)
-            let_pass(self.world, 0.003)
-
-    def pipeline(self, client, number: int) -> None:
-        replies = client.pipeline("STRLEN p", "APPEND p x", "INCR q", "GET q")
-        assert replies == [number - 1, number, number, b"%d" % number]
-
-    def transaction(self, client, number: int) -> None:
-        replies = client.pipeline("MULTI", "INCR t", "PUBLISH c m", "GET t", "EXEC")
-        assert replies == [b"OK", *[b"QUEUED"] * 3, [number, 0, b"%d" % number]]
-
-    def script(self, client, number: int) -> None:
-        assert client.call("EVAL", SCRIPT, "2", "s", "log", "x") == number
-
-    def produce(self, client, number: int) -> None:
-        self.produced = number
-        replies = client.pipeline(f"LPUSH celery {number}", f"LPUSH mail {number}")
-        assert [type(each) for each in replies] == [int, int], replies
-
-    def take(self, queue: str) -> None:
-        client = self.proxy.client()
-        while (reply := client.call("BRPOP", queue, "1")) or self.is_running:
-            self.taken[queue] += [int(reply[1])] if reply else []
-
-    def finish(self) -> None:
-        self.is_running = False
-        for task in self.tasks:
-            task.result()
-        for numbers in self.taken.values():
-            assert sorted(numbers) == list(range(1, self.produced + 1))
 
 
 @pytest.mark.parametrize("role", ["leader", "follower"])
