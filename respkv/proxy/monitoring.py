@@ -13,7 +13,7 @@ def health(proxy: Proxy) -> tuple[str, str]:
     nodes = proxy.shared.nodes
     if proxy.is_stopping:
         return "503 Service Unavailable", "stopping\n"
-    if nodes.suspected_at:
+    if nodes.failed_at:
         return "503 Service Unavailable", f"{nodes.refusal or 'no node answers'}\n"
     return "200 OK", f"using {nodes.current.name}\n"
 
@@ -22,7 +22,7 @@ def metrics(proxy: Proxy) -> str:
     """Return the metrics in the text format of Prometheus."""
     shared, report = proxy.shared, proxy.shared.report
     rows: list[tuple[str, float, str]] = [
-        ("ready", int(not shared.nodes.suspected_at), "Whether the current node serves."),
+        ("ready", int(not shared.nodes.failed_at), "Whether the current node serves."),
         ("clients", len(shared.sessions), "Open sessions."),
         ("connections_total", report.connections, "Accepted connections."),
         ("commands_total", report.commands, "Commands sent for unpinned clients."),

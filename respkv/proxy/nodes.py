@@ -38,7 +38,8 @@ class Nodes:
         self._owner = owner
         self._probes = {each: Probe(host, each, self._probe_ended) for each in seeds}
         self.current = self._probes[seeds[int.from_bytes(host.random_bytes(4)) % len(seeds)]]
-        self.suspected_at = host.now()  # when the node's failure began; 0 while it serves
+        self.suspected_at = host.now()  # when the node ceased to answer; 0 while it serves
+        self.failed_at = self.suspected_at  # likewise, but 0 while it is only slow
         self.recovered_at = 0.0  # when the last failure ended
         self.has_served = False  # sessions set this for a reply that needs a quorum
         self.refusal = ""  # why no node is suitable
@@ -46,6 +47,8 @@ class Nodes:
         self._members: list[Address] = []
         self._cause = ""  # of the suspicion
         self._alive_at = self._ticked_at = self.suspected_at
+        self._health: Probe | None = None  # of the current node, while its probe is late
+        self._healthy_at = 0.0
         self._candidate: Probe | None = None
         self._candidate_at = 0.0
         self._foreign: dict[Address, set[bytes]] = {}  # the ids of other deployments
@@ -74,6 +77,7 @@ class Nodes:
         if self._candidate is not None and now - self._candidate_at >= GRACE_SECONDS:
             self._move(self._candidate, now)
         if self.suspected_at:
+            self._check_health(now)
             self._judge_failures(now)
             for probe in self._probes.values():
                 probe.ask(now)
@@ -82,8 +86,28 @@ class Nodes:
 
     def close(self) -> None:
         """Close the probes' connections."""
+        self._end_health_check()
         for probe in self._probes.values():
             probe.close()
+
+    def _check_health(self, now: float) -> None:
+        """Tell a failure from a slow script, which delays the reads of all nodes."""
+        if self.has_started and not self.current.failure:
+            if self._health is None:
+                self._health = Probe(self._host, self.current.address, self._health_ended, False)
+            self._health.ask(now)
+        is_slow = not self.current.failure and now - self._healthy_at <= LATE_SECONDS
+        self.failed_at = 0.0 if is_slow else self.suspected_at
+        if is_slow:
+            self._owner.node_answered()
+
+    def _health_ended(self, probe: Probe) -> None:
+        self._healthy_at = 0.0 if probe.failure else self._host.now()
+
+    def _end_health_check(self) -> None:
+        if self._health is not None:
+            self._health.close()
+        self._health, self._healthy_at = None, 0.0
 
     def _probe_ended(self, probe: Probe) -> None:
         now = self._host.now()
@@ -97,7 +121,7 @@ class Nodes:
         elif probe is self.current:
             self._trust(now)
             self._learn(probe)
-        elif self.suspected_at and self._candidate is None:
+        elif self.suspected_at and self._candidate is None and not probe.is_busy:
             self._candidate, self._candidate_at = probe, now
             if self.current.is_down and not self.has_served:
                 self._move(probe, now)
@@ -112,7 +136,8 @@ class Nodes:
             self._suspect(now, probe.failure)
 
     def _suspect(self, began_at: float, cause: str) -> None:
-        self.suspected_at, self._cause, self.has_served = began_at, cause, False
+        self.suspected_at = self.failed_at = began_at
+        self._cause, self.has_served = cause, False
 
     def _trust(self, now: float) -> None:
         """Record that the current node serves."""
@@ -124,7 +149,9 @@ class Nodes:
         self._owner.node_answered()
 
     def _end_suspicion(self, now: float) -> None:
-        self.suspected_at, self.recovered_at, self._candidate, self.refusal = 0.0, now, None, ""
+        self.suspected_at = self.failed_at = 0.0
+        self.recovered_at, self._candidate, self.refusal = now, None, ""
+        self._end_health_check()
         self._foreign.clear()
         for probe in self._probes.values():
             if probe is not self.current:

@@ -34,18 +34,23 @@ def parse_address(text: str) -> Address:
 
 
 class Probe:
-    """One address, and the result of its last RESPKV.PROBE QUORUM."""
+    """One address, and the result of its last RESPKV.PROBE."""
 
-    def __init__(self, host: Host, address: Address, on_result: Callable[["Probe"], None]) -> None:
+    def __init__(
+        self, host: Host, address: Address, on_result: Callable[["Probe"], None], reads: bool = True
+    ) -> None:
+        """A probe that `reads` waits for a quorum. Any other gets the node's own view at once."""
         self.address = address
         self.name = shown_address(*address)
         self.asked_at = 0.0
         self.is_waiting = False
         self.failure = ""  # empty after an answer
         self.is_down = False  # the failure is that no connection could be made
+        self.is_busy = False  # the answer was BUSY: a script is slow, but the node is healthy
         self.is_unsuitable = False  # the failure lasts until an operator acts
         self.deployment_ids: set[bytes] = set()
         self.members: list[Address] = []
+        self._request = [b"RESPKV.PROBE", b"QUORUM"] if reads else [b"RESPKV.PROBE"]
         self._host = host
         self._on_result = on_result
         self._link: Link | None = None
@@ -59,7 +64,7 @@ class Probe:
             self.asked_at, self.is_waiting = now, True
             if self._link is None:
                 self._link, self._has_replied = Link(self._host, self.address, self), False
-            self._link.send([[b"RESPKV.PROBE", b"QUORUM"]])
+            self._link.send([self._request])
 
     def close(self) -> None:
         """Close the connection."""
@@ -88,7 +93,10 @@ class Probe:
             self._end(cause, is_down=not self._has_replied)
 
     def _read(self, frame: bytes) -> None:
-        if frame.startswith(b"-BUSY "):  # a script is slow, and the node is healthy
+        self.is_busy = frame.startswith(b"-BUSY ")
+        if len(self._request) == 1:
+            self._end("" if b"not_ready:\r\n" in frame else "it is not ready")
+        elif self.is_busy:
             self._end("" if self.deployment_ids else shown(text_of(frame)))
         elif is_transient(frame) or frame.startswith((KILLED, TOO_MANY_CLIENTS)):
             self._end(shown(text_of(frame)))

@@ -7,7 +7,7 @@ from respkv.proxy.host import Host
 from respkv.proxy.session import Session
 from respkv.proxy.shared import Options, Shared
 
-TICKS_PER_SWEEP: Final = 10  # of all sessions, while the node is not suspected
+TICKS_PER_SWEEP: Final = 10  # of all sessions, unless the node has failed
 
 
 class Proxy:
@@ -27,7 +27,7 @@ class Proxy:
         shared, now = self.shared, self.shared.host.now()
         shared.nodes.tick(now)
         self._ticks += 1
-        checks_all = shared.nodes.suspected_at or self._ticks % TICKS_PER_SWEEP == 0
+        checks_all = shared.nodes.failed_at or self._ticks % TICKS_PER_SWEEP == 0
         for session in list(shared.sessions) if checks_all else shared.unattached():
             session.check(now)
 

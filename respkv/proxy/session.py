@@ -131,7 +131,7 @@ class Session:
     def check(self, now: float) -> None:
         """Give up if a failure has lasted too long, and notice a link that drops its packets."""
         link, nodes = self._link, self._nodes
-        began_at = self._failed_at or nodes.suspected_at
+        began_at = self._failed_at or nodes.failed_at
         if self._client is None:
             if now - self._idle_at > ORPHAN_SECONDS:
                 self._close()
@@ -148,7 +148,7 @@ class Session:
             self._give_up(nodes.refusal.encode() or errors.NO_NODE)
             self._proceed()
             return
-        if link is not None and link.transport is not None and not nodes.suspected_at:
+        if link is not None and link.transport is not None and not nodes.failed_at:
             is_awaited = self._handshake is not None or bool(self._batch.calls)
             if is_awaited and self._host.is_dropping(link.transport):
                 self._fail()
@@ -424,7 +424,7 @@ class Session:
         began_at, nodes = max(call.arrived_at, self._idle_at), self._nodes
         if not 0 < seconds < now - began_at - LATE_POP_SECONDS:
             return False
-        has_failed = nodes.suspected_at > 0 or max(self._moved_at, nodes.recovered_at) > began_at
+        has_failed = nodes.failed_at > 0 or max(self._moved_at, nodes.recovered_at) > began_at
         return has_failed and is_pop(call)
 
     def _push_back(self, pop: Call, reply: bytes) -> bool:
@@ -449,7 +449,7 @@ class Session:
             self._failures += 1
             self._losses += not refusal
             self._refusal = refusal
-        self._failed_at = self._failed_at or self._nodes.suspected_at or now
+        self._failed_at = self._failed_at or self._nodes.failed_at or now
         self._leave_node()
         if self._has_given_up():
             self._abandon()
@@ -537,7 +537,7 @@ class Session:
 
     def _has_given_up(self) -> bool:
         """Return whether the client has closed during a failure, and not merely finished sending."""
-        began_at = self._failed_at or self._nodes.suspected_at
+        began_at = self._failed_at or self._nodes.failed_at
         oldest = self._oldest_call() if began_at and self._has_eof else None
         if oldest is None or self._client is None:
             return False

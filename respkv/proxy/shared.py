@@ -74,7 +74,7 @@ class Shared:
 
     def _admit(self) -> None:
         while self._queued and len(self._attaching) < HANDSHAKES_MAX:
-            if self.nodes.suspected_at:
+            if self.nodes.failed_at:
                 return
             session = self._queued.popitem(last=False)[0]
             self._attaching[session] = None

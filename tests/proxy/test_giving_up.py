@@ -151,3 +151,17 @@ def test_an_error_that_a_script_returns_is_its_reply(server, proxy) -> None:
         assert str(client.call("EVAL", script, "0")) == text
     drop_link(proxy)
     assert client.call("GET", "n") == b"3"
+
+
+@pytest.mark.parametrize("role", ["standalone", "leader", "follower"])
+def test_a_slow_script_at_a_healthy_node_has_no_limit(request, role) -> None:
+    cluster = request.getfixturevalue("server" if role == "standalone" else "cluster")
+    proxy = SimulatedProxy(
+        cluster, cluster.followers()[0] if role == "follower" else cluster.leader()
+    )
+    client = client_of(proxy, "go-redis", "9.0.0")
+    client.send("EVAL", "while true do end", "0")
+    cluster.advance(3.5)
+    assert (proxy.report.give_ups, proxy.report.moves) == (0, 0)
+    assert proxy.client().call("SCRIPT", "KILL") == b"OK"
+    assert "killed" in str(client.reply())
