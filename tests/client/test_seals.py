@@ -1,5 +1,6 @@
 """RESPKV.SEAL, blocking calls with tickets and their jobs, as a proxy sees them."""
 
+import random
 from collections.abc import Iterator
 from typing import Any
 
@@ -313,3 +314,30 @@ def test_a_close_does_not_confirm_a_job_that_is_too_large_to_store_before_its_se
         worker.call("RESPKV.ONCE", "c", "1", "BLPOP", "jobs", "0")
     server.advance(1)
     assert (seal(node), jobs(node)) == ([-1], [job])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [1, 2])
+def test_sealing_and_sending_the_rest_runs_each_step_once(seed):
+    """A node dies at a random moment of each request, as it may under a proxy."""
+    rng, taken = random.Random(seed), []
+    with SimulatedReplicatedCluster(*OPTIONS, seed=seed) as cluster:
+        for number in range(1, 9):
+            calls = ["GET n", "INCR n", "EVAL return(redis.call('INCR','m')) 0"]
+            calls += [f"RPUSH jobs {number}", "BLPOP jobs 5"]
+            node, victim = rng.choice(cluster.nodes), rng.choice(cluster.nodes)
+            client, ticket = node.raw_client(), f"c {2 * number}"
+            client.send_all(*[f"RESPKV.ONCE {ticket}.{at} {each}" for at, each in enumerate(calls)])
+            cluster.advance(rng.randrange(12) / 1000)
+            victim.kill()
+            cluster.wait_ready()
+            other = rng.choice(cluster.running())
+            unknown, *steps = seal(other, ticket)
+            replies = steps[1::2]
+            assert (unknown, steps[::2]) == (-1, list(range(len(replies))))
+            rest = list(enumerate(calls))[len(replies) :]
+            replies += run(other, *[f"ONCE c {2 * number + 1}.{at} {each}" for at, each in rest])
+            assert int(replies[0] or 0) + 1 == replies[1] == replies[2] == number
+            taken.append(int(replies[4][1]))
+            cluster.start(victim)
+        assert (taken, jobs(cluster.leader())) == (list(range(1, 9)), [])

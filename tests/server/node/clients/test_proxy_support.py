@@ -122,6 +122,16 @@ def test_the_probe_names_the_members_and_needs_a_quorum(kind, mode):
         assert codes([node.call(*PROBE)])[0] in ("MASTERDOWN", "TRYAGAIN", "CLUSTERDOWN")
 
 
+def test_a_grown_server_keeps_its_id_beside_that_of_its_cluster():
+    with SimulatedServer() as server:
+        node = server.leader()
+        [own_id] = node.call(*PROBE)[2]
+        assert not isinstance(node.call("RESPKV.GROW"), Exception)
+        server.advance(2)
+        _, mode, (_, kept_id), members = node.call(*PROBE)
+        assert (mode, kept_id, members) == (b"replicated", own_id, [b"127.0.0.1:%d" % node.port])
+
+
 def test_monitor_and_the_slow_log_show_only_the_plain_commands():
     with SimulatedServer("--slowlog-log-slower-than", "0") as server:
         node = server.leader()
