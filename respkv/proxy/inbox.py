@@ -15,15 +15,16 @@ class Inbox:
     def __init__(self) -> None:
         self.calls: deque[Call] = deque()
         self.error = b""  # the reply to a protocol error, which follows `calls`
+        self._is_closed = False
         self._parser = RequestParser()
         self._chunks: deque[tuple[bytes, float]] = deque()  # with their times of arrival
         self._chunk_bytes = 0
         self._parsed_bytes = 0  # at least the size of `calls`
 
     @property
-    def has_partial_request(self) -> bool:
-        """Whether a request has begun to arrive."""
-        return self._parser.buffered_bytes > 0
+    def has_unparsed_input(self) -> bool:
+        """Whether more commands follow `calls`."""
+        return self._chunk_bytes + self._parser.buffered_bytes > 0
 
     @property
     def queued_bytes(self) -> int:
@@ -37,7 +38,7 @@ class Inbox:
 
     def add(self, data: bytes, now: float) -> None:
         """Take bytes from the client."""
-        if not self.error:
+        if not self._is_closed:
             self._chunks.append((data, now))
             self._chunk_bytes += len(data)
 
@@ -60,6 +61,7 @@ class Inbox:
         """Drop the unparsed input, and take no more."""
         self.error, self._parser, self._chunk_bytes = error, RequestParser(), 0
         self._chunks.clear()
+        self._is_closed = True
 
     def put_back(self, calls: list[Call]) -> None:
         """Let calls precede all others."""

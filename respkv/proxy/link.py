@@ -48,6 +48,11 @@ class Link:
         self._flush()
         return long_bytes
 
+    def end_output(self) -> None:
+        """Pass on a client's half-close, if all output is written. TLS has none."""
+        if self.transport is not None and not self.is_full and self.transport.can_write_eof():
+            self.transport.write_eof()
+
     def set_reading(self, is_reading: bool) -> None:
         """Pause or resume the node's replies."""
         if self.transport is not None and is_reading != self._is_reading:

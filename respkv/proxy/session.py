@@ -7,7 +7,7 @@ from functools import partial
 from math import inf
 from typing import Final
 
-from respkv.proxy import errors, libraries, seal
+from respkv.proxy import errors, seal
 from respkv.proxy.batch import Batch
 from respkv.proxy.calls import (
     CLOSING_COMMANDS,
@@ -22,12 +22,14 @@ from respkv.proxy.calls import (
     Call,
     own_call,
 )
+from respkv.proxy.deadlines import GIVE_UP_SECONDS, deadline_of
 from respkv.proxy.frames import ERROR, NULLS, text_of
 from respkv.proxy.handshake import Handshake
 from respkv.proxy.host import Transport
 from respkv.proxy.inbox import Inbox
 from respkv.proxy.link import Link
 from respkv.proxy.pops import is_pop, push_back
+from respkv.proxy.refuser import Refuser
 from respkv.proxy.shared import Shared
 from respkv.proxy.state import SessionState
 from respkv.server.network.addresses import is_loopback_client, remote_address
@@ -56,6 +58,7 @@ class Session:
         self._inbox = Inbox()
         self._batch = Batch(shared.tickets, self._state)
         self._client: Transport | None = None  # None once it is closed; a seal may still be due
+        self._refuser: Refuser | None = None  # which has taken the client over
         self._link: Link | None = None
         self._handshake: Handshake | None = None  # until the link takes the client's commands
         self._output: list[bytes] = []
@@ -84,7 +87,11 @@ class Session:
 
     def data_received(self, data: bytes) -> None:
         """Take commands."""
-        if not self._is_ending or (self._inbox.has_partial_request and not self._has_eof):
+        if self._refuser is not None:
+            self._refuser.data_received(data)
+        elif self._is_ending and not self._inbox.held_bytes:  # so no pipeline is cut
+            self._inbox.end_with(self._inbox.error)
+        elif not self._has_eof:
             self._inbox.add(data, self._host.now())
             self._proceed()
 
@@ -140,7 +147,7 @@ class Session:
             if self._has_eof and now - self._idle_at > QUIET_SECONDS:  # see `_copy_calls`
                 self._close()
             return
-        elif self._has_given_up():
+        elif self._has_given_up() or self._is_orphaned(now):
             self._abandon()
             self._proceed()
             return
@@ -162,7 +169,7 @@ class Session:
 
     def end(self, cause: bytes) -> None:
         """Answer with errors, and close without a seal."""
-        self._give_up(cause)
+        self._give_up(cause, reads_on=False)
         self._close()
 
     # --- the link --------------------------------------------------------------------------------
@@ -213,6 +220,7 @@ class Session:
             if self._link is None or not inbox.calls:
                 break
             self._send(self._link)
+            inbox = self._inbox  # a `Refuser` may have taken it
         if self._pinned_by and self._link is not None:
             self._copy_calls(self._link)
         elif self._link is None and self._needs_link():
@@ -222,8 +230,15 @@ class Session:
             if self._is_ending or inbox.error:
                 self._output.append(inbox.error)
                 self._close()
+        elif self._has_eof and self._link is not None and self._is_last_batch():
+            self._link.end_output()  # an overloaded node drops the commands of closed clients
         self._flush()
         self._regulate()
+
+    def _is_last_batch(self) -> bool:
+        if self._client is None or self._handshake is not None or self._inbox.calls:
+            return False
+        return self._batch.calls[-1].timeout is None
 
     def _needs_link(self) -> bool:
         if self._batch.calls or self._batch.sequence or self._inbox.calls:
@@ -274,17 +289,10 @@ class Session:
             link.send([call.argv for call in inbox.calls])
             inbox.calls.clear()
             inbox.parse()
-        transport = link.transport
         if inbox.error:
             self._has_eof = True
-        # TLS has no half-close, so there `check` closes once the replies have ceased.
-        if (
-            self._has_eof
-            and transport is not None
-            and not link.is_full
-            and transport.can_write_eof()
-        ):
-            transport.write_eof()
+        if self._has_eof:  # under TLS, `check` closes once the replies have ceased
+            link.end_output()
 
     def _flush(self) -> None:
         if self._output:
@@ -545,6 +553,12 @@ class Session:
             return True
         return self._host.now() - max(began_at, oldest.arrived_at) >= QUIET_SECONDS
 
+    def _is_orphaned(self, now: float) -> bool:
+        """Return whether a client that has closed still waits, as WAIT may do for ever."""
+        return (
+            self._has_eof and now - self._batch.sent_at > ORPHAN_SECONDS and bool(self._batch.calls)
+        )
+
     def _oldest_call(self) -> Call | None:
         for calls in (self._batch.calls, self._inbox.calls):
             for call in calls:
@@ -554,23 +568,14 @@ class Session:
 
     def _deadline(self, began_at: float) -> float:
         """Return when to give up, in a failure that began at this time."""
-        state, option = self._state, self._shared.options.give_up_seconds
-        call, seconds = self._oldest_call(), option or libraries.GIVE_UP_SECONDS
-        if call is None:
-            is_waiting = bool(state.subscriptions) or not self._is_reading
-            return began_at + seconds if self._failed_at and is_waiting else inf
-        if self._nodes.refusal:
-            return began_at
-        deadline = max(began_at, call.arrived_at) + seconds
-        limit = option or libraries.seconds_for(state.library, state.library_version)
-        if call.timeout is not None and state.transaction is None:
-            limit = limit + call.timeout.seconds if limit and call.timeout.seconds > 0 else 0.0
-        # A client that has already waited longer than its library's default has another timeout.
-        if limit and call.arrived_at + limit > began_at:
-            return min(deadline, call.arrived_at + limit)
-        return deadline
+        call, option = self._oldest_call(), self._shared.options.give_up_seconds
+        if call is not None:
+            is_hopeless = bool(self._nodes.refusal)
+            return began_at if is_hopeless else deadline_of(call, self._state, began_at, option)
+        is_waiting = bool(self._state.subscriptions) or not self._is_reading
+        return began_at + (option or GIVE_UP_SECONDS) if self._failed_at and is_waiting else inf
 
-    def _give_up(self, cause: bytes) -> None:
+    def _give_up(self, cause: bytes, reads_on: bool = True) -> None:
         """Answer with errors, and close. After a mere close, many libraries would resend."""
         if self._client is None:
             return
@@ -580,7 +585,19 @@ class Session:
             unknown, not_run = errors.unknown_outcome(cause), errors.not_run(cause)
             self._output += [unknown for call in self._batch.calls if not call.is_own]
             self._output += [call.reply or not_run for call in self._inbox.calls if not call.is_own]
+            has_more = self._inbox.has_unparsed_input or not self._is_reading
+            if reads_on and has_more and self._state.is_logged_in:
+                self._refuse_rest(self._client, not_run)
         self._abandon()
+
+    def _refuse_rest(self, client: Transport, error: bytes) -> None:
+        self._flush()
+        rest, self._inbox, self._client = self._inbox, Inbox(), None
+        self._inbox.put_back(list(rest.calls))
+        rest.calls.clear()
+        self._refuser = Refuser(self._shared, client, rest, error)
+        if not self._is_reading:
+            client.resume_reading()
 
     def _abandon(self) -> None:
         """Close the client. Only the seal and the pushes that undo its pops are still sent."""

@@ -165,3 +165,38 @@ def test_a_slow_script_at_a_healthy_node_has_no_limit(request, role) -> None:
     assert (proxy.report.give_ups, proxy.report.moves) == (0, 0)
     assert proxy.client().call("SCRIPT", "KILL") == b"OK"
     assert "killed" in str(client.reply())
+
+
+def send_long_pipeline(client) -> int:
+    """Send more than the proxy reads ahead, in parts that end between commands."""
+    for _ in range(12):
+        client.send_all(*[["SET", "k", "x" * 300]] * 499, "INCR n")
+    return 12 * 500
+
+
+def test_each_command_of_a_long_pipeline_gets_an_error(server) -> None:
+    proxy = SimulatedProxy(server, give_up_seconds=1)
+    client = proxy.client("PING")
+    server.nodes[0].kill()
+    count = send_long_pipeline(client)
+    *replies, last = texts(client.replies(count + 1))
+    assert (len(replies), set(replies) - {UNKNOWN}, last) == (count, {NOT_RUN}, "closed")
+
+
+def test_a_stop_does_not_cut_a_long_pipeline(server, proxy) -> None:
+    client = proxy.client("PING")
+    server.nodes[0].hang_disk(0.1)
+    count = send_long_pipeline(client)
+    server.advance(0.05)
+    proxy.proxy.stop()
+    assert client.replies(count + 1)[-2:] == [12, "closed"]
+
+
+def test_the_node_sees_the_close_of_a_client_that_waits(server, proxy) -> None:
+    client = proxy.client("CLIENT SETNAME me")
+    client.send("WAIT", "5", "0")
+    server.advance(0.1)
+    client.close()
+    server.advance(0.5)
+    assert b"name=me" not in server.nodes[0].call("CLIENT", "LIST")
+    assert not proxy.proxy.shared.sessions
