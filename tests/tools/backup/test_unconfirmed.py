@@ -113,14 +113,15 @@ def test_each_moment_has_a_job_once_until_it_is_confirmed(source, target, url, t
     assert lists_of(target) == {(0, b"queue:a"): [b"2"]}
 
 
-def test_they_outlive_an_expired_list_and_leave_another_type_alone(source, target, url, take):
-    source.run("RPUSH queue:a 1 2", "RPUSH queue:b 1")
-    take(source, "BLPOP queue:a 0", "BLPOP queue:b 0")
+def test_they_expire_with_their_list_and_leave_another_type_alone(source, target, url, take):
+    source.run("RPUSH queue:a 1 2", "RPUSH queue:b 1", "RPUSH queue:c 1", "EXPIRE queue:c 1000")
+    take(source, "BLPOP queue:a 0", "BLPOP queue:b 0", "BLPOP queue:c 0")
     source.run("SET queue:b text", "PEXPIRE queue:a 5")
     quiet_moment()
     create(url, source)
     restore_into(target, url)
-    assert lists_of(target) == {(0, b"queue:a"): [b"1"], (0, b"queue:b"): b"text"}
+    assert lists_of(target) == {(0, b"queue:b"): b"text", (0, b"queue:c"): [b"1"]}
+    assert 900 < target.run("TTL queue:c")[0] <= 1000
 
 
 def test_every_rdb_file_has_them(target, take, tmp_path, redis_programs):
