@@ -4,7 +4,6 @@ The memory estimates go by the number of items, so nothing would count or evict 
 Call these functions after each removal. They measure only when the length is a power of two.
 """
 
-from array import array
 from sys import getsizeof
 from typing import Any, Final
 
@@ -27,8 +26,8 @@ def shrink_dict(items: dict[Any, Any]) -> None:
         items.update(zip(keys, values, strict=True))
 
 
-def shrink_array(items: "array[Any]") -> None:
-    """Like `shrink_dict`, for an array of 8-byte numbers."""
+def shrink_array(items: Any) -> None:
+    """Like `shrink_dict`, for a list, or an array of 8-byte numbers."""
     if _is_due(len(items)) and getsizeof(items) > ARRAY_ITEM_BYTES_MAX * len(items):
         kept = items[:]
         del items[:]

@@ -244,6 +244,7 @@ class ScoreIndex(ScoreOrder):
             self._drop_block(at)
             return
         shrink_array(scores)
+        shrink_array(members)
         if not offset:
             self._first_scores[at] = scores[0]
             self._first_members[at] = members[0]

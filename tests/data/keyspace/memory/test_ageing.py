@@ -45,7 +45,6 @@ TYPES = {
 @pytest.mark.parametrize("kind", TYPES)
 def test_a_drained_collection_takes_about_its_estimate(kind):
     new, add, discard = TYPES[kind]
-    gc.collect()  # or the finalizers of earlier tests' garbage would be traced
     tracemalloc.start()
     try:
         value = new()
@@ -55,7 +54,10 @@ def test_a_drained_collection_takes_about_its_estimate(kind):
             if number % 60:
                 discard(value, number)
         gc.collect()  # empties the interpreter's free lists
-        assert tracemalloc.get_traced_memory()[0] < 2 * value.memory_bytes()
+        estimate, traced = value.memory_bytes(), tracemalloc.get_traced_memory()[0]
+        del value  # what then remains belongs to the interpreter, or to other threads
+        gc.collect()
+        assert estimate / 2 < traced - tracemalloc.get_traced_memory()[0] < 2 * estimate
     finally:
         tracemalloc.stop()
 
