@@ -96,7 +96,7 @@ def ready_leader(deployment: Deployment) -> Host:
     return leaders[0]
 
 
-def _hand_over(deployment: Deployment, leader: Host, used: Host) -> None:
+def _transfer_leadership(deployment: Deployment, leader: Host, used: Host) -> None:
     """Move the leadership to the node that HAProxy uses, or away from it."""
     other = next(node for node in deployment.nodes if node not in (leader, used))
     with killed(other, []), contextlib.suppress(*ERRORS), deployment.client_of(leader) as client:
@@ -112,7 +112,7 @@ def _fail_leader(deployment: Deployment, fault: Fault, uses_leader: bool) -> lis
     leader = ready_leader(deployment)
     used = _used_node(deployment)
     if (used is leader) != uses_leader:
-        _hand_over(deployment, leader, used)
+        _transfer_leadership(deployment, leader, used)
         return []
     with deployment.application() as application, Writer(application) as writer:
         wait_until(lambda: writer.keys)
