@@ -71,6 +71,7 @@ BUGS = [
         "silence never confirms",
         "now_ms - pop.received_ms >= SILENT_MS",
         "False",
+        test="test_a_confirmed_job_does_not_return[silence]",
     ),
     _bug(
         "silence confirms during a failure",

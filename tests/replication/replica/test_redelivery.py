@@ -256,6 +256,7 @@ def test_a_close_after_a_slow_command_returns_the_job_if_that_ended_the_term(
 def test_silence_confirms_no_job_whose_copy_a_failure_holds_up(cluster, fault):
     node = cluster.leader()
     worker = take(node, "job", has_polled=True)
+    cluster.advance(0.3)  # the silence has begun
     failed = cluster.nodes if fault == "freeze" else cluster.followers()
     for each in failed:
         each.pause()
