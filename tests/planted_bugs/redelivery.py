@@ -79,7 +79,12 @@ BUGS = [
         "",
         test="test_silence_confirms_no_job_whose_copy_a_failure_holds_up",
     ),
-    _bug("a slow command is a freeze", "replica.runtime.freezes", "replica.outages.leader_stalls"),
+    _bug(
+        "a slow command is a freeze",
+        "replica.runtime.freezes",
+        "replica.outages.leader_stalls",
+        test="test_a_slow_command_doubles_no_job_of_a_worker_that_exits",
+    ),
     _bug(
         "a peer's slow command is a failure",
         "is_silent and ",

@@ -30,6 +30,7 @@ KINDS = ("random", "single", "planned", "single", "single")
 SHAPES = ((3, 1, 2), (3, 1, 2), (3, 1, 2), (3, 1, 2), (5, 1, 2), (3, 1, 2), STANDALONE)
 SECONDS = 36
 CALM_START = 4 * SECOND  # at its start, a node finds its peers unreachable
+LONG_CALM = 9 * SECOND
 LONG_MS = 5_000  # an election, the 2 s of rule 6, and time to spare
 STOP_MS_MAX = 4_000  # of the last node, which has no quorum
 SEEDS_MIN = 100  # for `MUST_HAPPEN`
@@ -162,7 +163,9 @@ def job_cluster(seed: int) -> Cluster:
             client.start()
         world.after(_healing(cluster) + SECOND - world.now, stop)
         if kind != "random":
-            world.after(SECOND, Events(cluster, kind == "planned").next)
+            # Only after a long calm are there jobs that were received 7 s before any fault.
+            calm = LONG_CALM if kind == "single" and seed % 2 == 0 else SECOND
+            world.after(calm, Events(cluster, kind == "planned").next)
 
     def stop() -> None:
         for client in clients:
