@@ -1,4 +1,4 @@
-"""What a node knows of a connection, and another node must be told. Only replies change it."""
+"""The state of a connection that a move must restore at another node. Only replies change it."""
 
 from typing import Final
 
