@@ -1,7 +1,7 @@
 """The semantics versions, which fix the effects of logged commands and the formats that nodes share.
 
 Each change has a constant: the first version with the new behaviour. Entries of an older version must
-replay with the old behaviour, or replicas would diverge. See "Semantics" in replica/DESIGN.md.
+replay with the old behaviour, or replicas would diverge. Each needs a row in SEMANTICS.md.
 
 Keep the constants `Final` integer literals, which mypyc inlines into compiled code.
 """

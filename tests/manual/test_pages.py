@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from respkv.base import semantics
 from respkv.base.config.options import OPTIONS
 from tests.manual import divisions_table, figures_table, options_table, python_api, site
 from tests.manual.generated import ROOT, between
@@ -15,7 +16,14 @@ from tests.manual.pages import DOCS
 README = ROOT / "README.md"
 INDEX = DOCS / "README.md"
 MANUAL = set(DOCS.rglob("*.md"))
-WORD_BUDGETS = {"README.md": 840, "docs/guarantees.md": 1_260, "docs/**/*.md": 52_000}
+SOURCE = ROOT / "respkv"
+# The other pages beside the source are for users: a tool's guide, and the format of backups.
+NOTES = {page for page in SOURCE.rglob("*.md") if page.name not in ("README.md", "FORMAT.md")}
+WORD_BUDGETS = {
+    "README.md": ({README}, 840),
+    "guarantees": ({DOCS / "guarantees.md"}, 1_260),
+    "the manual and the design notes": (MANUAL | NOTES, 110_000),
+}
 
 
 def git_lines(*arguments: str) -> list[str]:
@@ -70,11 +78,26 @@ def test_links_that_leave_the_site_lead_to_the_commit_or_to_a_copy(tmp_path, mon
     assert (tmp_path / f"repository/{report}.txt").exists()
 
 
-@pytest.mark.parametrize("pattern", WORD_BUDGETS)
-def test_pages_stay_within_their_word_budgets(pattern: str) -> None:
+@pytest.mark.parametrize("name", WORD_BUDGETS)
+def test_pages_stay_within_their_word_budgets(name: str) -> None:
     """Words are counted as by `wc -w`. To save some, say each thing once: never compress."""
-    words = sum(len(page.read_text().split()) for page in ROOT.glob(pattern))
-    assert 0 < words <= WORD_BUDGETS[pattern]
+    pages, budget = WORD_BUDGETS[name]
+    assert 0 < sum(len(page.read_text().split()) for page in pages) <= budget
+
+
+def test_the_manual_links_to_no_design_note() -> None:
+    """Only the two indexes lead contributors to the map of the source."""
+    allowed = {(page, SOURCE / "ARCHITECTURE.md") for page in (README, INDEX)}
+    found = {(page, target_of(page, link)) for page in {README, *MANUAL} for link in links(page)}
+    assert {(page, target) for page, target in found if target in NOTES} == allowed
+
+
+def test_each_constant_of_the_semantics_has_its_row() -> None:
+    table = (SOURCE / "base/SEMANTICS.md").read_text()
+    rows = re.findall(r"^\| (\d+) \| `(\w+)` \|", table, re.MULTILINE)
+    listed = [(f"{name}_SEMANTICS", int(number)) for number, name in rows]
+    constants = [each for each in vars(semantics).items() if each[0].endswith("_SEMANTICS")]
+    assert sorted(listed) == sorted(constants)
 
 
 def test_the_python_reference_is_current() -> None:

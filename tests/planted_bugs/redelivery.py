@@ -1,4 +1,4 @@
-"""Bugs in the redelivery of jobs, in the order of the rules in respkv/replication/replica/DESIGN.md."""
+"""Bugs in the redelivery of jobs, in the order of the rules in replica/REQUESTS.md."""
 
 from tests.planted_bugs.bug import PlantedBug
 

@@ -98,7 +98,7 @@ class ClusterView:
         self.repaired: list[int] = []  # see `Topology.repaired`
         self.unstable: list[int] = []  # see `Topology.unstable`
         self.lossy_version = 0  # see `Topology.lossy_version`
-        self.semantics: int = SEMANTICS  # the semantics in use, see replica/DESIGN.md
+        self.semantics: int = SEMANTICS  # the semantics in use, see base/SEMANTICS.md
         self.leaders: list[int] = [0] * partitions
         self.terms: list[int] = [0] * partitions
         # The leader reported to clients. During an election it is still the last known one: client

@@ -1,4 +1,4 @@
-"""Halts before an entry, and the consent to skip it ("Poison entries" in `replica/DESIGN.md`).
+"""Halts before an entry, and the consent to skip it ("Poison entries" in `execution/DESIGN.md`).
 
 1. A member that cannot apply an entry *halts* before it. It still votes and appends.
 2. When all members since that entry are *willing*, the leader appends a *request* for their consent.

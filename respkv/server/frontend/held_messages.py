@@ -1,7 +1,7 @@
 """Holds a client's pub/sub messages until its earlier commands are answered; later ones go on.
 
 A held message is published when its command's reply is due. So a subscriber sees the publisher's
-earlier writes, and a client's messages keep their order. `pubsub/DESIGN.md` has the exceptions.
+earlier writes, and a client's messages keep their order. docs/limits.md has the exceptions.
 """
 
 from collections.abc import Callable

@@ -1,7 +1,7 @@
 """Checks redelivery: no job on a key in `redeliver-keys` is lost, and only a fault doubles one.
 
 A job on any other key is never delivered twice, and is lost only to a pop without a reply.
-"Redelivery" in respkv/replication/replica/DESIGN.md has the rules. Times are in microseconds.
+"Redelivery" in respkv/replication/replica/REQUESTS.md has the rules. Times are in microseconds.
 """
 
 from collections import Counter

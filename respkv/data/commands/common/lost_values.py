@@ -1,4 +1,4 @@
-"""What commands do about a lost value; see "Lost values" in replica/DESIGN.md."""
+"""What commands do about a lost value; see "Lost values" in replica/snapshots/DESIGN.md."""
 
 from contextlib import suppress
 

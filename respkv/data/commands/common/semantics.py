@@ -1,4 +1,4 @@
-"""Refuses newer options of older commands until the upgrade; see "Semantics" in replica/DESIGN.md."""
+"""Refuses newer options of older commands until the upgrade; see base/SEMANTICS.md."""
 
 from respkv.base.errors import NeedsUpgrade
 from respkv.base.semantics import ANSWER_SEMANTICS, NEWER_COMMANDS_SEMANTICS

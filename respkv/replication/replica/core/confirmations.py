@@ -2,8 +2,8 @@
 
 A node knows which deliveries its clients may have, and which they are proven to have. Once a tick
 it compares that with the replicated table, and returns every other delivery that names it. So
-restarts, snapshots, abandoned clients and lost batches need no handling of their own. DESIGN.md has
-the rules.
+restarts, snapshots, abandoned clients and lost batches need no handling of their own. REQUESTS.md
+has the rules.
 """
 
 from typing import Final

@@ -2,7 +2,7 @@
 
 The replica halts its state machine before the entry, but continues to vote and append. It goes on
 when it gets a leader's snapshot, when a VOID entry skips the poison entry, or when another attempt
-succeeds. "Poison entries" in `replica/DESIGN.md` has the rules for a skip.
+succeeds. "Poison entries" in DESIGN.md has the rules for a skip.
 """
 
 import logging

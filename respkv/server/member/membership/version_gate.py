@@ -2,7 +2,7 @@
 
 The active semantics only rise. Nodes announce theirs, and the highest wins. A cluster that an
 earlier release bootstrapped stays on its semantics until an operator enables the newer ones. Until
-then nodes can be upgraded one at a time, and downgraded again. See replica/DESIGN.md.
+then nodes can be upgraded one at a time, and downgraded again. See base/SEMANTICS.md.
 """
 
 import contextlib

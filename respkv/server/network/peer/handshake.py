@@ -8,7 +8,7 @@
            introduction                ───►  verifies the HMAC
     verifies the HMAC                  ◄───  WELCOME: HMAC as the acceptor
 
-The semantics in use fix the peer protocol (`replica/DESIGN.md`). Each side sends its version and
+The semantics in use fix the peer protocol (`base/SEMANTICS.md`). Each side sends its version and
 the higher one applies, as the other side may not have learned of an upgrade yet. A node that does
 not support that version closes the connection. No link carries the formats below
 `LIVE_SEMANTICS_MIN`: a dialer that still uses them gets no WELCOME. It connects again, and

@@ -93,7 +93,7 @@ class ClientSocket:
             self.transport.pause_reading()
             self.note_unread(now_ms, False)
 
-    # --- the age of input; see "Late writes" in replica/DESIGN.md ----------------------------
+    # --- the age of input; see "Late writes" in replica/FORWARDING.md ------------------------
 
     def note_unread(self, since_ms: int, may_hide_close: bool) -> None:
         """Record that input may have waited in the kernel since this time."""
