@@ -47,8 +47,10 @@ from bench.http_api.request_rate import request_rate
 from bench.json_documents import json_documents
 from bench.large import huge_commands
 from bench.latency.scenarios import latency
-from bench.overload.rows import ROWS
+from bench.overload.rows import ROWS as OVERLOAD_ROWS
 from bench.overload.scenario import MODES, SIZES, overload
+from bench.proxy.scenario import ROWS as PROXY_ROWS
+from bench.proxy.scenario import proxy
 from bench.report import BASELINE, BUILDS, CACHE_SIZES, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
 from bench.search import search, search_restart, search_vectors
 from bench.storage.backlog import backlog, zadd
@@ -101,8 +103,10 @@ SCENARIOS = {
     "lost-jobs": lost_jobs,
     "site-loss": site_loss,
     "overload": overload,
+    "proxy": proxy,
     LATENCY: latency,
 }
+ROWS = {"overload": list(OVERLOAD_ROWS), "proxy": list(PROXY_ROWS)}
 # The other scenarios measure one node, a tool, or only CPU time.
 WITH_DELAYS = [
     LATENCY, "applications-replicated", "applications-cluster", "cluster", "lost-writes",
@@ -203,10 +207,20 @@ def _add_cpu_options(parser: argparse.ArgumentParser) -> None:
     group.add_argument("--tls", action="store_true", help="clients connect with TLS")
 
 
-def _add_overload_options(parser: argparse.ArgumentParser) -> None:
-    group = parser.add_argument_group("options of overload", "comma-separated; default: all")
-    for option, names in ("--rows", ROWS), ("--modes", MODES), ("--sizes", SIZES):
-        group.add_argument(option, type=_name_list(names), default=(), help=", ".join(names))
+def _add_row_options(parser: argparse.ArgumentParser) -> None:
+    group = parser.add_argument_group(
+        "options of overload and proxy", "comma-separated; default: all"
+    )
+    group.add_argument(
+        "--rows",
+        type=_name_list([row for rows in ROWS.values() for row in rows]),
+        default=(),
+        help="; ".join(f"of {name}: {', '.join(rows)}" for name, rows in ROWS.items()),
+    )
+    for option, names in ("--modes", MODES), ("--sizes", SIZES):
+        group.add_argument(
+            option, type=_name_list(names), default=(), help=f"of overload: {', '.join(names)}"
+        )
 
 
 def _builds(chosen: list[str], folder: Path, compiled: str | None) -> list[Build]:
@@ -320,13 +334,16 @@ def main() -> int:
     )
     parser.add_argument("--out", type=Path, help="directory for report.md and results.json")
     _add_cpu_options(parser)
-    _add_overload_options(parser)
+    _add_row_options(parser)
     _add_delay_options(parser)
     arguments = parser.parse_args()
     report.logger.addHandler(logging.StreamHandler())
     report.logger.setLevel(logging.INFO)
     has_delays = bool(arguments.rtt_ms or arguments.sync_ms)
     names = _scenario_names(parser, arguments.only, has_delays)
+    for name, rows in ROWS.items():
+        if name not in names and (stray := [row for row in arguments.rows if row in rows]):
+            parser.error(f"--rows {','.join(stray)} needs --only {name}")
     if has_delays and ETCD in (arguments.builds or ()):
         parser.error("etcd does not sync through the C library, so its disk cannot be slowed")
     installed = os.environ.get(ENVIRONMENTS_VARIABLE)

@@ -45,6 +45,7 @@ RUNS = {
     # Storms vary widely from round to round.
     "overload": "overload --builds 'valkey-server,respkv compiled' --rounds 5 "
     "--modes replicated --sizes large --seconds 3",
+    "proxy": f"proxy {_ALONE}",
     "large": f"huge-commands {_PEERS}",
     "search": f"json,search,search-vectors,search-restart {_ALONE} --keys 100000",
     "features": f"retries,feed,http,fixtures {_ALONE}",

@@ -30,8 +30,8 @@ class Bench:
     bursts: int = 40  # in a round, for each build, workload and number of clients
     appendfsync: str = "everysec"
     tls: bool = False
+    rows: Collection[str] = ()  # of bench/overload and bench/proxy; empty for all
     # For bench/overload; empty for all:
-    rows: Collection[str] = ()
     modes: Collection[str] = ()
     sizes: Collection[str] = ()
 
@@ -50,6 +50,10 @@ class Bench:
     def builds_of_all_rounds(self) -> list[Build]:
         """Return the builds of one round after the other."""
         return [build for number in range(self.rounds) for build in self.builds_of_round(number)]
+
+    def rows_among(self, names: Collection[str]) -> list[str]:
+        """Return those of a scenario's rows that are selected."""
+        return [name for name in self.rows or names if name in names]
 
     def respkv_builds(self) -> list[Build]:
         """Return the builds of respkv, without Redis and Valkey."""

@@ -4,10 +4,19 @@ import csv
 import os
 import subprocess
 import time
+from typing import Protocol
 
-from bench.harness.processes import Server, die_with_parent
+from bench.harness.processes import die_with_parent
 
 DRIVER = "redis-benchmark"
+
+
+class Driven(Protocol):
+    """A server or a proxy."""
+
+    port: int
+
+    def cpu_seconds(self) -> float: ...
 
 
 class DriverProcess:
@@ -23,6 +32,16 @@ class DriverProcess:
             text=True,
             preexec_fn=die_with_parent,
         )
+
+    def next_line(self) -> str:
+        """Wait for a line of the output, which `end` then omits."""
+        assert self._process.stdout is not None
+        line: str = self._process.stdout.readline()
+        return line
+
+    def send_signal(self, number: int) -> None:
+        """Signal the process. Unlike `Popen`, this leaves one that has exited to `end`."""
+        os.kill(self._process.pid, number)
 
     def end(self) -> tuple[str, float]:
         """Wait for the process to exit; return its output and its CPU seconds.
@@ -70,7 +89,7 @@ def driver_command_line(options: list[str]) -> str:
     return " ".join(f'"{word}"' if " " in word else word for word in argv)
 
 
-def drive(server: Server, options: list[str], requests: int, *command: str) -> Run:
+def drive(server: Driven, options: list[str], requests: int, *command: str) -> Run:
     """Run one redis-benchmark test (named by `-t`, or `command`) with `requests` requests.
 
     Raises:

@@ -1,15 +1,26 @@
 /* A single-threaded SET and GET load generator for redis-server and for cluster nodes.
  *
- *   load MODE CLIENTS PIPELINE SECONDS KEYS SEED PORT:TAG[,TAG...] ...
+ *   load [OPTION...] MODE CLIENTS PIPELINE SECONDS KEYS SEED PORT:TAG[,TAG...] ...
  *
  * MODE is fill (set each key once, ignoring SECONDS), set, get, or wait (SET, then WAIT 1 0; a
  * request completes with the second reply). Each client has a connection to every port and one
  * pipeline in flight, of random keys that share a leader. A MOVED reply updates the tag's leader.
- * Prints one line of JSON. An unexpected reply makes the program exit with status 1.
+ * Prints a line once all connections have answered PING, and at the end a line of JSON. An
+ * unexpected reply makes the program exit with status 1.
+ *
+ * The options are for the mode set, and one port:
+ *   -s SHA      a write calls this script with the key and the value; it must return OK
+ *   -g PERCENT  of the requests are GETs of the keys page:0 to page:99, which must hold 20,000 bytes
+ *   -p PERCENT  of the requests are PUBLISH
+ *   -w          each reply causes a new request, so PIPELINE are always in flight; no latencies
+ *
+ * SIGUSR1 says that a server was just killed. The run then ends once every client has resumed, and
+ * resumed_at is the time of CLOCK_MONOTONIC at which the last one did.
  */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/tcp.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,6 +31,7 @@
 #include <unistd.h>
 
 enum { TAGS_MAX = 1024, PORTS_MAX = 16, VALUE_BYTES = 64, BUFFER_BYTES = 1 << 16 };
+enum { PAGES = 100, PAGE_BYTES = 20000, SHA_BYTES = 40 };
 
 struct connection {
     int socket;
@@ -33,13 +45,18 @@ struct client {
     int *tags;                      /* of the requests in flight */
     int replies_left, replies_all;
     double sent_at;
+    int waits_since_kill;
+    double first_wait, resumed_at;
 };
 
 static char *tag_names[TAGS_MAX];
 static int tag_owners[TAGS_MAX], tags, ports[PORTS_MAX], port_count;
 static int fill, get, wait, clients, pipeline, poller;
+static int slides, page_percent, publish_percent, resumed_clients;
+static char *script;
+static volatile sig_atomic_t was_killed;
 static long keys_per_tag, filled, done, moved, refused;
-static double ends_at;
+static double ends_at, resumed_at;
 static float *latencies;
 static size_t latency_count, latency_space;
 static unsigned long rng_state;
@@ -73,11 +90,27 @@ static int other_tag_of(int owner) {
     }
 }
 
-static int send_pipeline(struct client *client) { /* 0 when there is nothing more to send */
+static int write_request(char *output, const char *key, int length) { /* returns its size */
+    int share = page_percent || publish_percent ? draw(100) : 0, size;
+    if (get) return sprintf(output, "*2\r\n$3\r\nGET\r\n$%d\r\n%s\r\n", length, key);
+    if (share < page_percent) {
+        int page = draw(PAGES);
+        return sprintf(output, "*2\r\n$3\r\nGET\r\n$%d\r\npage:%d\r\n", page < 10 ? 6 : 7, page);
+    }
+    if (share < page_percent + publish_percent)
+        size = sprintf(output, "*3\r\n$7\r\nPUBLISH\r\n");
+    else if (script)
+        size = sprintf(output, "*5\r\n$7\r\nEVALSHA\r\n$%d\r\n%s\r\n$1\r\n1\r\n", SHA_BYTES, script);
+    else
+        size = sprintf(output, "*3\r\n$3\r\nSET\r\n");
+    return size + sprintf(output + size, "$%d\r\n%s\r\n$%d\r\n%s\r\n", length, key, VALUE_BYTES, value);
+}
+
+static int send_requests(struct client *client, int wanted) { /* 0 when there are no more */
     static char output[BUFFER_BYTES];
     int size = 0, count = 0, owner = -1, tag = 0;
-    if (!fill && now() >= ends_at) return 0;
-    while (count < pipeline) {
+    if (!fill && client->sent_at && now() >= ends_at) return 0; /* the first are always sent */
+    while (count < wanted) {
         long number;
         char key[64];
         if (fill) {
@@ -92,19 +125,31 @@ static int send_pipeline(struct client *client) { /* 0 when there is nothing mor
         owner = tag_owners[tag];
         client->tags[count++] = tag;
         int length = sprintf(key, "key:{%s}:%06ld", tag_names[tag], number);
-        if (get)
-            size += sprintf(output + size, "*2\r\n$3\r\nGET\r\n$%d\r\n%s\r\n", length, key);
-        else
-            size += sprintf(output + size, "*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$%d\r\n%s\r\n", length,
-                            key, VALUE_BYTES, value);
+        size += write_request(output + size, key, length);
         if (wait) size += sprintf(output + size, "*3\r\n$4\r\nWAIT\r\n$1\r\n1\r\n$1\r\n0\r\n");
     }
     if (!count) return 0;
-    client->replies_all = client->replies_left = wait ? 2 * count : count;
+    client->replies_all = client->replies_left += wait ? 2 * count : count;
     client->sent_at = now();
     if (write(client->connections[owner].socket, output, size) != size)
         fail("cannot send: %s", strerror(errno));
     return 1;
+}
+
+static void note_kill(int) { was_killed = 1; }
+
+/* A client's first reply after a kill may be one of the dead server, but its second cannot. So it
+ * has resumed at the end of the longer of these two waits. */
+static void note_wait_after_kill(struct client *client) {
+    double time = now(), waited = time - client->sent_at;
+    if (client->waits_since_kill++ == 0) {
+        client->first_wait = waited;
+        client->resumed_at = time;
+    } else if (client->waits_since_kill == 2) {
+        if (waited > client->first_wait) client->resumed_at = time;
+        if (client->resumed_at > resumed_at) resumed_at = client->resumed_at;
+        if (++resumed_clients == clients) ends_at = time;
+    }
 }
 
 static void handle_reply(struct client *client, const char *line) {
@@ -123,11 +168,18 @@ static void handle_reply(struct client *client, const char *line) {
     } else if (get) {
         if (atoi(line + 1) != VALUE_BYTES) fail("GET answered %.80s", line);
         done++;
+    } else if (page_percent && line[0] == '$') {
+        if (atoi(line + 1) != PAGE_BYTES) fail("GET answered %.80s", line);
+        done++;
+    } else if (publish_percent && line[0] == ':') {
+        done++;
     } else {
         if (strncmp(line, "+OK", 3)) fail("SET answered %.80s", line);
         if (!wait) done++;
     }
-    if (client->replies_left) return;
+    if (slides) send_requests(client, 1);
+    if (slides || client->replies_left) return;
+    if (was_killed) note_wait_after_kill(client);
     if (latency_count == latency_space) {
         latency_space = latency_space ? 2 * latency_space : 1 << 16;
         latencies = realloc(latencies, latency_space * sizeof *latencies);
@@ -161,7 +213,14 @@ static int connected(int port) {
     if (connect(found, (struct sockaddr *)&address, sizeof address))
         fail("port %d: %s", port, strerror(errno));
     setsockopt(found, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
+    if (write(found, "*1\r\n$4\r\nPING\r\n", 14) != 14) fail("cannot send: %s", strerror(errno));
     return found;
+}
+
+static void await_pong(int socket) {
+    char reply[8] = "";
+    recv(socket, reply, 7, MSG_WAITALL);
+    if (strcmp(reply, "+PONG\r\n")) fail("PING answered '%s'", reply);
 }
 
 static int compare(const void *one, const void *two) {
@@ -170,7 +229,15 @@ static int compare(const void *one, const void *two) {
 }
 
 int main(int count, char **argv) {
-    if (count < 8) fail("usage: load MODE CLIENTS PIPELINE SECONDS KEYS SEED PORT:TAG,... ...");
+    for (int option; (option = getopt(count, argv, "+s:g:p:w")) != -1;) {
+        if (option == 's' && strlen(optarg) == SHA_BYTES) script = optarg;
+        else if (option == 'g') page_percent = atoi(optarg);
+        else if (option == 'p') publish_percent = atoi(optarg);
+        else if (option == 'w') slides = 1;
+        else fail("the options are -s SHA, -g PERCENT, -p PERCENT and -w");
+    }
+    count -= optind - 1, argv += optind - 1;
+    if (count < 8) fail("usage: load [OPTION...] MODE CLIENTS PIPELINE SECONDS KEYS SEED PORT:TAG,... ...");
     fill = !strcmp(argv[1], "fill");
     get = !strcmp(argv[1], "get");
     wait = !strcmp(argv[1], "wait");
@@ -188,6 +255,11 @@ int main(int count, char **argv) {
         }
     }
     keys_per_tag = (atol(argv[5]) + tags - 1) / tags;
+    struct rlimit files;
+    getrlimit(RLIMIT_NOFILE, &files);
+    files.rlim_cur = files.rlim_max;
+    setrlimit(RLIMIT_NOFILE, &files);
+    signal(SIGUSR1, note_kill);
     poller = epoll_create1(0);
     struct client *all = calloc(clients, sizeof *all);
     for (int number = 0; number < clients; number++) {
@@ -201,24 +273,29 @@ int main(int count, char **argv) {
             epoll_ctl(poller, EPOLL_CTL_ADD, opened->socket, &event);
         }
     }
+    for (int number = 0; number < clients; number++)
+        for (int to = 0; to < port_count; to++) await_pong(all[number].connections[to].socket);
+    puts("connected");
+    fflush(stdout);
     double started = now();
     ends_at = started + atof(argv[4]);
     int busy = 0;
-    for (int number = 0; number < clients; number++) busy += send_pipeline(&all[number]);
+    for (int number = 0; number < clients; number++) busy += send_requests(&all[number], pipeline);
     while (busy) {
         struct epoll_event events[256];
         int ready = epoll_wait(poller, events, 256, -1);
         for (int position = 0; position < ready; position++) {
             struct connection *from = events[position].data.ptr;
             receive(from);
-            if (!from->client->replies_left && !send_pipeline(from->client)) busy--;
+            if (!from->client->replies_left && !send_requests(from->client, pipeline)) busy--;
         }
     }
     double seconds = now() - started;
     qsort(latencies, latency_count, sizeof *latencies, compare);
 #define SHARE(share) (latency_count ? latencies[(size_t)((latency_count - 1) * share)] : 0.0)
     printf("{\"requests\": %ld, \"seconds\": %.6f, \"moved\": %ld, \"refused\": %ld, "
-           "\"p50_ms\": %.4f, \"p99_ms\": %.4f, \"max_ms\": %.4f}\n",
-           done, seconds, moved, refused, SHARE(0.5), SHARE(0.99), SHARE(1.0));
+           "\"p50_ms\": %.4f, \"p99_ms\": %.4f, \"max_ms\": %.4f, \"resumed_at\": %.6f}\n",
+           done, seconds, moved, refused, SHARE(0.5), SHARE(0.99), SHARE(1.0),
+           resumed_clients == clients ? resumed_at : 0);
     return 0;
 }

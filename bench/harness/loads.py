@@ -3,10 +3,13 @@
 Both are native programs with one thread per process. Their CPU usage is measured too.
 """
 
+import contextlib
 import json
 import re
+import signal
 import struct
 import time
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from bench.harness.compiler import compiled_program
@@ -16,6 +19,7 @@ from bench.harness.three_nodes import EtcdNodes, RespNodes
 SOURCE = Path(__file__).with_name("load.c")
 KEYS = 96_000
 VALUE = b"x" * 64
+PAGES, PAGE_BYTES = 100, 20_000  # what the option -g reads
 TRIAL_REQUESTS = 500  # a trial run of this size estimates the request rate
 _FINISHED = re.compile(r"finished in ([\d.]+)(us|ms|s),")
 _UNITS = {"us": 1e-6, "ms": 1e-3, "s": 1.0}
@@ -29,41 +33,80 @@ def compiled_load(scratch: Path) -> str:
 class Load:
     """A workload: the operation, the number of clients, the pipeline depth and the key count."""
 
-    def __init__(self, mode: str, clients: int, pipeline: int = 1, keys: int = KEYS) -> None:
-        self.mode = mode  # "set" or "fill"
+    def __init__(
+        self, mode: str, clients: int, pipeline: int = 1, keys: int = KEYS, options: str = ""
+    ) -> None:
+        self.mode = mode  # "set", "get" or "fill"
+        self.options = options.split()  # see load.c
         self.clients = clients
         self.pipeline = pipeline
         self.keys = keys
 
 
+class RunningLoad:
+    """A process of `load`. The measurement begins once its clients have connected."""
+
+    def __init__(
+        self,
+        program: str,
+        load: Load,
+        seconds: float,
+        seed: int,
+        endpoints: Sequence[str],
+        cpu_seconds: Callable[[], float],
+        waits: bool = False,
+    ) -> None:
+        """`cpu_seconds` is the clock of the servers."""
+        self.resumed_at = 0.0  # after `note_kill` and `end`; 0 if a client has not resumed
+        self._argv = [program, *_arguments(load, waits, seconds, seed), *endpoints]
+        self._driver = DriverProcess(self._argv)
+        if (line := self._driver.next_line()) != "connected\n":
+            with contextlib.suppress(RuntimeError):
+                self._driver.end()
+            raise RuntimeError(f"{' '.join(self._argv)}: {line}")
+        self._cpu_seconds, self._cpu_before = cpu_seconds, cpu_seconds()
+
+    def note_kill(self) -> None:
+        """Have the run end once all clients have resumed, after a server was killed just now."""
+        self._driver.send_signal(signal.SIGUSR1)
+
+    def end(self) -> Run:
+        """Wait for the end of the run.
+
+        Raises:
+            RuntimeError: a request failed.
+        """
+        text, driver_cpu = self._driver.end()
+        server_cpu = self._cpu_seconds() - self._cpu_before
+        found = json.loads(text.splitlines()[-1])
+        if found["refused"]:
+            raise RuntimeError(f"{' '.join(self._argv)}: {text}")
+        requests, elapsed = found["requests"], found["seconds"]
+        self.resumed_at = found["resumed_at"]
+        figures = {
+            "rps": requests / elapsed,
+            "p50_latency_ms": found["p50_ms"],
+            "p99_latency_ms": found["p99_ms"],
+            "max_latency_ms": found["max_ms"],
+        }
+        return Run(figures, elapsed, driver_cpu, server_cpu, requests)
+
+
 def drive_resp(program: str, nodes: RespNodes, load: Load, seconds: float, seed: int) -> Run:
     """Run a workload on RESP nodes. On Redis and Valkey, each SET is followed by WAIT 1 0."""
-    mode = load.mode
-    if mode == "set" and nodes.needs_wait:
-        mode = "wait"
-    argv = [mode, *map(str, (load.clients, load.pipeline, seconds, load.keys, seed))]
-    cpu_before = nodes.cpu_seconds()
-    text, driver_cpu = DriverProcess([program, *argv, *nodes.endpoints()]).end()
-    server_cpu = nodes.cpu_seconds() - cpu_before
-    found = json.loads(text.splitlines()[-1])
-    if found["refused"]:
-        raise RuntimeError(f"{nodes.command_line()}: {text}")
-    requests, elapsed = found["requests"], found["seconds"]
-    figures = {
-        "rps": requests / elapsed,
-        "p50_latency_ms": found["p50_ms"],
-        "p99_latency_ms": found["p99_ms"],
-        "max_latency_ms": found["max_ms"],
-    }
-    return Run(figures, elapsed, driver_cpu, server_cpu, requests)
+    return RunningLoad(
+        program, load, seconds, seed, nodes.endpoints(), nodes.cpu_seconds, nodes.needs_wait
+    ).end()
 
 
 def load_command_line(load: Load, waits: bool) -> str:
     """Return the driver's command line as printed in reports."""
+    return f"load {' '.join(_arguments(load, waits, 'SECONDS', 'SEED'))} PORT:TAG,TAG,... ..."
+
+
+def _arguments(load: Load, waits: bool, seconds: float | str, seed: int | str) -> list[str]:
     mode = "wait" if waits and load.mode == "set" else load.mode
-    return (
-        f"load {mode} {load.clients} {load.pipeline} SECONDS {load.keys} SEED PORT:TAG,TAG,... ..."
-    )
+    return [*load.options, mode, *map(str, (load.clients, load.pipeline, seconds, load.keys, seed))]
 
 
 def _body(number: int) -> bytes:

@@ -75,6 +75,13 @@ class MeasuredProcess(Process):
         self.directory = directory
         super().__init__(directory.parent / f"{directory.name}.log")
 
+    @staticmethod
+    def of(started: Process) -> MeasuredProcess:
+        """Return a way to measure a process that something else starts and stops."""
+        measured = MeasuredProcess(started.log)
+        measured.log, measured.process = started.log, started.process
+        return measured
+
     def launch(self, command: list[str], **variables: str) -> None:
         """Start the process without waiting for it to listen."""
         self.directory.mkdir(parents=True, exist_ok=True)

@@ -100,12 +100,14 @@ class RespNodes(Nodes):
     def __init__(self, home: Path, count: int = NODES) -> None:
         super().__init__(home, count)
         self.tls: ssl.SSLContext | None = None  # for clients
+        self.ca_file = ""
         self.tls_ports: dict[int, int] = {}  # by plaintext port
 
     def enable_tls(self, home: Path) -> None:
         """Give each node a TLS port for clients. The nodes must not have started yet."""
         authority = Authority(home)
         own = authority.issue("server")
+        self.ca_file = authority.cert
         self.tls = ssl.create_default_context(cafile=authority.cert)
         for node in self.nodes:
             port = self.tls_ports[node.port] = listening_port()

@@ -16,7 +16,7 @@ SIZES = ("small", "large")
 
 def overload(bench: Bench) -> list[Figure]:
     """Measure the selected rows."""
-    chosen = itertools.product(bench.rows or ROWS, bench.modes or MODES, bench.sizes or SIZES)
+    chosen = itertools.product(bench.rows_among(ROWS), bench.modes or MODES, bench.sizes or SIZES)
     return [
         _figure(bench, ROWS[name], MODES[mode], ROWS[name].sizes[SIZES.index(size)])
         for name, mode, size in chosen

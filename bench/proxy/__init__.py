@@ -1,0 +1,1 @@
+"""What `respkv proxy` costs, and how long it makes a client wait for a failover."""
