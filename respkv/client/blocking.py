@@ -28,7 +28,7 @@ class Timeout:
         if self._is_in_ms:
             self._at = block_option_at(args) + 1
         try:
-            text = args[self._at]
+            text = word(args[self._at]).replace("_", "?").replace(" ", "?")  # Python accepts those
             self.seconds: float = int(text) / 1000 if self._is_in_ms else float(text)
         except IndexError, TypeError, ValueError, OverflowError:
             self.seconds = -1.0  # the server will reject it

@@ -27,7 +27,7 @@ from respkv.proxy.tickets import Tickets
 # A node logs and stores the reply to a read with a ticket. For more than this, a round trip before
 # the next write is cheaper, and a failure would find the replies evicted.
 STORED_READ_BYTES_MAX: Final = 1 << 20
-FIRST_READ_BYTES: Final = 16 << 10  # assumed until a client's replies show better
+READ_BYTES_MIN: Final = 16 << 10  # assumed for a reply, unless the client's recent ones are larger
 RENEWAL_SECONDS: Final = 60.0  # of a blocked call, so that no node forgets its ticket
 
 
@@ -39,7 +39,7 @@ class Batch:
         self.client_id = b""
         self.sequence = b""  # empty unless the ticket is in flight, or must be sealed
         self.sent_at = 0.0
-        self.read_bytes = FIRST_READ_BYTES  # the largest of the recent replies to reads
+        self._read_bytes = READ_BYTES_MIN  # the largest of the recent replies to reads
         self._is_shortened = False
         self._has_popped = False  # so it keeps its id, by which a seal confirms its jobs
         self._tickets = tickets
@@ -82,10 +82,21 @@ class Batch:
             requests.append(argv)
         return requests
 
+    def note_read(self, reply_bytes: int) -> None:
+        """Record the size of a reply to a read."""
+        if reply_bytes > READ_BYTES_MIN or self._read_bytes > READ_BYTES_MIN:
+            faded = self._read_bytes - self._read_bytes // 16
+            self._read_bytes = max(reply_bytes, faded, READ_BYTES_MIN)
+
     def prepare_seal(self) -> None:
         """Give an idle client that has popped a ticket, whose seal confirms the jobs that it got."""
         if self._has_popped and not self.sequence:
             self.sequence = self._tickets.next_sequence()
+
+    def note_seal(self) -> None:
+        """Forget a sealed ticket. No job of its id is open any more."""
+        self._has_popped = False
+        self.end_ticket()
 
     def end_ticket(self) -> None:
         """Forget a ticket whose steps are all answered, or sealed."""
@@ -111,7 +122,7 @@ class Batch:
         is_queued, needs_ticket = transaction is not None, self._state.has_lost_watch
         if transaction is not None:
             needs_ticket = needs_ticket or any([_has_effect(each) for each in transaction])
-        ticketed, may_write, reads_left = 0, True, STORED_READ_BYTES_MAX // self.read_bytes
+        ticketed, may_write, reads_left = 0, True, STORED_READ_BYTES_MAX // self._read_bytes
         while waiting and len(calls) < CALLS_MAX:
             call = waiting[0]
             role = call.kind

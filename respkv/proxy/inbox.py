@@ -57,6 +57,14 @@ class Inbox:
             if parser.error is not None:
                 self.end_with(b"-" + parser.error.text + b"\r\n")
 
+    def take_unparsed(self) -> "Inbox":
+        """Move the input that follows `calls` to a new inbox."""
+        rest = Inbox()
+        rest._parser, self._parser = self._parser, rest._parser
+        rest._chunks, self._chunks = self._chunks, rest._chunks
+        rest._chunk_bytes, self._chunk_bytes = self._chunk_bytes, 0
+        return rest
+
     def end_with(self, error: bytes) -> None:
         """Drop the unparsed input, and take no more."""
         self.error, self._parser, self._chunk_bytes = error, RequestParser(), 0

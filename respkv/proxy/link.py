@@ -1,7 +1,7 @@
 """A connection to a node."""
 
 from collections import deque
-from typing import Final, Protocol
+from typing import Final
 
 from respkv.data.wire.run import Argv, encode_command
 from respkv.proxy.frames import Frames
@@ -10,12 +10,17 @@ from respkv.proxy.host import Address, Host, Transport
 PIECE_BYTES: Final = 256 << 10  # a longer argument is not copied, but written piece by piece
 
 
-class LinkOwner(Protocol):
-    """A session or a probe."""
+class LinkOwner:
+    """What serves a client, or a probe. It may ignore any event."""
 
-    def link_received(self, link: "Link", data: bytes) -> None: ...
-    def link_drained(self) -> None: ...
-    def link_lost(self, cause: str) -> None: ...
+    def link_received(self, link: "Link", data: bytes) -> None:
+        """Take replies."""
+
+    def link_drained(self) -> None:
+        """Note that the link takes output again."""
+
+    def link_lost(self, cause: str) -> None:
+        """Note that the link has ended, or could not be made."""
 
 
 class Link:
@@ -28,7 +33,7 @@ class Link:
         self.is_full = True  # the transport takes no more output
         self._is_reading = True
         self._output: deque[bytes | memoryview] = deque()
-        self._owner: LinkOwner | None = owner
+        self.owner: LinkOwner | None = owner
         host.connect(address, self)
 
     def send(self, requests: list[Argv]) -> int:
@@ -64,7 +69,7 @@ class Link:
 
     def close(self, is_orderly: bool = False) -> None:
         """End the connection. Unless that `is_orderly`, unsent output is dropped."""
-        transport, self._owner, self.transport = self.transport, None, None
+        transport, self.owner, self.transport = self.transport, None, None
         self._output.clear()
         if transport is not None:
             if is_orderly:
@@ -93,7 +98,7 @@ class Link:
 
     def connection_made(self, transport: Transport) -> None:
         """Send what has waited."""
-        if self._owner is None:
+        if self.owner is None:
             transport.abort()
         else:
             self.transport, self.is_full = transport, False
@@ -101,8 +106,8 @@ class Link:
 
     def data_received(self, data: bytes) -> None:
         """Pass replies to the owner."""
-        if self._owner is not None:
-            self._owner.link_received(self, data)
+        if self.owner is not None:
+            self.owner.link_received(self, data)
 
     def eof_received(self) -> bool:
         """Report the end at once: a transport with unsent output would not."""
@@ -111,7 +116,7 @@ class Link:
 
     def connection_lost(self, error: Exception | None) -> None:
         """Report the end, or the failure to connect."""
-        owner = self._owner
+        owner = self.owner
         self.close()
         if owner is not None:
             owner.link_lost("it closed the connection" if error is None else str(error))
@@ -124,5 +129,5 @@ class Link:
         """Go on with the output."""
         self.is_full = False
         self._flush()
-        if self._owner is not None and not self.is_full:
-            self._owner.link_drained()
+        if self.owner is not None and not self.is_full:
+            self.owner.link_drained()

@@ -15,6 +15,8 @@ def health(proxy: Proxy) -> tuple[str, str]:
         return "503 Service Unavailable", "stopping\n"
     if nodes.failed_at:
         return "503 Service Unavailable", f"{nodes.refusal or 'no node answers'}\n"
+    if nodes.stalled_at:
+        return "503 Service Unavailable", "disks hang, so no write is served\n"
     return "200 OK", f"using {nodes.current.name}\n"
 
 
@@ -22,12 +24,14 @@ def metrics(proxy: Proxy) -> str:
     """Return the metrics in the text format of Prometheus."""
     shared, report = proxy.shared, proxy.shared.report
     rows: list[tuple[str, float, str]] = [
-        ("ready", int(not shared.nodes.failed_at), "Whether the current node serves."),
+        ("ready", int(health(proxy)[0] == "200 OK"), "Whether the current node serves."),
         ("clients", len(shared.sessions), "Open sessions."),
         ("connections_total", report.connections, "Accepted connections."),
         ("commands_total", report.commands, "Commands sent for unpinned clients."),
         ("moves_total", report.moves, "Changes of the node."),
         ("pause_seconds_total", report.paused_seconds, "Length of the pauses that have ended."),
+        ("lost_links_total", report.lost_links, "Connections to a node that a failure has ended."),
+        ("gaps_total", report.gaps, "Subscribers that may have missed messages."),
         ("seals_total", report.seals, "Tickets sealed after a lost connection."),
         ("pins_total", report.pins, "Connections that a failure will close."),
         ("give_ups_total", report.give_ups, "Clients that got errors and were closed."),

@@ -17,6 +17,14 @@ def is_pop(call: Call) -> bool:
     return name in _LIST_POPS or name in _SORTED_SET_POPS or name == b"SPOP"
 
 
+def last_pops(calls: list[Call]) -> list[Call]:
+    """Return the pops at the end. Any other command may have depended on those before it."""
+    start = len(calls)
+    while start and is_pop(calls[start - 1]):
+        start -= 1
+    return calls[start:]
+
+
 def push_back(call: Call, reply: bytes) -> Argv:
     """Return the command that undoes a pop; nothing for another call, or if it took nothing."""
     if not is_pop(call) or reply[0] == ERROR:

@@ -8,7 +8,7 @@ from respkv.base.semantics import SEAL_SEMANTICS
 from respkv.proxy.errors import KILLED, TOO_MANY_CLIENTS, is_transient
 from respkv.proxy.frames import ERROR, items_of, shown, text_of
 from respkv.proxy.host import Address, Host
-from respkv.proxy.link import Link
+from respkv.proxy.link import Link, LinkOwner
 
 RECONNECT_SECONDS: Final = 3.0  # without an answer; a new connection may take another route
 CLUSTER_MODE: Final = (
@@ -33,7 +33,7 @@ def parse_address(text: str) -> Address:
     return host.strip("[]"), int(port)
 
 
-class Probe:
+class Probe(LinkOwner):
     """One address, and the result of its last RESPKV.PROBE."""
 
     def __init__(
@@ -50,6 +50,9 @@ class Probe:
         self.is_unsuitable = False  # the failure lasts until an operator acts
         self.deployment_ids: set[bytes] = set()
         self.members: list[Address] = []
+        self.reports_gaps = True  # disconnect-on-gap
+        self.is_synced = True  # appendfsync always
+        self.is_stalled = False  # so many disks hang that only reads are served
         self._request = [b"RESPKV.PROBE", b"QUORUM"] if reads else [b"RESPKV.PROBE"]
         self._host = host
         self._on_result = on_result
@@ -82,9 +85,6 @@ class Probe:
             self.close()
             self._end("it is not a respkv node; check --nodes and --tls", is_unsuitable=True)
 
-    def link_drained(self) -> None:
-        """Do nothing: a probe is short."""
-
     def link_lost(self, cause: str) -> None:
         """Count the end of the connection as a failure, unless its reason has just been given."""
         was_waiting = self.is_waiting
@@ -107,7 +107,10 @@ class Probe:
         elif frame[0] == ERROR:
             self._end(shown(text_of(frame)), is_unsuitable=frame.startswith(b"-DENIED "))
         else:
-            semantics, mode, ids, members = items_of(frame)[:4]
+            semantics, mode, ids, members, words = items_of(frame)[:5]
+            facts = [text_of(each) for each in items_of(words)]
+            self.reports_gaps, self.is_stalled = b"disconnect-on-gap" in facts, b"stalled" in facts
+            self.is_synced = b"unsynced" not in facts
             self.deployment_ids = {text_of(each) for each in items_of(ids)}
             self.members = [parse_address(text_of(each).decode()) for each in items_of(members)]
             if text_of(mode) == b"cluster":

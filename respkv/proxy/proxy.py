@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from respkv.proxy.client_socket import ClientSocket
 from respkv.proxy.errors import OTHER_DEPLOYMENT
 from respkv.proxy.host import Host
 from respkv.proxy.session import Session
@@ -18,16 +19,17 @@ class Proxy:
         self.is_stopping = False
         self._ticks = 0
 
-    def accept(self) -> Session:
+    def accept(self) -> ClientSocket:
         """Return the protocol for a new client."""
-        return Session(self.shared)
+        return ClientSocket(Session(self.shared))
 
     def tick(self) -> None:
         """Do what is due; call this every `TICK_SECONDS`."""
         shared, now = self.shared, self.shared.host.now()
         shared.nodes.tick(now)
         self._ticks += 1
-        checks_all = shared.nodes.failed_at or self._ticks % TICKS_PER_SWEEP == 0
+        is_failing = shared.nodes.failed_at > 0 or shared.nodes.stalled_at > 0
+        checks_all = is_failing or self._ticks % TICKS_PER_SWEEP == 0
         for session in list(shared.sessions) if checks_all else shared.unattached():
             session.check(now)
 

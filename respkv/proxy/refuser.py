@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from respkv.proxy.host import Transport
+from respkv.proxy.client_socket import ClientSocket, Handler
 from respkv.proxy.inbox import Inbox
 from respkv.proxy.shared import Shared
 
@@ -10,24 +10,29 @@ QUIET_SECONDS: Final = 0.5  # without input, after which the pipeline has ended
 SECONDS_MAX: Final = 5.0
 
 
-class Refuser:
+class Refuser(Handler):
     """A close amid the replies would make a library resend the commands that have run, too."""
 
-    def __init__(self, shared: Shared, client: Transport, inbox: Inbox, error: bytes) -> None:
+    def __init__(self, shared: Shared, client: ClientSocket, inbox: Inbox, error: bytes) -> None:
         self._shared = shared
         self._client = client
         self._inbox = inbox
         self._error = error
         self._began_at = self._read_at = shared.host.now()
-        shared.sessions[self] = None
-        self.data_received(b"")
 
-    def data_received(self, data: bytes) -> None:
+    def begin(self) -> None:
+        """Take the client over."""
+        self._shared.sessions[self] = None
+        self._client.handler = self
+        self._client.set_reading(True)
+        self.client_sent(b"")
+
+    def client_sent(self, data: bytes) -> None:
         """Refuse the commands."""
         inbox, self._read_at = self._inbox, self._shared.host.now()
         inbox.add(data, self._read_at)
         inbox.parse()
-        while inbox.calls and not self._client.is_closing():
+        while inbox.calls:
             self._client.write(self._error * len(inbox.calls))
             inbox.calls.clear()
             inbox.parse()
@@ -41,12 +46,3 @@ class Refuser:
         """Close the client."""
         self._shared.sessions.pop(self, None)
         self._client.close()
-
-    def attach(self) -> None:
-        """Do nothing: it needs no node."""
-
-    def move(self, failed_at: float) -> None:
-        """Do nothing: it needs no node."""
-
-    def finish(self) -> None:
-        """Do nothing: it ends soon."""

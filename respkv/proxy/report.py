@@ -19,6 +19,8 @@ class Report:
         self.commands = 0
         self.moves = 0
         self.paused_seconds = 0.0
+        self.lost_links = 0
+        self.gaps = 0
         self.seals = 0
         self.pins = 0
         self.give_ups = 0

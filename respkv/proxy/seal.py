@@ -31,6 +31,8 @@ def settle(calls: list[Call], outcome: bytes, transaction: list[Call] | None) ->
             count = position + 1
         elif call.role == UNKNOWN:
             call.reply = _UNKNOWN_OUTCOME
+        elif call.name in (b"PUBLISH", b"SPUBLISH") or (call.name == b"EXEC" and call.step < 0):
+            call.may_have_run = True
     queued = list(transaction or [])
     for call in calls[:count]:
         if call.role == QUEUED:

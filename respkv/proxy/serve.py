@@ -2,17 +2,19 @@
 
 import asyncio
 import logging
+import os
 import signal
 from contextlib import suppress
 from typing import Final, cast
 
 from respkv.base.config.parsers import shown_address
 from respkv.proxy.errors import CLOSING
-from respkv.proxy.host import TICK_SECONDS
+from respkv.proxy.host import TICK_SECONDS, Address
 from respkv.proxy.monitoring import HttpConnection
 from respkv.proxy.proxy import Proxy
 from respkv.proxy.shared import Options
 from respkv.proxy.sockets import SocketHost
+from respkv.server.node.host.systemd import READY, notify
 from respkv.tools.remote.reloading_tls import ReplaceableContext
 
 logger = logging.getLogger("respkv")
@@ -27,7 +29,7 @@ class UnsuitableNodes(Exception):
 
 
 async def serve(
-    options: Options, tls: ReplaceableContext | None, bind: str, port: int, http_port: int
+    options: Options, tls: ReplaceableContext | None, address: Address, http: Address
 ) -> None:
     """Serve until SIGTERM or SIGINT.
 
@@ -38,16 +40,15 @@ async def serve(
     loop, proxy = asyncio.get_running_loop(), Proxy(SocketHost(tls), options)
     nodes = proxy.shared.nodes
     listener = await loop.create_server(
-        lambda: cast(asyncio.Protocol, proxy.accept()), bind, port, backlog=BACKLOG
+        lambda: cast(asyncio.Protocol, proxy.accept()), *address, backlog=BACKLOG
     )
-    if http_port:
-        await loop.create_server(
-            lambda: cast(asyncio.Protocol, HttpConnection(proxy)), bind, http_port
-        )
+    if http[1]:
+        await loop.create_server(lambda: cast(asyncio.Protocol, HttpConnection(proxy)), *http)
     for number in (signal.SIGTERM, signal.SIGINT):
         with suppress(NotImplementedError):  # on Windows
             loop.add_signal_handler(number, proxy.stop)
-    logger.info("listening on %s", shown_address(bind, port))
+    logger.info("listening on %s", shown_address(*address))
+    notify(os.environ.get("NOTIFY_SOCKET", ""), READY)
     while not proxy.is_stopping:
         proxy.tick()
         if nodes.refusal and not nodes.has_started:

@@ -2,11 +2,13 @@
 
 from collections import OrderedDict
 from dataclasses import dataclass
-from typing import Final, Protocol
+from typing import Final
 
+from respkv.proxy.client_socket import Handler
 from respkv.proxy.host import Address, Host
 from respkv.proxy.nodes import Nodes, NodesOwner
 from respkv.proxy.report import Report
+from respkv.proxy.scripts import Scripts
 from respkv.proxy.tickets import Tickets
 
 HANDSHAKES_MAX: Final = 64  # a crowd would delay the probes of its new node
@@ -21,16 +23,6 @@ class Options:
     has_certificate: bool = False
 
 
-class Member(Protocol):
-    """A session."""
-
-    def attach(self) -> None: ...
-    def move(self, failed_at: float) -> None: ...
-    def check(self, now: float) -> None: ...
-    def finish(self) -> None: ...
-    def end(self, cause: bytes) -> None: ...
-
-
 class Shared:
     """The sessions, their node, and the queue of those that need a connection to it."""
 
@@ -38,18 +30,19 @@ class Shared:
         self.host = host
         self.options = options
         self.report = Report()
+        self.scripts = Scripts()
         self.tickets = Tickets(host)
         self.nodes = Nodes(host, options.nodes, self.report, owner)
-        self.sessions: dict[Member, None] = {}
-        self._queued: OrderedDict[Member, None] = OrderedDict()
-        self._failed: dict[Member, None] = {}  # they join the queue once the node has answered
-        self._attaching: dict[Member, None] = {}
+        self.sessions: dict[Handler, None] = {}
+        self._queued: OrderedDict[Handler, None] = OrderedDict()
+        self._failed: dict[Handler, None] = {}  # they join the queue once the node has answered
+        self._attaching: dict[Handler, None] = {}
 
-    def unattached(self) -> list[Member]:
+    def unattached(self) -> list[Handler]:
         """Return the sessions that wait for a connection, or for its first reply."""
         return [*self._failed, *self._queued, *self._attaching]
 
-    def enqueue(self, session: Member, has_failed: bool) -> None:
+    def enqueue(self, session: Handler, has_failed: bool) -> None:
         """Call the session's `attach` in its turn, and perhaps at once."""
         if has_failed:
             self._failed[session] = None
@@ -57,7 +50,7 @@ class Shared:
             self._queued[session] = None
             self._admit()
 
-    def dequeue(self, session: Member) -> None:
+    def dequeue(self, session: Handler) -> None:
         """End a session's wait, or its handshake."""
         self._failed.pop(session, None)
         self._queued.pop(session, None)

@@ -3,7 +3,7 @@
 from typing import Final
 
 from respkv.data.wire.run import Argv
-from respkv.proxy.calls import SETTINGS, Call
+from respkv.proxy.calls import SETTINGS, UNKNOWN, Call
 from respkv.proxy.frames import ERROR, PUSH, items_of, text_of
 
 _MESSAGES: Final = (b"\r\n$7\r\nmessage\r\n", b"\r\n$8\r\npmessage\r\n", b"\r\n$8\r\nsmessage\r\n")
@@ -24,6 +24,7 @@ class SessionState:
         self.has_lost_watch = False
         self.subscriptions: dict[bytes, dict[bytes, None]] = {}  # by subscribing command
         self.caching: Argv = []  # CLIENT CACHING, until the command that it applies to
+        self.scripts: set[bytes] = set()  # digests; only at a standalone server
         self._is_watching = False
         self._login: Argv = []
         self._name = b""
@@ -103,7 +104,7 @@ class SessionState:
             self._note_library(call.argv[2].upper(), call.argv[3])
         if not is_ok:
             return
-        if name != b"CLIENT|CAPA":
+        if name != b"CLIENT|CAPA" and call.kind != UNKNOWN:  # those may need no login
             self.is_logged_in = True
         if name == b"WATCH":
             self._is_watching = True

@@ -29,8 +29,8 @@ BUGS = [
     ),
     PlantedBug(
         "a proxy forwards a part of a short reply",
-        "proxy/session.py",
-        [("link.frames.held_bytes > STREAMED_BYTES", "link.frames.held_bytes > 0")],
+        "proxy/frames.py",
+        [("self.held_bytes <= STREAMED_BYTES", "self.held_bytes <= 0")],
         test="tests/proxy/test_broken_links.py::test_a_sample_of_bytes",
     ),
     PlantedBug(

@@ -26,7 +26,7 @@ class TappedLink:
 
     def __init__(self, host: "SimulatedProxy", node: SimulatedNode, receiver: Any) -> None:
         self.node = node
-        self.is_probe = not isinstance(receiver._owner, Session)
+        self.is_probe = not isinstance(receiver.owner, Session)
         self.requests_left = self.replies_left = UNLIMITED  # bytes
         self.sent, self.received = bytearray(), bytearray()
         self.is_dropping = False  # all its packets
@@ -198,7 +198,7 @@ class SimulatedProxy:
             node = self._node_at(address)
             if not node.machine.booted:
                 receiver.connection_lost(ConnectionRefusedError("Connection refused"))
-            elif receiver._owner is not None:
+            elif receiver.owner is not None:
                 self.links.append(link := TappedLink(self, node, receiver))
                 self.cluster._network._sockets.append(link)  # so a crash resets it
                 self.on_link(link)

@@ -200,3 +200,61 @@ def test_the_node_sees_the_close_of_a_client_that_waits(server, proxy) -> None:
     server.advance(0.5)
     assert b"name=me" not in server.nodes[0].call("CLIENT", "LIST")
     assert not proxy.proxy.shared.sessions
+
+
+def test_a_publish_that_has_run_is_not_reported_as_not_run(server, proxy) -> None:
+    subscriber = server.nodes[0].raw_client()
+    subscriber.call("SUBSCRIBE", "c")
+    client = proxy.client("PING")
+
+    def lose_the_reply(link) -> None:
+        write = link.write
+
+        def tapped(data) -> None:
+            if b"PUBLISH" in data:
+                link.replies_left = 0
+            write(data)
+
+        link.write = tapped
+
+    lose_the_reply(proxy.link)
+    proxy.on_link = lose_the_reply
+    reply = client.call("PUBLISH", "c", "m")
+    assert subscriber.reply() == [b"message", b"c", b"m"]
+    assert "was not run" not in str(reply)
+
+
+@pytest.mark.parametrize("where", ["standalone", "followers", "all"])
+def test_hung_disks_give_an_error_before_the_library_resends(request, where) -> None:
+    cluster = request.getfixturevalue("server" if where == "standalone" else "cluster")
+    proxy = SimulatedProxy(cluster, cluster.leader())
+    client = proxy.client("CLIENT SETINFO LIB-NAME redis-py", "CLIENT SETINFO LIB-VER 8.2.1")
+    for node in cluster.followers() if where == "followers" else cluster.nodes:
+        node.hang_disk(6)
+    began = proxy.now()
+    client.call("INCR", "n")
+    assert proxy.now() - began < 5
+
+
+def test_the_write_of_a_client_that_has_closed_during_a_failure_is_not_sent(cluster) -> None:
+    node = cluster.leader()
+    proxy = SimulatedProxy(cluster, node)
+    client = proxy.client("PING")
+    node.kill()
+    cluster.advance(0.005)
+    client.send("INCR", "n")
+    cluster.advance(0.02)  # its own short timeout
+    assert proxy.node is node
+    client.close()
+    cluster.advance(2)
+    assert proxy.client().call("GET", "n") is None
+
+
+def test_a_stop_answers_the_second_half_of_a_pipeline(server, proxy) -> None:
+    client = proxy.client("PING")
+    server.nodes[0].hang_disk(0.2)
+    client.send("INCR", "n")
+    server.advance(0.01)
+    proxy.proxy.stop()
+    client.send("INCR", "n")  # redis-py writes a pipeline in parts that end between commands
+    assert "closed" not in client.replies(2)

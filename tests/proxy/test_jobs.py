@@ -133,3 +133,40 @@ def test_a_blocked_call_outlasts_any_number_of_failures(server, proxy) -> None:
         drop_link(proxy)
     server.nodes[0].call("RPUSH", "l", "a")
     assert client.reply() == [b"l", b"a"]
+
+
+def test_a_job_is_not_doubled_if_its_worker_closes_while_the_node_is_frozen(cluster) -> None:
+    node = cluster.followers()[0]
+    proxy = SimulatedProxy(cluster, node)
+    client = proxy.client("RPUSH celery a", "BLPOP celery 0")
+    node.pause()
+    client.close()
+    cluster.advance(0.2)
+    node.kill()
+    cluster.advance(65)
+    assert proxy.client().call("LLEN", "celery") == 0
+
+
+def test_a_job_is_not_lost_if_its_worker_has_closed_before_the_reply(server, proxy) -> None:
+    client = proxy.client("RPUSH celery a")
+    server.nodes[0].hang_disk(0.2)
+    client.send_all("SET beat 1", "BLPOP celery 1")
+    server.advance(0.05)
+    client.close()
+    server.advance(65)
+    assert server.nodes[0].call("LLEN", "celery") == 1
+
+
+@pytest.mark.parametrize("call", ["BLPOP l 1_000", "BLPOP l 0_0"])
+def test_an_invalid_timeout_is_refused(server, proxy, call) -> None:
+    assert "timeout" in str(proxy.client(seconds=3).pipeline(call)[0])
+
+
+def test_all_pops_of_a_pipeline_are_undone_for_a_client_that_has_left(server, proxy) -> None:
+    client = proxy.client("RPUSH k a b c")
+    lose_replies(proxy, client, "LPOP k", "LPOP k")
+    while not proxy.link.is_dropping:
+        server.advance(0.001)
+    client.close()
+    server.advance(0.5)
+    assert server.nodes[0].call("LRANGE", "k", "0", "-1") == [b"a", b"b", b"c"]

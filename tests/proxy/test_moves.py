@@ -6,7 +6,7 @@ from respkv.proxy import monitoring
 from respkv.proxy.probe import CLUSTER_MODE, NEEDS_UPGRADE, Probe
 from respkv.proxy.shared import HANDSHAKES_MAX
 from respkv.testing.simulation.faulty_disk import FaultyDisk
-from tests.harness.simulated import SimulatedCluster
+from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 from tests.proxy.application import Application
 from tests.proxy.simulated import SimulatedProxy, texts
 
@@ -120,7 +120,7 @@ def test_cluster_mode_is_refused() -> None:
 @pytest.mark.parametrize(
     "reply",
     [
-        b"*4\r\n:10\r\n$10\r\nreplicated\r\n*1\r\n$1\r\nx\r\n*0\r\n",
+        b"*5\r\n:10\r\n$10\r\nreplicated\r\n*1\r\n$1\r\nx\r\n*0\r\n*0\r\n",
         b"-ERR wrong number of arguments for 'respkv.probe' command\r\n",
     ],
 )
@@ -129,3 +129,44 @@ def test_older_semantics_are_refused(proxy, reply) -> None:
     probe.ask(proxy.now())
     probe._link.data_received(reply)
     assert (probe.failure, probe.is_unsuitable) == (NEEDS_UPGRADE, True)
+
+
+def test_one_unsuitable_address_does_not_end_a_short_pause() -> None:
+    with SimulatedReplicatedCluster(count=5) as cluster:
+        leader, stranger = cluster.leader(), cluster.followers()[0]
+        proxy = SimulatedProxy(cluster, leader)
+        client = proxy.client("PING")
+
+        def answer_as_redis(link) -> None:
+            if link.node is stranger:
+                error = b"-ERR unknown command 'RESPKV.PROBE'\r\n"
+                link.write = lambda _: proxy.later(1000, lambda: link.data_received(error))
+                link.write(b"")
+
+        proxy.on_link = answer_as_redis
+        others = [node for node in cluster.nodes if node is not stranger]
+        for node in others:
+            node.pause()
+        client.send("INCR", "n")
+        cluster.advance(1.3)
+        for node in others:
+            node.resume()
+        assert client.reply() == 1
+
+
+@pytest.mark.parametrize("role", ["leader", "follower"])
+def test_the_hung_disk_of_the_proxys_node_is_only_a_pause(cluster, role) -> None:
+    node = cluster.leader() if role == "leader" else cluster.followers()[0]
+    proxy = SimulatedProxy(cluster, node)
+    client = proxy.client("INCR n")
+    node.hang_disk(20)
+    began = proxy.now()
+    assert [client.call("INCR", "n") for _ in range(3)] == [2, 3, 4]
+    assert proxy.now() - began < 2
+
+
+def test_the_log_says_when_a_node_ceases_to_sync(server, proxy, caplog) -> None:
+    assert "appendfsync" not in caplog.text
+    server.nodes[0].call("CONFIG", "SET", "appendfsync", "everysec")
+    server.advance(1)
+    assert caplog.text.count("does not use 'appendfsync always'") == 1

@@ -1,13 +1,15 @@
 """What a connection keeps through a move: logins, settings, transactions and subscriptions."""
 
+from hashlib import sha1
+
 import pytest
 
-from respkv.proxy import monitoring
-from respkv.proxy import session as session_module
+from respkv.proxy import client_socket, frames, monitoring
 from tests.harness.simulated import SimulatedServer
 from tests.proxy.simulated import SimulatedProxy, drop_link, lose_replies, texts
 
 INVALIDATE_ALL = [b"invalidate", None]
+TOO_MUCH = "ERR the command was not run: over 1 GiB of the client's input is waiting"
 
 
 def test_the_login_and_the_settings_are_restored(server, proxy) -> None:
@@ -241,7 +243,7 @@ def test_a_slow_client_stops_the_replies_but_is_still_read(server, proxy) -> Non
 
 
 def test_a_long_reply_is_streamed_and_a_failure_cuts_it(server, proxy, monkeypatch) -> None:
-    monkeypatch.setattr(session_module, "STREAMED_BYTES", 1000)
+    monkeypatch.setattr(frames, "STREAMED_BYTES", 1000)
     client = proxy.client("SETRANGE big 5000 x")
     receive = proxy.link.data_received
     proxy.link.data_received = lambda data: [
@@ -250,3 +252,64 @@ def test_a_long_reply_is_streamed_and_a_failure_cuts_it(server, proxy, monkeypat
     assert client.pipeline("GET big", "INCR n") == [bytes(5000) + b"x", 1]
     proxy.link.replies_left = 3000
     assert client.call("GET", "big") == "closed"
+
+
+def test_an_invalidation_amid_the_handshake_is_no_reply(cluster) -> None:
+    proxy = SimulatedProxy(cluster, cluster.followers()[0])
+    client = proxy.client("HELLO 3", "CLIENT TRACKING on BCAST PREFIX other")
+    writer = cluster.leader().raw_client()
+    lose_replies(proxy, client, "INCR n")
+    for _ in range(200):
+        writer.send("INCR", "other")
+        cluster.advance(0.001)
+    while isinstance(reply := client.reply(), list):
+        assert reply[0] == b"invalidate"
+    assert reply == 1
+
+
+def test_a_probe_is_no_login(server, proxy) -> None:
+    server.nodes[0].call("CONFIG", "SET", "requirepass", "pw")
+    client = proxy.client("RESPKV.PROBE", seconds=2)
+    client.send_bytes(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$500000000\r\n")
+    for _ in range(20):
+        client.send_bytes(bytes(100_000))
+    assert "unauthenticated" in str(client.reply())
+
+
+def test_a_write_without_a_login_gets_noauth(server, proxy) -> None:
+    server.nodes[0].call("CONFIG", "SET", "requirepass", "pw")
+    assert "NOAUTH" in str(server.nodes[0].raw_client().pipeline("HSET k a 1 b 2 c 3")[0])
+    assert "NOAUTH" in str(proxy.client().pipeline("HSET k a 1 b 2 c 3")[0])
+
+
+def test_large_reads_after_small_ones_keep_their_replies(server, proxy) -> None:
+    client = proxy.client("SETRANGE big 100000 x")
+    client.pipeline(*["GET nothing"] * 100)
+    lose_replies(proxy, client, *["GET big"] * 100, "INCR n")
+    assert not [each for each in client.replies(101) if isinstance(each, Exception)]
+
+
+def test_a_loaded_script_survives_the_restart_of_a_standalone_server(server, proxy) -> None:
+    client = proxy.client()
+    sha = client.call("SCRIPT", "LOAD", "return redis.call('INCR', 'n')")
+    server.nodes[0].kill()
+    client.send("EVALSHA", sha, "0")
+    server.start(server.nodes[0])
+    assert client.reply() == 1
+
+
+def test_a_script_of_another_connection_survives_a_restart_within_multi(server, proxy) -> None:
+    sha = sha1(b"return 7").hexdigest()
+    assert proxy.client().call("EVAL", "return 7", "0") == 7
+    client = proxy.client(f"SCRIPT EXISTS {sha}")
+    server.nodes[0].kill()
+    client.send_all("MULTI", f"EVALSHA {sha} 0", "EXEC")
+    server.start(server.nodes[0])
+    assert client.replies(3)[2] == [7]
+
+
+def test_an_endless_request_is_refused(server, proxy, monkeypatch) -> None:
+    monkeypatch.setattr(client_socket, "HELD_BYTES_MAX", 1 << 20)
+    client = proxy.client("PING")
+    client.send_bytes(b"*1000000\r\n" + (b"$100000\r\n" + bytes(100_000) + b"\r\n") * 20)
+    assert texts(client.replies(2)) == [TOO_MUCH, "closed"]

@@ -25,6 +25,23 @@ def notify_address(config: Config) -> str:
     return os.environ.get("NOTIFY_SOCKET", "") if is_supervised else ""
 
 
+def notify(address: str, state: str) -> None:
+    """Send a state to the service manager, if there is one."""
+    if not address:
+        return
+    if address.startswith(DESCRIPTOR_PREFIX):
+        with contextlib.suppress(OSError):  # the supervisor has exited, and this node follows
+            os.write(int(address.removeprefix(DESCRIPTOR_PREFIX)), state.encode())
+        return
+    if address.startswith("@"):  # systemd's notation for an abstract socket
+        address = "\0" + address[1:]
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        try:
+            manager.sendto(state.encode(), address)
+        except OSError as error:
+            logger.warning("cannot send %s to systemd: %s", state, error)
+
+
 class ServiceManager:
     """Implements `supervised` and `pidfile`.
 
@@ -61,38 +78,22 @@ class ServiceManager:
     def still_starting(self) -> None:
         """Extend systemd's startup timeout once, unless the server is ready."""
         if not self._is_ready:
-            self._notify(_EXTEND)
+            notify(self._address, _EXTEND)
 
     async def extend_stop_timeout(self, work: "asyncio.Task[None]") -> None:
         """Extend systemd's stop timeout repeatedly, until `work` is done."""
         while not work.done():
-            self._notify(_EXTEND)
+            notify(self._address, _EXTEND)
             await asyncio.sleep(_EXTEND_INTERVAL_SECONDS)
 
     def ready(self) -> None:
         """Notify systemd that the server is ready, so that dependent units can start."""
         if not self._is_ready:
             self._is_ready = True
-            self._notify(READY)
+            notify(self._address, READY)
 
     def end(self) -> None:
         """Remove the pidfile."""
         if self._pid_path:
             with contextlib.suppress(OSError):
                 os.remove(self._pid_path)
-
-    def _notify(self, state: str) -> None:
-        address = self._address
-        if not address:
-            return
-        if address.startswith(DESCRIPTOR_PREFIX):
-            with contextlib.suppress(OSError):  # the supervisor has exited, and this node follows
-                os.write(int(address.removeprefix(DESCRIPTOR_PREFIX)), state.encode())
-            return
-        if address.startswith("@"):  # systemd's notation for an abstract socket
-            address = "\0" + address[1:]
-        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
-            try:
-                manager.sendto(state.encode(), address)
-            except OSError as error:
-                logger.warning("cannot send %s to systemd: %s", state, error)

@@ -95,7 +95,7 @@ def test_a_standalone_server_keeps_its_id_and_the_probe_writes_nothing():
         node, disk = server.leader(), server.leader().machine.disk
         server.advance(2)
         operations = disk.operations
-        semantics, mode, (own_id,), members = node.call(*PROBE)
+        semantics, mode, (own_id,), members, _ = node.call(*PROBE)
         assert (semantics, mode, members) == (SEMANTICS, b"standalone", [])
         assert disk.operations == operations
         node.kill()
@@ -128,7 +128,7 @@ def test_a_grown_server_keeps_its_id_beside_that_of_its_cluster():
         [own_id] = node.call(*PROBE)[2]
         assert not isinstance(node.call("RESPKV.GROW"), Exception)
         server.advance(2)
-        _, mode, (_, kept_id), members = node.call(*PROBE)
+        _, mode, (_, kept_id), members, _ = node.call(*PROBE)
         assert (mode, kept_id, members) == (b"replicated", own_id, [b"127.0.0.1:%d" % node.port])
 
 
