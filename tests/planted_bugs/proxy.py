@@ -48,7 +48,7 @@ BUGS = [
     PlantedBug(
         "a proxy does not confirm the job of an idle worker",
         "proxy/session.py",
-        [("self._batch.prepare_seal()", "pass")],
+        [("if was_attached:\n            self._batch.prepare_seal()", "if was_attached:")],
         test="tests/proxy/test_jobs.py::test_a_job_in_progress_is_not_returned_after_its_node_has_died",
     ),
 ]
