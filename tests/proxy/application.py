@@ -4,14 +4,15 @@ from collections.abc import Callable
 from functools import partial
 
 from tests.harness.client import Client
-from tests.harness.sockets import let_pass
+from tests.harness.sockets import Task, let_pass
 from tests.proxy.simulated import SimulatedProxy
 
 SCRIPT = "redis.call('SET', KEYS[2], ARGV[1]) return redis.call('INCR', KEYS[1])"
+WORKERS = 2  # of each queue
 
 
 class Application:
-    """Writers with keys of their own, and two workers each for a redelivered and a plain queue."""
+    """Writers with keys of their own, and workers for a redelivered and a plain queue."""
 
     def __init__(self, proxy: SimulatedProxy, db: int = 0, rest_seconds: float = 0.003) -> None:
         self.proxy = proxy
@@ -22,15 +23,22 @@ class Application:
         self._counts: dict[str, int] = {}  # by the key that a writer increases: the last attempt
         self._taken: dict[str, list[int]] = {"celery": [], "mail": []}
         writers = {"q": _pipeline, "t": _transaction, "s": _script, "jobs": _produce}
-        works = [partial(self._write, key, step) for key, step in writers.items()]
-        works += [partial(self._take, queue) for queue in [*self._taken] * 2]
-        self._tasks = [proxy.cluster.spawn(partial(self._run, work)) for work in works]
+        self._tasks: list[Task] = []
+        self._start(*[partial(self._write, key, step) for key, step in writers.items()])
+        self._start(*[partial(self._take, queue) for queue in [*self._taken] * WORKERS])
 
     def finish(self) -> None:
-        """Stop, and check that each write and job counts once, or at most once if the proxy died."""
+        self.stop()
+        self.check()
+
+    def stop(self) -> None:
+        """Let the clients end, but leave their connections open."""
         self._is_running = False
         for task in self._tasks:
             task.result()
+
+    def check(self) -> None:
+        """Each write and job counts once. A dead proxy leaves one in doubt for each client."""
         is_alive = self.proxy.is_alive
         client = (self.proxy if is_alive else SimulatedProxy(self.proxy.cluster)).client(
             self._select
@@ -39,9 +47,16 @@ class Application:
             assert count - int(client.call("GET", key) or 0) in ((0,) if is_alive else (0, 1)), key
         for queue, numbers in self._taken.items():
             assert len(set(numbers)) == len(numbers), f"{queue} has doubled a job"
+            left = [int(each) for each in client.call("LRANGE", queue, "0", "-1")]
+            assert len(set(left)) == len(left), f"{queue} holds a job twice"
             if is_alive:
-                left = [int(each) for each in client.call("LRANGE", queue, "0", "-1")]
                 assert sorted(numbers + left) == list(range(1, self._counts["jobs"] + 1)), queue
+            else:
+                lost = set(range(1, self._counts["jobs"])).difference(numbers, left)
+                assert len(lost) <= WORKERS, f"{queue} has lost {lost}"
+
+    def _start(self, *works: Callable[[Client], None]) -> None:
+        self._tasks += [self.proxy.cluster.spawn(partial(self._run, work)) for work in works]
 
     def _run(self, work: Callable[[Client], None]) -> None:
         try:

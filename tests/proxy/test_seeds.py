@@ -8,18 +8,20 @@ import os
 import pytest
 
 from respkv.testing.simulation.world import MILLISECOND
-from tests.harness.simulated import SimulatedReplicatedCluster
-from tests.proxy.application import Application
+from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster, SimulatedServer
 from tests.proxy.simulated import SimulatedProxy
+from tests.proxy.whole_application import REDELIVERED, WholeApplication
 
 FIRST, LAST = map(int, os.environ.get("PROXY_SEEDS", "1-12").split("-"))
 FAULTS_PER_SEED = 4
+SIZES = (3, 3, 3, 1, 5)  # of the deployment, by the seed
+SHORTEST_SEAL_BYTES = 19  # the replies of a handshake with SELECT and a seal
 
 
 class Faults:
     """Each method injects a fault, and ends it."""
 
-    def __init__(self, cluster: SimulatedReplicatedCluster, proxies: list[SimulatedProxy]) -> None:
+    def __init__(self, cluster: SimulatedCluster, proxies: list[SimulatedProxy]) -> None:
         self.cluster, self.proxies, self.world = cluster, proxies, cluster.world
 
     def any_of(self, choices):
@@ -31,11 +33,21 @@ class Faults:
     def last(self) -> None:
         self.cluster.advance(self.world.between(10, 2500) / 1000)
 
-    def crash(self) -> None:
-        node = self.victim()
+    def crash(self, node=None) -> None:
+        node = node or self.victim()
         node.machine.crash(power_loss=self.world.happens(500))
         self.last()
         self.cluster.start(node)
+
+    def outage(self) -> None:
+        """Crash a majority or all nodes, and start them again in time."""
+        nodes = list(self.cluster.nodes)
+        for _ in range(self.world.rng.below(len(nodes) // 2 + 1)):
+            nodes.remove(self.any_of(nodes))
+        for node in nodes:
+            node.machine.crash(power_loss=self.world.happens(500))
+        self.last()
+        self.cluster.start(*nodes)
 
     def stop(self) -> None:
         node = self.victim()
@@ -71,21 +83,54 @@ class Faults:
             setattr(link, budget, self.world.between(0, 300))
         self.cluster.advance(0.3)
 
+    def broken_seals(self) -> None:
+        """During a crash, lose the replies to half of the handshakes, so that seals are repeated."""
+
+        def tap(link) -> None:
+            if not link.is_probe and self.world.happens(500):
+                link.replies_left = self.world.rng.below(SHORTEST_SEAL_BYTES - 1)
+
+        proxy = self.any_of(self.proxies)
+        proxy.on_link = tap
+        self.crash(proxy.node)
+        proxy.on_link = id
+
     def dead_proxy(self) -> None:
+        """End a proxy or its host, alone or amid a failover."""
         proxy, with_host = self.proxies[1], self.world.happens(500)
         self.world.after(self.world.between(0, 100 * MILLISECOND), lambda: proxy.die(with_host))
-        self.crash()
+        self.any_of([self.crash, self.last])()
+        self.cluster.advance(0.1)
 
 
-KINDS = ("crash", "stop", "freeze", "cut", "wrong_suspicion", "broken_links", "dead_proxy")
+KINDS = (
+    *("crash", "outage", "stop", "freeze", "cut"),
+    *("wrong_suspicion", "broken_links", "broken_seals", "dead_proxy"),
+)
+
+
+def deployment_of(seed: int) -> SimulatedCluster:
+    options, count = ("--redeliver-keys", " ".join(REDELIVERED)), SIZES[seed % len(SIZES)]
+    if count == 1:
+        return SimulatedServer(*options, seed=seed)
+    return SimulatedReplicatedCluster(*options, count=count, seed=seed)
+
+
+def await_redeliveries(cluster: SimulatedCluster) -> None:
+    """A job that returns wrongly does so only after a minute."""
+    for _ in range(90):
+        if cluster.leader().info()["redelivery_unconfirmed"] == "0":
+            return
+        cluster.advance(1)
+    raise AssertionError("a job is neither confirmed nor returned")
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(FIRST, LAST + 1))
 def test_no_outcome_is_unknown_and_no_job_is_lost_or_doubled(seed: int) -> None:
-    with SimulatedReplicatedCluster(seed=seed) as cluster:
+    with deployment_of(seed) as cluster:
         proxies = [SimulatedProxy(cluster, cluster.leader()), SimulatedProxy(cluster)]
-        applications = [Application(each, db, 0.05) for db, each in enumerate(proxies)]
+        applications = [WholeApplication(each, db, 0.1) for db, each in enumerate(proxies)]
         faults = Faults(cluster, proxies)
         for _ in range(FAULTS_PER_SEED):
             cluster.advance(cluster.world.between(200, 400) / 1000)
@@ -93,4 +138,9 @@ def test_no_outcome_is_unknown_and_no_job_is_lost_or_doubled(seed: int) -> None:
             print(kind)
             getattr(faults, kind)()
         for application in applications:
-            application.finish()
+            application.stop()
+        for link in () if proxies[1].is_alive else proxies[1].links:
+            link.reset()  # TCP's timeout
+        await_redeliveries(cluster)
+        for application in applications:
+            application.check()
