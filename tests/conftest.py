@@ -20,6 +20,7 @@ pytest_plugins = [
     "pytester",
     "tests.tiers.plugin",
     "tests.tiers.shared_caches",
+    "tests.tiers.through_proxy",
     "tests.data.accelerator.fixtures",
 ]
 pytest.register_assert_rewrite("tests.data.commands.comparison")

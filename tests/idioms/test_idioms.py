@@ -8,6 +8,7 @@ from tests.idioms.application import Idiom
 from tests.idioms.catalog import IDIOMS
 from tests.idioms.deployments import SHARDED, UNSHARDED, deployed
 from tests.idioms.runner import run_idiom
+from tests.tiers.through_proxy import proxied
 
 pytestmark = pytest.mark.reference
 
@@ -18,8 +19,12 @@ over_both_connections = pytest.mark.parametrize("is_shared", [False, True], ids=
 def ports(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[list[int]]:
-    with deployed(request.param, tmp_path_factory.mktemp(request.param)) as started:
-        yield started
+    directory = tmp_path_factory.mktemp(request.param)
+    with (
+        deployed(request.param, directory) as started,
+        proxied(request.config, directory, started) as port,
+    ):
+        yield started if port is None else [port]
 
 
 @over_both_connections

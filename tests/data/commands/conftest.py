@@ -8,6 +8,7 @@ import pytest
 from tests.data.commands.reference import REDIS_8, VALKEY, BothReferences, Ours, Reference, Served
 from tests.data.commands.replicated.differences import LEFT_OUT, ON_ONE_NODE, is_among
 from tests.data.commands.replicated.group import Group
+from tests.tiers.through_proxy import proxied
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -74,11 +75,18 @@ def redis_8(redis_8_server: Reference) -> Reference:
 
 
 @pytest.fixture(scope="session")
-def respkv_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Served]:
+def respkv_server(
+    tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config
+) -> Iterator[Served]:
     """A respkv server for the whole session."""
-    served = Served(tmp_path_factory.mktemp("respkv"))
-    yield served
-    served.close()
+    directory = tmp_path_factory.mktemp("respkv")
+    with (
+        closing(Served(directory)) as served,
+        proxied(pytestconfig, directory, [served.port]) as port,
+    ):
+        if port is not None:
+            served.reconnect(port)
+        yield served
 
 
 @pytest.fixture(scope="session")

@@ -38,7 +38,7 @@ BOTH, VALKEY, REDIS_8 = "reference", "valkey", "redis_8"
 class Server:
     """A server process on a Unix socket, with one connection per protocol version."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path | int) -> None:
         self._path = path
         self._connections = {2: self.connect(), 3: self.connect(resp=3)}
 
@@ -156,9 +156,15 @@ class Served(Server):
             directory / "data", "--unixsocket", str(path), *options, program=program
         )
         self._process.start()
+        self.port = self._process.port
         super().__init__(path)
         if has_pages:
             assert self._process.ask(b"DEBUG PAGE-LIMITS %d %d" % PAGE_LIMITS) == b"+OK\r\n"
+
+    def reconnect(self, port: int) -> None:
+        """Reach the server through this port from now on."""
+        super().close()
+        super().__init__(port)
 
     def close(self) -> None:
         """Stop the process."""

@@ -4,12 +4,15 @@ import contextlib
 import re
 from collections.abc import Callable
 from pathlib import Path
+from typing import Any
+
+import redis
 
 from tests.data.commands.prose import without_prose
 from tests.data.commands.reference import split
 from tests.harness.client import BytesClient
 
-Sockets = tuple[Path, Path]
+Sockets = tuple[Path, Path | int]
 # Each reference lists one built-in module in HELLO.
 _OWN_MODULE = re.compile(rb"(\$7\r\nmodules\r\n)\*1\r\n.*?\$4\r\nargs\r\n", re.S)
 SCRIPTS = [
@@ -17,6 +20,12 @@ SCRIPTS = [
     for name in ("node_scripts.txt", "users_scripts.txt")
     for script in (Path(__file__).parent / name).read_text().split("\n\n")
 ]
+
+
+def redis_at(target: Path | int, **options: Any) -> redis.Redis:
+    """Return a redis-py client of one of `Sockets`."""
+    place = {"port": target} if isinstance(target, int) else {"unix_socket_path": str(target)}
+    return redis.Redis(**place, **options)
 
 
 def play(open_one: Callable[[], BytesClient], script: str, resp: int) -> list[tuple[str, bytes]]:

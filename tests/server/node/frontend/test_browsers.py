@@ -1,14 +1,12 @@
 """Cross-protocol scripting: commands in an HTTP request from a browser are never run."""
 
-import socket
 from pathlib import Path
 
 import pytest
-import redis
 
+from tests.harness.client import Client
 from tests.harness.process import ServerProcess
-from tests.harness.wait import WAIT_TIMEOUT_SECONDS
-from tests.server.node.sessions import Sockets
+from tests.server.node.sessions import Sockets, redis_at
 
 pytestmark = pytest.mark.system
 
@@ -16,11 +14,9 @@ pytestmark = pytest.mark.system
 REQUEST = b"POST / HTTP/1.1|Host: 127.0.0.1|Content-Type: text/plain||SET k page|"
 
 
-def answer_until_closed(path: Path, request: bytes) -> bytes:
+def answer_until_closed(path: Path | int, request: bytes) -> bytes:
     """Send a request, and return everything received until the server closes the connection."""
-    with socket.socket(socket.AF_UNIX) as connection:
-        connection.settimeout(WAIT_TIMEOUT_SECONDS)
-        connection.connect(str(path))
+    with Client(path).socket as connection:
         connection.sendall(request.replace(b"|", b"\r\n"))
         answer = b""
         try:
@@ -45,7 +41,7 @@ def answer_until_closed(path: Path, request: bytes) -> bytes:
 )
 def test_commands_after_an_http_header_are_not_run(sockets: Sockets, request_sent: bytes) -> None:
     for path in sockets:
-        with redis.Redis(unix_socket_path=str(path)) as client:
+        with redis_at(path) as client:
             client.set("k", "mine")
             assert b"page" not in answer_until_closed(path, request_sent)
             assert client.get("k") == b"mine"

@@ -10,19 +10,17 @@ import pytest
 import redis
 
 from tests.data.commands.sessions import masked
-from tests.harness.client import BytesClient
+from tests.harness.client import BytesClient, Client
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
-from tests.server.node.sessions import Sockets
+from tests.server.node.sessions import Sockets, redis_at
 
 pytestmark = pytest.mark.system
 
 
-def stream(path: Path, pipeline: bytes) -> bytes:
+def stream(path: Path | int, pipeline: bytes) -> bytes:
     """Send a pipeline followed by QUIT, and return all replies."""
-    with socket.socket(socket.AF_UNIX) as connection:
-        connection.connect(str(path))
-        connection.settimeout(WAIT_TIMEOUT_SECONDS)
+    with Client(path).socket as connection:
         connection.sendall(pipeline.replace(b"|", b"\r\n") + b"\r\nQUIT\r\n")
         answer = b""
         while received := connection.recv(65536):
@@ -61,7 +59,7 @@ def test_info_has_the_sections_of_both_references(sockets: Sockets, redis_socket
     for wanted in ((), ("default",), ("all",), ("everything",), ("server", "CPU"), ("x",)):
         sections = []
         for path in (*sockets, redis_socket):
-            with redis.Redis(unix_socket_path=str(path)) as client:
+            with redis_at(path) as client:
                 client.response_callbacks.clear()
                 text = client.execute_command("INFO", *wanted).decode()
             titles = [line for line in text.split("\r\n") if line.startswith("# ")]
@@ -83,7 +81,7 @@ def test_info_has_the_sections_of_both_references(sockets: Sockets, redis_socket
 def test_info_counts_hits_misses_expired_keys_and_errors(sockets: Sockets) -> None:
     counted = []
     for path in sockets:
-        with redis.Redis(unix_socket_path=str(path), single_connection_client=True) as client:
+        with redis_at(path, single_connection_client=True) as client:
             client.flushall()
             client.config_resetstat()
             client.mset({"a": 1, "b": 2})
@@ -120,7 +118,7 @@ def test_info_counts_hits_misses_expired_keys_and_errors(sockets: Sockets) -> No
 def test_info_counts_calls_from_clients_transactions_and_scripts(sockets: Sockets) -> None:
     counted = []
     for path in sockets:
-        with redis.Redis(unix_socket_path=str(path), single_connection_client=True) as client:
+        with redis_at(path, single_connection_client=True) as client:
             client.flushall()
             known = client.script_load("return redis.pcall('INCR', KEYS[1])")
             client.config_resetstat()
@@ -156,7 +154,7 @@ def are_blocked(admin: redis.Redis, clients: int) -> bool:
 
 def test_a_paused_client_shows_as_blocked_and_can_be_killed(sockets: Sockets) -> None:
     for path in sockets:
-        with redis.Redis(unix_socket_path=str(path), single_connection_client=True) as admin:
+        with redis_at(path, single_connection_client=True) as admin:
             admin.flushall()
             waiting = BytesClient(path)
             number = int(waiting.call([b"CLIENT", b"ID"])[1:])
@@ -229,7 +227,7 @@ def test_config_rewrite_preserves_comments_and_its_output_is_readable(tmp_path: 
 
 def test_save_waits_for_the_snapshot_while_others_are_served(sockets: Sockets) -> None:
     for path in sockets:
-        with redis.Redis(unix_socket_path=str(path), socket_timeout=WAIT_TIMEOUT_SECONDS) as client:
+        with redis_at(path, socket_timeout=WAIT_TIMEOUT_SECONDS) as client:
             client.set("saved", "1")
             before = client.lastsave()
             assert client.save() is True
@@ -286,7 +284,7 @@ def test_an_entire_pipeline_can_be_sent_before_any_reply_is_read(
     """The pipeline is larger than the socket buffers of both directions together."""
     count = 10_000
     for path in sockets:
-        with redis.Redis(unix_socket_path=str(path)) as client:
+        with redis_at(path) as client:
             client.flushall()
             client.rpush("long", *range(50_000))
         answer = stream(path, first + b"|" + ECHO * count + b"PING")

@@ -13,6 +13,7 @@ from tests.harness.client import BytesClient
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.process import ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
+from tests.tiers.through_proxy import proxied
 
 pytestmark = pytest.mark.system
 
@@ -20,15 +21,18 @@ COMMANDS = (Path(__file__).parent / "notified.txt").read_text().strip().splitlin
 
 
 @pytest.fixture(scope="module")
-def sockets(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iterator[list[Path]]:
-    """The Unix sockets of respkv, Valkey and Redis."""
+def sockets(
+    tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config, redis_programs: None
+) -> Iterator[list[Path | int]]:
+    """The Unix sockets of respkv, Valkey and Redis, or for respkv the port of its proxy."""
     directory, other = tmp_path_factory.mktemp("valkey"), tmp_path_factory.mktemp("redis")
     with (
         closing(Reference(directory)),
         closing(Reference(other, kind=REDIS_8)),
-        ServerProcess(directory / "data", "--unixsocket", str(directory / "ours.sock")),
+        ServerProcess(directory / "data", "--unixsocket", str(directory / "ours.sock")) as server,
+        proxied(pytestconfig, directory, [server.port]) as port,
     ):
-        yield [directory / "ours.sock", directory / "redis.sock", other / "redis.sock"]
+        yield [port or directory / "ours.sock", directory / "redis.sock", other / "redis.sock"]
 
 
 def events(connect: Callable[[], BytesClient], classes: str) -> list[tuple[str, list[bytes]]]:
@@ -54,7 +58,7 @@ def events(connect: Callable[[], BytesClient], classes: str) -> list[tuple[str, 
 
 
 @pytest.mark.parametrize("classes", ["KA", "EAn", "Kg$z", "Elsht", "A"])
-def test_each_command_notifies_as_in_redis(sockets: list[Path], classes: str) -> None:
+def test_each_command_notifies_as_in_redis(sockets: list[Path | int], classes: str) -> None:
     found = [events(partial(BytesClient, path), classes) for path in sockets]
     assert [each for each in zip(*found, strict=True) if each[0] not in each[1:]] == []
 
