@@ -39,9 +39,10 @@ _FREQUENT = (
     *("RPUSH @l % %", "LRANGE @l 0 9", "LPOP @l", "BRPOP @l 0.01", "LLEN @l", "PUBLISH @ %"),
     *("SADD @s m% a", "SISMEMBER @s a", "SREM @s a", "SPOP @s", "HSET @h f% 1", "HDEL @h f%"),
     *("ZADD @z % m%", "ZINCRBY @z 1.5 a", "ZSCORE @z a", "ZRANK @z a", "ZREM @z a"),
-    *("ZRANGE @z 0 9 WITHSCORES", "HGET @h f%", "RESPKV.ONCE client% 1 INCR @n"),
+    *("ZRANGE @z 0 9 WITHSCORES", "HGET @h f%"),
     f"""EVAL {_JOB_SCRIPT} 1 @j '{{"name": "resize", "delay": 2.5, "tags": ["a", %]}}'""",
 )
+_ONCE = "RESPKV.ONCE client% 1 INCR @n"
 # Without writes beside them, these need ReadIndex rounds.
 _READS = ("GET @", "MGET @ @n @m", "HGETALL @j", "TTL @e", "LRANGE @l 0 9", "ZRANGE @z 0 9")
 # So short that an unoptimized function shows in their cost.
@@ -76,6 +77,12 @@ def _repeating(commands: Sequence[str], length: int) -> Workload:
     return Workload("repeated commands", unit)
 
 
+def _shuffled(commands: Sequence[str]) -> Workload:
+    """Return a workload whose units are pipelines of different commands."""
+    single = _repeating(commands, 1).unit
+    return Workload("mixed pipelines", lambda rng, _: [single(rng, 0)[0] for _ in range(PIPELINE)])
+
+
 class _FewKeys(Random):
     """Narrows the ranges from which the workloads draw their keys."""
 
@@ -85,10 +92,28 @@ class _FewKeys(Random):
 
 def run_workloads(nodes: Sequence[Connect], node_of: Callable[[bytes], int], units: int) -> None:
     """Send about `units` of each workload with each number of clients."""
-    rng = _FewKeys(0)
-    mixed = [_repeating(_FREQUENT, length) for length in (1, PIPELINE)]
+    _run(_workloads((*_FREQUENT, _ONCE)), nodes, node_of, units)
+
+
+def run_through_proxy(connect: Connect, units: int) -> None:
+    """Send the workloads that pin no connection, and pipelines whose reads need tickets."""
+    _run([*_workloads(_FREQUENT), _shuffled(_FREQUENT + _READS)], [connect], lambda _: 0, units)
+
+
+def _workloads(frequent: Sequence[str]) -> list[Workload]:
+    mixed = [_repeating(frequent, length) for length in (1, PIPELINE)]
     reads = [_repeating(_READS, length) for length in (1, 2, PIPELINE // 2)]
-    for workload in (*WORKLOADS, *mixed, *reads):
+    return [*WORKLOADS, *mixed, *reads]
+
+
+def _run(
+    workloads: Iterable[Workload],
+    nodes: Sequence[Connect],
+    node_of: Callable[[bytes], int],
+    units: int,
+) -> None:
+    rng = _FewKeys(0)
+    for workload in workloads:
         unit_of = workload.sharded_unit or workload.unit
         _send_to_all(nodes, workload.server_setup)
         with ExitStack() as stack:

@@ -17,6 +17,7 @@ from respkv.cli.dev_certificates import DevCertificates
 from respkv.data.keyspace.slots import slot_of
 from tests.harness.client import Client
 from tests.harness.ports import listening_port
+from tests.harness.proxy_process import ProxyProcess
 
 UNITS = 64
 TIMEOUT_SECONDS = 120
@@ -46,6 +47,7 @@ def train(repeats: int) -> None:
             load.run_medium_collections(client)
             load.send(client, ["DEBUG PAGE-LIMITS 256 4096"])
             load.run_backlogs(client, jobs=2_500 * repeats)
+        _proxied(Path(scratch, "proxied"), UNITS * repeats)
         _with_feed_and_eviction(Path(scratch, "always_standalone"), UNITS * repeats // 2)
         if shutil.which("openssl"):
             _tls(Path(scratch), UNITS * repeats // 2)
@@ -89,6 +91,23 @@ def _replicated(directory: Path, policy: str, units: int) -> None:
         load.run_workloads([partial(_connect, leader)], lambda _: 0, units // 2)
         load.run_workloads(everywhere, lambda key: slot_of(key) % len(everywhere), units)
         load.run_blocked(partial(_connect, follower), units // 2)
+
+
+def _proxied(directory: Path, units: int) -> None:
+    """Trains the proxy, and the tickets of the leader and of a follower."""
+    with _three_nodes(directory, "always", replicated=True) as cluster:
+        leader = cluster.leader_of("key").port
+        follower = next(node.port for node in cluster.nodes if node.port != leader)
+        for port, share in (leader, units), (follower, units // 2):
+            with ProxyProcess(directory, [port]) as proxy:
+                connect = partial(_connect, proxy.port)
+                load.run_through_proxy(connect, share)
+                load.run_new_connections(connect, share)
+                load.run_blocked(connect, share // 2)
+                with connect() as client:
+                    load.send(client, ["FLUSHALL", "ACL DELUSER app"])
+                if proxy.metric("pins_total"):
+                    raise RuntimeError(f"pinned connections use no tickets:\n{proxy.log_text()}")
 
 
 def _cluster(directory: Path, policy: str, units: int) -> None:
