@@ -73,7 +73,7 @@ def idle_memory(site: Site) -> Iterator[Value]:
 def goodput(clients: Clients, timeouts: int, site: Site) -> Iterator[Value]:
     """Send a retry storm through each proxy. The capacity is that of direct clients."""
     scratch = site.bench.scratch
-    capacity = Generator(scratch, [site.leader.port], clients).capacity(site.bench.seconds / 4)
+    capacity = Generator(scratch, [site.leader.port], clients).capacity(site.bench.seconds / 2)
     if not capacity:
         raise SystemExit("proxy: too few replies to measure the capacity; raise --seconds")
     for start in site.proxy, site.haproxy:
