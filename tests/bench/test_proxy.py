@@ -17,7 +17,9 @@ from bench.harness.processes import Build, running
 from bench.proxy.costs import SCRIPT, SCRIPT_SHA, pages
 from bench.proxy.scenario import proxy
 from bench.report import PURE
+from bench.training.load import run_through_proxy
 from tests.harness.client import Client as Peer
+from tests.harness.proxy_process import ProxyProcess
 
 pytestmark = pytest.mark.system
 BUILD = Build(PURE, str(Path(sys.executable).with_name("respkv")), False)
@@ -84,3 +86,12 @@ def test_a_client_resumes_only_after_the_outage(tmp_path: Path) -> None:
         server.process.send_signal(signal.SIGCONT)
         load.end()
     assert ended_at < load.resumed_at < time.monotonic()
+
+
+def test_the_training_pins_no_connection_of_the_proxy(tmp_path: Path) -> None:
+    with (
+        running(BUILD, tmp_path, "always") as server,
+        ProxyProcess(tmp_path, [server.port]) as process,
+    ):
+        run_through_proxy(lambda: Peer(process.port), units=1)
+        assert process.metric("commands_total") > 0 == process.metric("pins_total")
