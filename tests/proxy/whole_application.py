@@ -39,9 +39,12 @@ class WholeApplication(Application):
         super().check()
         if self.proxy.is_alive:
             client, count = self.proxy.client(self._select), self._counts["batches"]
-            assert self._consumed == dict.fromkeys(CONSUMERS, count)
-            replies = client.pipeline("EXISTS reports moving sorted", "LLEN moved", "XLEN stream")
-            assert replies == [0, count, count]
+            for key, (call, number_in) in CONSUMERS.items():  # a late null may have ended a worker
+                numbers = list(range(1, self._consumed[key] + 1))
+                while reply := client.pipeline(call)[0]:
+                    numbers.append(int(number_in(reply)))
+                assert numbers == list(range(1, count + 1)), (key, numbers, count)
+            assert client.pipeline("LLEN moved", "XLEN stream") == [count, count]
 
     def _produce_batch(self, client: Client, number: int) -> None:
         replies = client.pipeline(
