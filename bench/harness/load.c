@@ -218,9 +218,11 @@ static int connected(int port) {
 }
 
 static void await_pong(int socket) {
-    char reply[8] = "";
+    char reply[256] = "";
     recv(socket, reply, 7, MSG_WAITALL);
-    if (strcmp(reply, "+PONG\r\n")) fail("PING answered '%s'", reply);
+    if (!strcmp(reply, "+PONG\r\n")) return;
+    recv(socket, reply + strlen(reply), sizeof reply - 8, MSG_DONTWAIT);
+    fail("PING answered '%.*s'", (int)strcspn(reply, "\r"), reply);
 }
 
 static int compare(const void *one, const void *two) {
