@@ -1,11 +1,11 @@
 """The commands that one client has in flight, and their ticket."""
 
-from collections import deque
 from functools import partial
 from typing import Final
 
 from respkv.client.blocking import BEFORE_ALL_ENTRIES, LAST_ENTRY, Timeout, dollar_ids
 from respkv.data.wire.run import Argv
+from respkv.proxy.call_queue import CallQueue
 from respkv.proxy.calls import (
     LOOSE,
     PIN,
@@ -29,13 +29,14 @@ from respkv.proxy.tickets import Tickets
 STORED_READ_BYTES_MAX: Final = 1 << 20
 READ_BYTES_MIN: Final = 16 << 10  # assumed for a reply, unless the client's recent ones are larger
 RENEWAL_SECONDS: Final = 60.0  # of a blocked call, so that no node forgets its ticket
+_STEPS: Final = [b".%d" % step for step in range(CALLS_MAX)]
 
 
 class Batch:
     """Calls with a ticket, and then calls without one. A blocking call is always the last."""
 
     def __init__(self, tickets: Tickets, state: SessionState) -> None:
-        self.calls: deque[Call] = deque()  # sent, and not answered
+        self.calls = CallQueue()  # sent, and not answered
         self.client_id = b""
         self.sequence = b""  # empty unless the ticket is in flight, or must be sealed
         self.sent_at = 0.0
@@ -48,13 +49,14 @@ class Batch:
     @property
     def is_blocked(self) -> bool:
         """Whether only a blocking call is left."""
-        return len(self.calls) == 1 and _blocks(self.calls[0])
+        call = self.calls.first
+        return call is not None and call.following is None and _blocks(call)
 
     def is_due_for_renewal(self, now: float) -> bool:
         """Return whether a null reply comes from the proxy's own timeout, not CLIENT UNBLOCK."""
         return self._is_shortened and now - self.sent_at > RENEWAL_SECONDS - 1
 
-    def fill(self, waiting: deque[Call], may_block: bool, now: float, idle_at: float) -> list[Argv]:
+    def fill(self, waiting: CallQueue, may_block: bool, now: float, idle_at: float) -> list[Argv]:
         """Move calls here, and return what to send for them. There is none before a pin.
 
         Args:
@@ -67,8 +69,9 @@ class Batch:
         self.sent_at, self._is_shortened = now, False
         has_lost_watch = self._state.has_lost_watch
         requests: list[Argv] = []
-        for step, call in enumerate(self.calls):
-            argv = call.argv
+        call = self.calls.first
+        while call is not None:
+            argv, step = call.argv, len(requests)
             if call.timeout is not None and call.role != QUEUED:
                 waited = 0.0 if step else now - max(call.arrived_at, idle_at)
                 argv = self._with_time_left(call, call.timeout, waited)
@@ -78,8 +81,9 @@ class Batch:
                 argv = [b"DISCARD", *argv[1:]]  # with a ticket, it aborts as after a conflict
             if step < ticketed and call.role <= WRITE:
                 call.step = step
-                argv = [b"RESPKV.ONCE", self.client_id, b"%b.%d" % (self.sequence, step), *argv]
+                argv = [b"RESPKV.ONCE", self.client_id, self.sequence + _STEPS[step], *argv]
             requests.append(argv)
+            call = call.following
         return requests
 
     def note_read(self, reply_bytes: int) -> None:
@@ -114,20 +118,20 @@ class Batch:
         if self.client_id and not self.sequence:
             self._tickets.release_id(self.client_id)
         self.drop_id()
-        self.calls.clear()
+        self.calls.take_all()
 
-    def _take(self, waiting: deque[Call], may_block: bool) -> int:
+    def _take(self, waiting: CallQueue, may_block: bool) -> int:
         """Move calls here, and give them their roles. Return the position after the last write."""
         calls, transaction = self.calls, self._state.transaction
         is_queued, needs_ticket = transaction is not None, self._state.has_lost_watch
         if transaction is not None:
             needs_ticket = needs_ticket or any([_has_effect(each) for each in transaction])
         ticketed, may_write, reads_left = 0, True, STORED_READ_BYTES_MAX // self._read_bytes
-        while waiting and len(calls) < CALLS_MAX:
-            call = waiting[0]
-            role = call.kind
-            if call.reply:
+        while calls.count < CALLS_MAX:
+            call = waiting.first
+            if call is None or call.reply:
                 break
+            role = call.kind
             if is_queued:
                 role = _role_in_transaction(call, needs_ticket)
                 needs_ticket = needs_ticket or _has_effect(call)
@@ -145,9 +149,10 @@ class Batch:
                 call.role = role
                 break
             call.role, call.step = role, -1
-            calls.append(waiting.popleft())
+            waiting.remove_first()
+            calls.append(call)
             if role == WRITE:
-                ticketed = len(calls)
+                ticketed = calls.count
             elif call.kind == READ:
                 reads_left -= 1
             if role > LOOSE:
@@ -181,13 +186,13 @@ def _role_in_transaction(call: Call, needs_ticket: bool) -> int:
     return PIN if call.kind == PIN or call.name in PINS_IN_MULTI else QUEUED
 
 
-def _resolve_dollars(call: Call, waiting: deque[Call]) -> bool:
+def _resolve_dollars(call: Call, waiting: CallQueue) -> bool:
     """Put an XREVRANGE before a blocking XREAD for each `$`; return whether it has any."""
     dollars = dollar_ids(call.argv)
     for at, key in dollars.items():
         call.argv[at] = BEFORE_ALL_ENTRIES
         request = [b"XREVRANGE", key, *LAST_ENTRY]
-        waiting.appendleft(own_call(request, call.arrived_at, partial(_set_start, call, at)))
+        waiting.prepend([own_call(request, call.arrived_at, partial(_set_start, call, at))])
     return bool(dollars)
 
 

@@ -6,6 +6,7 @@ from respkv.proxy.host import Transport
 from respkv.proxy.inbox import Inbox
 from respkv.proxy.link import LinkOwner
 from respkv.server.network.addresses import is_loopback_client, remote_address
+from respkv.server.network.socket_writer import SocketWriter
 
 QUEUED_BYTES_MAX: Final = 1 << 20
 HELD_BYTES_MAX: Final = 1 << 30
@@ -47,24 +48,26 @@ class ClientSocket:
 
     def __init__(self, handler: Handler) -> None:
         self.handler: Handler | None = handler
+        self.accepted_from: object = None  # set by `SocketAcceptor`
         self.has_eof = False
         self.is_reading = True
         self.is_slow = False  # it takes no more output
-        self._transport: Transport | None = None
+        self.transport: Transport | None = None
+        self._writer: SocketWriter | None = None
 
     def write(self, data: bytes) -> None:
         """Send replies, unless the client has left."""
-        if self._transport is not None and not self._transport.is_closing():
-            self._transport.write(data)
+        if self._writer is not None:
+            self._writer.send(data)
 
     def set_reading(self, is_reading: bool) -> None:
         """Pause or resume the requests."""
-        if self._transport is not None and is_reading != self.is_reading and not self.has_eof:
+        if self.transport is not None and is_reading != self.is_reading and not self.has_eof:
             self.is_reading = is_reading
             if is_reading:
-                self._transport.resume_reading()
+                self.transport.resume_reading()
             else:
-                self._transport.pause_reading()
+                self.transport.pause_reading()
 
     def limit_input(self, inbox: Inbox) -> bool:
         """Read only while few requests wait. Return False if the client has sent too much.
@@ -76,15 +79,16 @@ class ClientSocket:
 
     def close(self) -> None:
         """Close after the output that is waiting."""
-        transport, self._transport, self.handler = self._transport, None, None
+        transport, self.transport, self.handler = self.transport, None, None
+        self._writer = None
         if transport is not None:
             transport.close()
 
     def connection_made(self, transport: Transport) -> None:
         """Begin."""
-        self._transport = transport
+        self.transport, self._writer = transport, SocketWriter(transport, is_only_writer=True)
         if self.handler is not None:
-            is_local = is_loopback_client(remote_address(transport)[0])
+            is_local = is_loopback_client(remote_address(transport, self.accepted_from)[0])
             self.handler.client_connected(self, not is_local)
 
     def data_received(self, data: bytes) -> None:

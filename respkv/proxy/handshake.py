@@ -17,7 +17,9 @@ class Handshake:
         self.requests: list[Argv] = [[b"RESET"]] if resets else []  # ends a certificate's login
         self.requests.append([b"CLIENT", b"CAPA", b"kill-notice", *[b"remote"] * is_remote])
         self.requests += state.settings()
-        if state.transaction is not None or any([call.role == QUEUED for call in batch.calls]):
+        if state.transaction is not None or any(
+            [call.role == QUEUED for call in batch.calls.as_list()]
+        ):
             # If MULTI is refused, the commands behind it run at once, and without a ticket.
             self.requests += [[b"MULTI"], [b"EXEC"]]
         self._required = len(self.requests)

@@ -1,5 +1,6 @@
 """All that the proxy needs from its machine. `sockets.py` has the real one, and tests simulate it."""
 
+from collections.abc import Callable
 from typing import Final, Protocol
 
 Address = tuple[str, int]
@@ -9,8 +10,7 @@ TICK_SECONDS: Final = 0.05  # between two calls of `Proxy.tick`, which is the on
 class Transport(Protocol):
     """The part of an asyncio transport that the proxy uses."""
 
-    def write(self, data: bytes | memoryview) -> None: ...
-    def can_write_eof(self) -> bool: ...
+    def write(self, data: bytes) -> None: ...
     def write_eof(self) -> None: ...
     def close(self) -> None: ...
     def abort(self) -> None: ...
@@ -43,8 +43,11 @@ class Host(Protocol):
     def random_bytes(self, count: int) -> bytes:
         """Return bytes that no other proxy draws."""
 
-    def connect(self, address: Address, receiver: Receiver) -> None:
-        """Begin to connect. The receiver later gets `connection_made`, or `connection_lost`."""
+    def connect(self, address: Address, receiver: Receiver) -> Callable[[], object]:
+        """Begin to connect, and return what cancels that until the receiver's first event."""
 
     def is_dropping(self, transport: Transport) -> bool:
         """Return whether the node's host has not acknowledged several retransmissions."""
+
+    def has_waited(self, transport: Transport) -> bool:
+        """Return whether a client has closed some time after its last bytes, as at a timeout."""

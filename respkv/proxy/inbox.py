@@ -4,6 +4,7 @@ from collections import deque
 from typing import Final
 
 from respkv.data.wire.request import RequestParser
+from respkv.proxy.call_queue import CallQueue
 from respkv.proxy.calls import Call
 
 CALLS_MAX: Final = 1000  # input stays unparsed beyond these, since a call is far larger
@@ -13,10 +14,11 @@ class Inbox:
     """Holds input, and parses it as it is needed. Inline commands become ordinary calls."""
 
     def __init__(self) -> None:
-        self.calls: deque[Call] = deque()
+        self.calls = CallQueue()
         self.error = b""  # the reply to a protocol error, which follows `calls`
         self._is_closed = False
         self._parser = RequestParser()
+        self._parser.keeps_raw = False
         self._chunks: deque[tuple[bytes, float]] = deque()  # with their times of arrival
         self._chunk_bytes = 0
         self._parsed_bytes = 0  # at least the size of `calls`
@@ -29,7 +31,7 @@ class Inbox:
     @property
     def queued_bytes(self) -> int:
         """The input that can be sent without reading more."""
-        return self._chunk_bytes + (self._parsed_bytes if self.calls else 0)
+        return self._chunk_bytes + (self._parsed_bytes if self.calls.count else 0)
 
     @property
     def held_bytes(self) -> int:
@@ -38,24 +40,30 @@ class Inbox:
 
     def add(self, data: bytes, now: float) -> None:
         """Take bytes from the client."""
-        if not self._is_closed:
+        if self._is_closed:
+            return
+        if self._chunk_bytes or self.calls.count >= CALLS_MAX:
             self._chunks.append((data, now))
             self._chunk_bytes += len(data)
+        else:
+            self._parse_chunk(data, now)
 
     def parse(self) -> None:
         """Turn input into calls, until there are enough for a batch."""
-        calls, parser = self.calls, self._parser
-        if not calls:
-            self._parsed_bytes = 0
-        while self._chunks and len(calls) < CALLS_MAX:
+        while self._chunk_bytes and self.calls.count < CALLS_MAX:
             data, arrived_at = self._chunks.popleft()
             self._chunk_bytes -= len(data)
-            for argvs, raw in parser.feed(data):
-                self._parsed_bytes += len(raw)
-                for argv in argvs:
-                    calls.append(Call(argv, arrived_at))
-            if parser.error is not None:
-                self.end_with(b"-" + parser.error.text + b"\r\n")
+            self._parse_chunk(data, arrived_at)
+
+    def _parse_chunk(self, data: bytes, arrived_at: float) -> None:
+        calls, parser = self.calls, self._parser
+        earlier_bytes = parser.buffered_bytes + (self._parsed_bytes if calls.count else 0)
+        for argvs, _ in parser.feed(data):
+            for argv in argvs:
+                calls.append(Call(argv, arrived_at))
+        self._parsed_bytes = earlier_bytes + len(data) - parser.buffered_bytes
+        if parser.error is not None:
+            self.end_with(b"-" + parser.error.text + b"\r\n")
 
     def take_unparsed(self) -> "Inbox":
         """Move the input that follows `calls` to a new inbox."""
@@ -70,7 +78,3 @@ class Inbox:
         self.error, self._parser, self._chunk_bytes = error, RequestParser(), 0
         self._chunks.clear()
         self._is_closed = True
-
-    def put_back(self, calls: list[Call]) -> None:
-        """Let calls precede all others."""
-        self.calls.extendleft(reversed(calls))

@@ -1,11 +1,17 @@
 """A connection to a node."""
 
 from collections import deque
+from collections.abc import Callable
+from ssl import SSLError
 from typing import Final
 
+from respkv.base.buffers import concatenate
 from respkv.data.wire.run import Argv, encode_command
 from respkv.proxy.frames import Frames
 from respkv.proxy.host import Address, Host, Transport
+from respkv.server.network.socket_writer import SocketWriter
+from respkv.server.network.tls.client import failure_of
+from respkv.server.network.tls.transport import TlsTransport
 
 PIECE_BYTES: Final = 256 << 10  # a longer argument is not copied, but written piece by piece
 
@@ -32,9 +38,11 @@ class Link:
         self.transport: Transport | None = None
         self.is_full = True  # the transport takes no more output
         self._is_reading = True
+        self._writer: SocketWriter | None = None
         self._output: deque[bytes | memoryview] = deque()
         self.owner: LinkOwner | None = owner
-        host.connect(address, self)
+        self._cancel: Callable[[], object] | None = None
+        self._cancel = host.connect(address, self)
 
     def send(self, requests: list[Argv]) -> int:
         """Send commands; return the size of their long arguments."""
@@ -49,14 +57,22 @@ class Link:
             else:
                 long_bytes += size
                 self._add_long(parts, argv)
-        self._output.append(b"".join(parts))
-        self._flush()
+        if self._writer is None or self.is_full or long_bytes:
+            self._output.append(b"".join(parts))
+            self._flush()
+        else:
+            self._writer.send(concatenate(parts))
         return long_bytes
 
     def end_output(self) -> None:
-        """Pass on a client's half-close, if all output is written. TLS has none."""
-        if self.transport is not None and not self.is_full and self.transport.can_write_eof():
-            self.transport.write_eof()
+        """Pass on a client's half-close, if all output is written."""
+        transport = self.transport
+        if transport is None or self.is_full or transport.is_closing():
+            return
+        if isinstance(transport, TlsTransport):
+            transport.send_close_notify()
+        else:
+            transport.write_eof()
 
     def set_reading(self, is_reading: bool) -> None:
         """Pause or resume the node's replies."""
@@ -69,13 +85,16 @@ class Link:
 
     def close(self, is_orderly: bool = False) -> None:
         """End the connection. Unless that `is_orderly`, unsent output is dropped."""
-        transport, self.owner, self.transport = self.transport, None, None
+        transport, self.owner, self.transport, self._writer = self.transport, None, None, None
+        cancel, self._cancel = self._cancel, None
         self._output.clear()
-        if transport is not None:
-            if is_orderly:
-                transport.close()
-            else:
-                transport.abort()
+        if transport is None:
+            if cancel is not None:
+                cancel()
+        elif is_orderly:
+            transport.close()
+        else:
+            transport.abort()
 
     def _add_long(self, parts: list[bytes], argv: Argv) -> None:
         parts.append(b"*%d\r\n" % len(argv))
@@ -92,16 +111,16 @@ class Link:
             parts.append(b"\r\n")
 
     def _flush(self) -> None:
-        transport = self.transport
-        while self._output and not (self.is_full or transport is None or transport.is_closing()):
-            transport.write(self._output.popleft())
+        while self._output and self._writer is not None and not self.is_full:
+            self._writer.send(bytes(self._output.popleft()))
 
     def connection_made(self, transport: Transport) -> None:
         """Send what has waited."""
         if self.owner is None:
             transport.abort()
         else:
-            self.transport, self.is_full = transport, False
+            self.transport, self.is_full, self._cancel = transport, False, None
+            self._writer = SocketWriter(transport, is_only_writer=True)
             self._flush()
 
     def data_received(self, data: bytes) -> None:
@@ -118,7 +137,9 @@ class Link:
         """Report the end, or the failure to connect."""
         owner = self.owner
         self.close()
-        if owner is not None:
+        if owner is not None and isinstance(error, SSLError):
+            owner.link_lost(failure_of(error))
+        elif owner is not None:
             owner.link_lost("it closed the connection" if error is None else str(error))
 
     def pause_writing(self) -> None:

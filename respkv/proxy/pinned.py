@@ -1,7 +1,6 @@
 """Copies the commands and the replies of a connection that cannot move to another node."""
 
 from collections.abc import Callable
-from typing import Final
 
 from respkv.proxy.calls import REPLICATION_COMMANDS
 from respkv.proxy.client_socket import ClientSocket, Handler
@@ -9,8 +8,6 @@ from respkv.proxy.errors import KILLED, TOO_MUCH_INPUT
 from respkv.proxy.inbox import Inbox
 from respkv.proxy.link import Link
 from respkv.proxy.shared import Shared
-
-QUIET_SECONDS: Final = 1.0  # after the client's end, until its replies are taken to have ceased
 
 
 class Pinned(Handler):
@@ -30,9 +27,8 @@ class Pinned(Handler):
         self._link = link
         self._inbox = inbox
         self._on_end = on_end
-        self._is_resp = inbox.calls[0].name not in REPLICATION_COMMANDS
+        self._is_resp = inbox.calls.as_list()[0].name not in REPLICATION_COMMANDS
         self._is_ending = client.has_eof
-        self._active_at = shared.host.now()
 
     def begin(self) -> None:
         """Take the client and the link over."""
@@ -56,7 +52,7 @@ class Pinned(Handler):
 
     def link_received(self, link: Link, data: bytes) -> None:
         """Pass on replies, except the notice of a kill."""
-        self._active_at, is_killed = self._shared.host.now(), False
+        is_killed = False
         if self._is_resp:
             is_rest = bool(link.frames.streamed)
             frames = link.frames.feed(data)
@@ -84,11 +80,6 @@ class Pinned(Handler):
         if self._link.address != self._shared.nodes.current.address:
             self._close(has_failed=True)
 
-    def check(self, now: float) -> None:
-        """Close after the client's end; a link with TLS cannot pass that on."""
-        if self._is_ending and now - self._active_at > QUIET_SECONDS:
-            self._close(has_failed=False)
-
     def finish(self) -> None:
         """Take no more commands."""
         self._is_ending = True
@@ -101,10 +92,8 @@ class Pinned(Handler):
     def _copy_calls(self) -> None:
         inbox, link = self._inbox, self._link
         inbox.parse()
-        while inbox.calls and not link.is_full:
-            self._active_at = self._shared.host.now()
-            link.send([call.argv for call in inbox.calls])
-            inbox.calls.clear()
+        while inbox.calls.count and not link.is_full:
+            link.send([call.argv for call in inbox.calls.take_all()])
             inbox.parse()
         self._is_ending = self._is_ending or bool(inbox.error)
         if self._is_ending:

@@ -26,6 +26,7 @@ class Proxy:
     def tick(self) -> None:
         """Do what is due; call this every `TICK_SECONDS`."""
         shared, now = self.shared, self.shared.host.now()
+        shared.tickets.tick()
         shared.nodes.tick(now)
         self._ticks += 1
         is_failing = shared.nodes.failed_at > 0 or shared.nodes.stalled_at > 0

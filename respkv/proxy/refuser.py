@@ -32,9 +32,8 @@ class Refuser(Handler):
         inbox, self._read_at = self._inbox, self._shared.host.now()
         inbox.add(data, self._read_at)
         inbox.parse()
-        while inbox.calls:
-            self._client.write(self._error * len(inbox.calls))
-            inbox.calls.clear()
+        while inbox.calls.count:
+            self._client.write(self._error * len(inbox.calls.take_all()))
             inbox.parse()
 
     def check(self, now: float) -> None:

@@ -35,46 +35,48 @@ class Replies:
     def take(self, frame: bytes, streamed: bytes, now: float) -> None:
         """Take a whole frame, or the rest of one whose first bytes were `streamed`."""
         batch, state, first_bytes = self._batch, self._state, streamed or frame
-        if not batch.calls or state.is_unsolicited(first_bytes):
+        call = batch.calls.first
+        if call is None or state.is_unsolicited(first_bytes):
             self.output.append(frame)
             return
-        call = batch.calls[0]
         is_error = first_bytes[0] == ERROR
         is_confirmation = call.role > WRITE and not is_error and call.name in SUBSCRIPTIONS
         if is_confirmation and not state.note_confirmation(call, frame):
             self.output.append(b"" if call.is_own else frame)
             return
-        batch.calls.popleft()
+        batch.calls.remove_first()
         if call.role <= WRITE and call.timeout is None and not is_error:
             if call.step >= 0 or not state.may_read_stale:
                 self._nodes.has_served = True
             if call.role == READ:
                 batch.note_read(len(frame))
-        if not batch.calls:
+        if not batch.calls.count:
             batch.end_ticket()
         if streamed:
             self.output.append(frame)
             self._note_reply(call, streamed, now)
         elif call.timeout is not None and frame in NULLS and batch.is_due_for_renewal(now):
-            self._inbox.put_back([call])
+            self._inbox.calls.prepend([call])
         else:
             self._answer(call, frame, now)
 
     def stream(self, frames: Frames) -> None:
         """Forward what has arrived of a long frame, unless the proxy itself needs that reply."""
-        calls = self._batch.calls
-        if not calls or calls[0].on_reply is None:
+        call = self._batch.calls.first
+        if call is None or call.on_reply is None:
             self.output.append(frames.take_long_part())
 
     def answer_known(self, now: float) -> None:
         """Answer the first waiting calls, as far as their replies are known."""
-        inbox = self._inbox
-        if inbox.calls and inbox.calls[0].reply:
-            while inbox.calls and inbox.calls[0].reply:
-                call = inbox.calls.popleft()
+        calls = self._inbox.calls
+        call = calls.first
+        if call is not None and call.reply:
+            while call is not None and call.reply:
+                calls.remove_first()
                 self._answer(call, call.reply, now)
+                call = calls.first
             self.invalidate()  # no node tracks the keys of those replies
-            inbox.parse()
+            self._inbox.parse()
 
     def invalidate(self) -> None:
         """Make a tracking client empty its cache."""
@@ -97,7 +99,7 @@ class Replies:
             push = Call(argv, now)
             push.pushes_back = True
             push.on_reply = partial(_reply_to_late_pop, reply, self._state.null_array)
-            self._inbox.put_back([push])
+            self._inbox.calls.prepend([push])
             self._report.pushed_back += 1
         return bool(argv)
 
@@ -118,7 +120,7 @@ class Replies:
         if not is_ordinary or (call.kind > WRITE and call.name in STATEFUL):
             state.note_reply(call, reply)
             if call.name == b"MULTI" and state.transaction is None:
-                for each in self._batch.calls:  # they have run without a ticket
+                for each in self._batch.calls.as_list():  # they have run without a ticket
                     each.role = UNKNOWN if each.role == QUEUED else each.role
 
 

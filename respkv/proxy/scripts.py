@@ -3,12 +3,11 @@
 A library expects that only with a new connection: ioredis then sends each script's source again.
 """
 
-from collections.abc import Iterable
 from hashlib import sha1
 from typing import Final
 
 from respkv.data.wire.run import Argv
-from respkv.proxy.calls import Call
+from respkv.proxy.call_queue import CallQueue
 
 SCRIPTS_MAX: Final = 500
 BYTES_MAX: Final = 8 << 20
@@ -21,10 +20,11 @@ class Scripts:
         self._sources: dict[bytes, bytes] = {}  # by digest, the oldest first
         self._size = 0
 
-    def note(self, calls: Iterable[Call], used: set[bytes]) -> None:
+    def note(self, calls: CallQueue, used: set[bytes]) -> None:
         """Add the scripts of these calls to the digests that a session has `used`."""
-        for call in calls:
-            name, argv = call.name, call.argv
+        call = calls.first
+        while call is not None:
+            name, argv, call = call.name, call.argv, call.following
             if len(argv) < 3:
                 continue
             if name == b"EVALSHA" or name == b"EVALSHA_RO":

@@ -14,12 +14,14 @@ from respkv.proxy.monitoring import HttpConnection
 from respkv.proxy.proxy import Proxy
 from respkv.proxy.shared import Options
 from respkv.proxy.sockets import SocketHost
+from respkv.server.network.listener import ListeningPorts
 from respkv.server.node.host.systemd import READY, notify
 from respkv.tools.remote.reloading_tls import ReplaceableContext
 
 logger = logging.getLogger("respkv")
 
 BACKLOG: Final = 4096
+KEEPALIVE_SECONDS: Final = 300  # as the default of a node
 STOP_SECONDS: Final = 5.0  # for the commands in flight
 LINGER_SECONDS: Final = 0.1  # for the last replies to leave
 
@@ -39,11 +41,15 @@ async def serve(
     """
     loop, proxy = asyncio.get_running_loop(), Proxy(SocketHost(tls), options)
     nodes = proxy.shared.nodes
-    listener = await loop.create_server(
-        lambda: cast(asyncio.Protocol, proxy.accept()), *address, backlog=BACKLOG
+    listener = ListeningPorts(
+        lambda: cast(asyncio.Protocol, proxy.accept()), "--bind or --port", BACKLOG
     )
+    listener.listen([address[0]], address[1])
+    listener.keep_alive(KEEPALIVE_SECONDS)
     if http[1]:
-        await loop.create_server(lambda: cast(asyncio.Protocol, HttpConnection(proxy)), *http)
+        options_text = "--http-bind or --http-port"
+        pages = ListeningPorts(lambda: cast(asyncio.Protocol, HttpConnection(proxy)), options_text)
+        pages.listen([http[0]], http[1])
     for number in (signal.SIGTERM, signal.SIGINT):
         with suppress(NotImplementedError):  # on Windows
             loop.add_signal_handler(number, proxy.stop)

@@ -35,25 +35,37 @@ class Shared:
         self.nodes = Nodes(host, options.nodes, self.report, owner)
         self.sessions: dict[Handler, None] = {}
         self._queued: OrderedDict[Handler, None] = OrderedDict()
+        self._new: dict[Handler, None] = {}  # the newest is next: its client is still waiting
         self._failed: dict[Handler, None] = {}  # they join the queue once the node has answered
         self._attaching: dict[Handler, None] = {}
 
+    @property
+    def is_crowded(self) -> bool:
+        """Whether another session would have to wait for its handshake."""
+        return len(self._attaching) >= HANDSHAKES_MAX
+
     def unattached(self) -> list[Handler]:
         """Return the sessions that wait for a connection, or for its first reply."""
-        return [*self._failed, *self._queued, *self._attaching]
+        return [*self._failed, *self._queued, *self._new, *self._attaching]
 
-    def enqueue(self, session: Handler, has_failed: bool) -> None:
-        """Call the session's `attach` in its turn, and perhaps at once."""
-        if has_failed:
-            self._failed[session] = None
-        elif session not in self._failed:
-            self._queued[session] = None
+    def enqueue(self, session: Handler, is_new: bool) -> None:
+        """Call the session's `attach` in its turn, and perhaps at once. New ones come last."""
+        if session not in self._failed and session not in self._new:
+            if is_new:
+                self._new[session] = None
+            else:
+                self._queued[session] = None
             self._admit()
+
+    def enqueue_failed(self, session: Handler) -> None:
+        """Like `enqueue`, once the node has answered again."""
+        self._failed[session] = None
 
     def dequeue(self, session: Handler) -> None:
         """End a session's wait, or its handshake."""
         self._failed.pop(session, None)
         self._queued.pop(session, None)
+        self._new.pop(session, None)
         if session in self._attaching:
             del self._attaching[session]
             self._admit()
@@ -66,9 +78,7 @@ class Shared:
         self._admit()
 
     def _admit(self) -> None:
-        while self._queued and len(self._attaching) < HANDSHAKES_MAX:
-            if self.nodes.failed_at:
-                return
-            session = self._queued.popitem(last=False)[0]
+        while (self._queued or self._new) and not (self.is_crowded or self.nodes.failed_at):
+            session = (self._queued.popitem(last=False) if self._queued else self._new.popitem())[0]
             self._attaching[session] = None
             session.attach()

@@ -5,11 +5,14 @@ import os
 import socket
 import ssl
 import time
+from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final, cast
 
+from respkv.base.system import system
 from respkv.proxy.host import Address, Receiver, Transport
-from respkv.server.network.tls.client import failure_of
+from respkv.server.network.tls.transport import TlsTransport
 from respkv.tools.remote.reloading_tls import ReplaceableContext
 
 CONNECT_SECONDS: Final = 3.0
@@ -22,8 +25,9 @@ _KEEPALIVE: Final = {"TCP_KEEPIDLE": 1, "TCP_KEEPINTVL": 1, "TCP_KEEPCNT": 2}
 class ResumingContext(ReplaceableContext):
     """Resumes the TLS session of an earlier connection to one node, which is mostly its probe's."""
 
-    def __init__(self, context: ReplaceableContext) -> None:
+    def __init__(self, context: ReplaceableContext, host: str) -> None:
         super().__init__(context)
+        self._host = host
         self._source = context
         self._latest: ssl.SSLObject | None = None
         self._session: ssl.SSLSession | None = None
@@ -35,7 +39,8 @@ class ResumingContext(ReplaceableContext):
             self._session = None
         elif latest.version() and latest.session is not None and latest.session.has_ticket:
             self._session = latest.session
-        self._latest = context.wrap_bio(*arguments, **{**options, "session": self._session})
+        options.update(server_hostname=self._host, session=self._session)
+        self._latest = context.wrap_bio(*arguments, **options)
         return self._latest
 
 
@@ -46,11 +51,9 @@ class SocketHost:
         self._loop = asyncio.get_running_loop()
         self._tls = tls
         self._contexts: dict[Address, ResumingContext] = {}
-        self._connecting: set[asyncio.Task[None]] = set()
+        self._connecting: set[asyncio.Task[asyncio.Transport | None]] = set()
 
-    def now(self) -> float:
-        """Return monotonic seconds."""
-        return time.monotonic()
+    now = staticmethod(time.monotonic)
 
     def unix_us(self) -> int:
         """Return the Unix time in microseconds."""
@@ -60,11 +63,17 @@ class SocketHost:
         """Return bytes from the operating system."""
         return os.urandom(count)
 
-    def connect(self, address: Address, receiver: Receiver) -> None:
+    def connect(self, address: Address, receiver: Receiver) -> Callable[[], object]:
         """Begin to connect."""
         task = self._loop.create_task(self._connect(address, receiver))
         self._connecting.add(task)
         task.add_done_callback(self._connecting.discard)
+        return partial(_cancel, task)
+
+    def has_waited(self, transport: Transport) -> bool:
+        """Ask the kernel, since a busy proxy reads a client's last bytes together with its end."""
+        connected = cast(socket.socket | None, transport.get_extra_info("socket"))
+        return connected is None or system.waited_before_close(connected) is not False
 
     def is_dropping(self, transport: Transport) -> bool:
         """Ask the kernel. Unlike a timeout, this tells a lost packet from a node that is busy."""
@@ -74,22 +83,34 @@ class SocketHost:
             return info[_RETRANSMISSIONS_AT] >= RETRANSMISSIONS_MAX
         return False
 
-    async def _connect(self, address: Address, receiver: Receiver) -> None:
-        if self._tls is not None and address not in self._contexts:
-            self._contexts[address] = ResumingContext(self._tls)
-        protocol = cast(asyncio.Protocol, receiver)
+    async def _connect(self, address: Address, receiver: Receiver) -> asyncio.Transport | None:
         try:
+            protocol = cast(asyncio.Protocol, self._secured(address, receiver))
             async with asyncio.timeout(CONNECT_SECONDS):
-                transport, _ = await self._loop.create_connection(
-                    lambda: protocol, *address, ssl=self._contexts.get(address)
-                )
-        except ssl.SSLError as error:
-            receiver.connection_lost(OSError(failure_of(error)))
-        except (OSError, UnicodeError) as error:
+                transport, _ = await self._loop.create_connection(lambda: protocol, *address)
+        except (OSError, ValueError) as error:
             receiver.connection_lost(OSError(f"no connection ({str(error) or 'timeout'})"))
-        else:
-            if not transport.is_closing():
-                _keep_alive(transport.get_extra_info("socket"))
+            return None
+        if not transport.is_closing():
+            _keep_alive(transport.get_extra_info("socket"))
+        return transport
+
+    def _secured(self, address: Address, receiver: Receiver) -> Receiver:
+        """Add any TLS. It must not be the event loop's, since links write to their sockets."""
+        if self._tls is None:
+            return receiver
+        if address not in self._contexts:
+            self._contexts[address] = ResumingContext(self._tls, address[0])
+
+        def failed(host: str, error: OSError) -> None:
+            receiver.connection_lost(error)
+
+        return TlsTransport(receiver, self._contexts[address], failed, False, CONNECT_SECONDS)
+
+
+def _cancel(task: asyncio.Task[asyncio.Transport | None]) -> None:
+    if not task.cancel() and not task.cancelled() and (transport := task.result()):
+        transport.abort()  # amid its TLS handshake
 
 
 def _keep_alive(connected: socket.socket) -> None:

@@ -19,9 +19,13 @@ class Tickets:
         """Take back an id whose request is answered or sealed."""
         self._free_ids.append(client_id)
 
+    def tick(self) -> None:
+        """Let the sequences follow the Unix time, and so stay above those that nodes forget."""
+        self._sequence = max(self._sequence, self._host.unix_us())
+
     def next_sequence(self) -> bytes:
         """Return a sequence above all earlier ones."""
-        self._sequence = max(self._sequence + 1, self._host.unix_us())
+        self._sequence += 1
         return b"%d" % self._sequence
 
     def note_expired(self, error: bytes) -> None:

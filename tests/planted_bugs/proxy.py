@@ -42,7 +42,7 @@ BUGS = [
     PlantedBug(
         "a proxy gives up with a mere close",
         "proxy/session.py",
-        [("[unknown for call in self._batch.calls if not call.is_own]", "[]")],
+        [("[unknown for call in self._batch.calls.as_list() if not call.is_own]", "[]")],
         test="tests/proxy/test_giving_up.py::test_a_long_outage_gives_errors_in_time",
     ),
     PlantedBug(

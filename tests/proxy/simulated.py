@@ -42,9 +42,6 @@ class TappedLink:
     def call_soon(self, call: Callable[[], object]) -> None:
         self._host.later(0, call)
 
-    def can_write_eof(self) -> bool:
-        return True
-
     def write(self, data: bytes) -> None:
         if not self.is_dropping:
             self.sent += data[: self.requests_left]
@@ -99,6 +96,11 @@ class ProxySocket(VirtualSocket):
         self.near.other, self.far.other = self.far, self.near
         self.far._extra["peername"] = (address, 20_000)
         self.session.connection_made(self.far)
+        self.sent_at = host.world.now
+
+    def sendall(self, data: bytes) -> None:
+        self.sent_at = self._world.now
+        super().sendall(data)
 
 
 class SimulatedProxy:
@@ -110,7 +112,7 @@ class SimulatedProxy:
         """Start at the node `first`, and wait until it has answered, if it does."""
         self.cluster, self.world = cluster, cluster.world
         self.links: list[TappedLink] = []
-        self.clock_offset_us = 0
+        self.clock_offset_us = options.pop("clock_offset_us", 0)
         self.is_alive = True
         self.on_link: Callable[[TappedLink], object] = id
         self._sockets: list[ProxySocket] = []
@@ -193,7 +195,7 @@ class SimulatedProxy:
             return first.to_bytes(count)
         return bytes([self.world.rng.below(256) for _ in range(count)])
 
-    def connect(self, address: Address, receiver: Receiver) -> None:
+    def connect(self, address: Address, receiver: Receiver) -> Callable[[], object]:
         def connected() -> None:
             node = self._node_at(address)
             if not node.machine.booted:
@@ -204,6 +206,11 @@ class SimulatedProxy:
                 self.on_link(link)
 
         self.later(MILLISECOND, connected)
+        return lambda: None
+
+    def has_waited(self, transport: Any) -> bool:
+        socket = next(each for each in self._sockets if each.far is transport)
+        return self.world.now - socket.sent_at > 10 * MILLISECOND
 
     def is_dropping(self, transport: Any) -> bool:
         return transport.is_dropping

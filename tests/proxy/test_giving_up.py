@@ -136,8 +136,7 @@ def test_a_clock_that_is_behind_an_expired_request_is_adjusted(server) -> None:
     proxy, machine = SimulatedProxy(server), server.nodes[0].machine
     proxy.client("INCR n")
     machine.replicas()[0].keyspace.requests.forget_oldest(machine.now_ms())
-    late = SimulatedProxy(server)
-    late.clock_offset_us = -7200 * 10**6
+    late = SimulatedProxy(server, clock_offset_us=-7200 * 10**6)
     late.proxy.shared.tickets.release_id(proxy.proxy.shared.tickets.take_id())
     assert late.client().pipeline("INCR n", "INCR n") == [2, 3]
     assert late.report.seals == 0

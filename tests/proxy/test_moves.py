@@ -170,3 +170,19 @@ def test_the_log_says_when_a_node_ceases_to_sync(server, proxy, caplog) -> None:
     server.nodes[0].call("CONFIG", "SET", "appendfsync", "everysec")
     server.advance(1)
     assert caplog.text.count("does not use 'appendfsync always'") == 1
+
+
+def test_a_crowd_that_has_timed_out_gets_no_connections(server, proxy) -> None:
+    proxy.on_link = lambda link: setattr(link, "is_muted", True)
+    impatient = [proxy.client() for _ in range(3 * HANDSHAKES_MAX)]
+    for client in impatient:
+        client.send("INCR", "timed-out")
+    careless = proxy.client()
+    careless.send("INCR", "unread")
+    careless.close()
+    server.advance(0.1)
+    proxy.on_link = id
+    for client in reversed(impatient[HANDSHAKES_MAX - 1 :]):
+        client.close()
+    assert proxy.client().pipeline("GET timed-out", "GET unread") == [None, b"1"]
+    assert len(proxy.links) < HANDSHAKES_MAX + 5

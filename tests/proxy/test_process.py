@@ -3,9 +3,8 @@
 import socket
 import subprocess
 import sys
-import urllib.request
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -16,29 +15,12 @@ from tests.harness.client import Client
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.ports import listening_port
-from tests.harness.process import Process, ServerProcess
+from tests.harness.process import ServerProcess
+from tests.harness.proxy_process import ProxyProcess
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
 COMMAND = (sys.executable, "-m", "respkv", "proxy")
-
-
-class ProxyProcess(Process):
-    def __init__(self, directory: Path, ports: list[int], *options: str) -> None:
-        super().__init__(directory / "proxy.log")
-        self.port, self.http_port = listening_port(), listening_port()
-        self.options = "--nodes", *[f"127.0.0.1:{port}" for port in ports], *options
-
-    def start(self) -> None:
-        ports = "--port", str(self.port), "--http-port", str(self.http_port)
-        self.spawn([*COMMAND, *ports, *self.options])
-        self.wait(lambda: self.get("/health"))
-
-    def get(self, path: str) -> str:
-        url = f"http://127.0.0.1:{self.http_port}{path}"
-        with suppress(OSError), urllib.request.urlopen(url) as response:
-            return response.read().decode()
-        return ""
 
 
 def tls_options(directory: Path) -> tuple[list[str], list[str]]:

@@ -43,6 +43,7 @@ class RequestParser:
         self.held = False  # True: a command waits for `feed(b"")`, since the one before may be AUTH
         self.bulk_bytes_max = bulk_bytes_max
         self.checks_crlf = True  # False: any two bytes may follow an argument, and any byte a CR
+        self.keeps_raw = True  # False: a run may come without a copy of its bytes
         # Splits the inline commands that have more than unquoted words of printable ASCII.
         self.split_line: Callable[[bytes], Argv] = split_inline
         # An incomplete command, and how far it has been read. No byte is read twice: otherwise a
@@ -93,7 +94,7 @@ class RequestParser:
             if not data or data[0] != 0x2A:  # "*"
                 consumed = parse_inline(data, runs)
             elif COMPILED:
-                consumed = parse_by_scanning(data, runs)
+                consumed = parse_by_scanning(data, runs, keeps_raw=self.keeps_raw)
             else:
                 consumed = parse_by_splitting(data, runs)
         if consumed < len(data):
@@ -154,7 +155,8 @@ class RequestParser:
                     if not ((self._missing or self._read_count(start)) and self._read_arguments()):
                         break
                     if self._argv:
-                        runs.append(([self._argv], _copy(rest, start, self._at)))
+                        raw = _copy(rest, start, self._at) if self.keeps_raw else b""
+                        runs.append(([self._argv], raw))
                         self._argv = []
                     start = self._at
                 else:

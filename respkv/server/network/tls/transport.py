@@ -51,6 +51,8 @@ class TlsTransport:
         self._is_open = False
         self._has_eof = False  # EOF was received
         self._has_sent_eof = False
+        self._discards_input = False
+        self._error: OSError | None = None  # that has ended the connection
         self._deadline: asyncio.TimerHandle | None = None
 
     # --- protocol interface, called by the socket transport ----------------------------------
@@ -63,7 +65,7 @@ class TlsTransport:
 
     def data_received(self, data: bytes) -> None:
         """Advance the handshake, or decrypt and deliver the data."""
-        if self._has_sent_eof:
+        if self._discards_input:
             return
         if self._is_open:
             self._read(data)
@@ -88,10 +90,10 @@ class TlsTransport:
         """Notify the protocol, or report a failed handshake."""
         self._cancel_deadline()
         if self._is_open:
-            self.protocol.connection_lost(error)
+            self.protocol.connection_lost(error or self._error)
         else:
             self._report(ConnectionResetError("connection closed by the other side"))
-        self.protocol = self._on_failure = None  # they refer to this object
+        self.protocol = self._on_failure = self._error = None  # they refer to this object
 
     def pause_writing(self) -> None:
         """Forward backpressure to the protocol."""
@@ -128,15 +130,18 @@ class TlsTransport:
     def close(self) -> None:
         """Send close_notify and close after buffered data, without waiting for a response."""
         if not self.socket_transport.is_closing():
-            self._send_close_notify()
+            self._discards_input = True
+            self.send_close_notify()
             self.socket_transport.close()
 
     def write_eof(self) -> None:
         """Send close_notify and EOF after buffered data. Further input is discarded."""
-        self._send_close_notify()
+        self._discards_input = True
+        self.send_close_notify()
         self.socket_transport.write_eof()
 
-    def _send_close_notify(self) -> None:
+    def send_close_notify(self) -> None:
+        """End the output. Input is still delivered."""
         if not self._has_sent_eof:
             self._has_sent_eof = True
             with contextlib.suppress(ssl.SSLError):
@@ -233,6 +238,7 @@ class TlsTransport:
 
     def _fail(self, error: OSError) -> None:
         """Send the alert and close the connection."""
+        self._error = error
         self._cancel_deadline()
         self._flush()
         self.socket_transport.close()
