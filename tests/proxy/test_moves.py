@@ -182,7 +182,10 @@ def test_a_crowd_that_has_timed_out_gets_no_connections(server, proxy) -> None:
     careless.close()
     server.advance(0.1)
     proxy.on_link = id
-    for client in reversed(impatient[HANDSHAKES_MAX - 1 :]):
+    for client in impatient[HANDSHAKES_MAX:]:
         client.close()
-    assert proxy.client().pipeline("GET timed-out", "GET unread") == [None, b"1"]
+    server.advance(0.1)
+    impatient[0].close()
+    server.advance(0.1)
+    assert server.nodes[0].pipeline("GET timed-out", "GET unread") == [None, b"1"]
     assert len(proxy.links) < HANDSHAKES_MAX + 5
