@@ -177,6 +177,7 @@ def test_a_crowd_that_has_timed_out_gets_no_connections(server, proxy) -> None:
     impatient = [proxy.client() for _ in range(3 * HANDSHAKES_MAX)]
     for client in impatient:
         client.send("INCR", "timed-out")
+        server.advance(0.001)
     careless = proxy.client()
     careless.send("INCR", "unread")
     careless.close()
