@@ -30,6 +30,7 @@ def test_each_host_gets_private_and_valid_files(tmp_path):
     assert [path for path in tmp_path.rglob("*") if path.stat().st_mode & 0o077] == []
     assert list(files.values()).count(files["secrets/ca.key"]) == 1
     assert "s3://bucket/prefix" in files["10.0.0.1/respkv-backup.service"]
+    assert [name for name in files if "proxy" in name] == []
     assert init(tmp_path) == init(tmp_path, *reversed(HOSTS)) == files
     for host, check in zip(HOSTS, ("-verify_ip", "-verify_hostname", "-verify_ip"), strict=True):
         folder = tmp_path / host
@@ -48,7 +49,9 @@ def test_later_runs_keep_the_secrets_and_all_edits(tmp_path):
     del first["respkv-init.json"]
     added = init(tmp_path, *HOSTS, "fourth")
     changed = {name for name in first if added[name] != first[name]}
-    assert changed == {"applications/prometheus.yml", *(f"{host}/peers.conf" for host in HOSTS)}
+    unit = "applications/respkv-proxy.service"
+    assert changed == {unit, "applications/prometheus.yml", *(f"{at}/peers.conf" for at in HOSTS)}
+    assert "--nodes 10.0.0.1:6379 db.example:6379 [fd00::3]:6379 fourth:6379\n" in added[unit]
     assert "fourth:6379" in added["applications/haproxy.cfg.new"]
     renewed = init(tmp_path, "--renew")
     changed = {name for name in first if renewed[name] != added[name] and "secrets" not in name}

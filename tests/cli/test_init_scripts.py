@@ -10,6 +10,7 @@ import pytest
 import yaml
 
 from tests.harness.dev_cluster import respkv
+from tests.harness.ports import listening_port
 from tests.harness.releases import unpack
 
 pytestmark = pytest.mark.system
@@ -67,7 +68,9 @@ def share_authority(source, target):
         (target / "secrets" / path.name).write_bytes(path.read_bytes())
 
 
-@pytest.mark.parametrize("words", [[HOSTS[0]], ["applications", "haproxy"]])
+@pytest.mark.parametrize(
+    "words", [[HOSTS[0]], ["applications", "proxy"], ["applications", "haproxy"]]
+)
 @pytest.mark.parametrize("situation", ["other CA", "same CA", "set up by 0.7.0"])
 def test_another_deployment_replaces_nothing(tmp_path, host, words, situation):
     first, second = init(tmp_path / "first", *HOSTS), tmp_path / "second"
@@ -89,6 +92,9 @@ def test_a_program_that_the_sandbox_hides_is_refused(tmp_path: Path, host: Host,
     link = f"readlink() {{ case $2 in *{name}) echo {hidden} ;; esac; }}\n"
     folder = init(tmp_path / "deploy", *HOSTS) / HOSTS[0]
     assert f"sandbox hides {hidden}" in host.run(folder, stubs=link)
+    assert f"sandbox hides {hidden}" in host.run(
+        folder.with_name("applications"), "proxy", stubs=link
+    )
     assert host.files() == {}
 
 
@@ -124,14 +130,53 @@ def test_one_prometheus_gets_the_credentials_of_two_deployments(tmp_path, host):
 
 
 @pytest.mark.parametrize("order", [1, -1])
-def test_haproxy_and_a_node_share_a_host_only_with_different_ports(tmp_path, host, order):
+@pytest.mark.parametrize("kind", ["proxy", "haproxy"])
+def test_a_proxy_and_a_node_share_a_host_only_with_different_ports(tmp_path, host, order, kind):
     folder = init(tmp_path / "deploy", *HOSTS)
-    first, second = [[folder / HOSTS[0]], [folder / "applications", "haproxy"]][::order]
+    first, second = [[folder / HOSTS[0]], [folder / "applications", kind]][::order]
     assert not host.run(*first)
     assert "--proxy-port 6380" in host.run(*second)
     init(folder, "--proxy-port", 6380)
     assert not host.run(*first)
     assert not host.run(*second)
+
+
+@pytest.mark.parametrize(
+    ("old", "unit", "new"), [("haproxy", "haproxy", "proxy"), ("proxy", "respkv-proxy", "haproxy")]
+)
+def test_one_proxy_replaces_the_other_only_once_that_is_disabled(tmp_path, host, old, unit, new):
+    folder = init(tmp_path / "deploy", *HOSTS, "--proxy-port", listening_port()) / "applications"
+    assert not host.run(folder, old)
+    before = host.files()
+    for only in ("is-enabled", "is-active"):
+        stub = f"systemctl() {{ [ $1 = {only} ]; }}\n"
+        assert f"systemctl disable --now {unit}" in host.run(folder, new, stubs=stub)
+    assert host.files() == before
+    assert not host.run(folder, new, stubs='systemctl() { [ "${1#is-}" = "$1" ]; }\n')
+
+
+def test_a_running_proxy_is_restarted_only_for_another_port(tmp_path, host):
+    """A restart closes the connections of all applications."""
+    folder, calls = tmp_path / "deploy", tmp_path / "calls"
+    stub = f"systemctl() {{ case $1 in *start) echo $1 >> {calls} ;; esac; }}\n"
+    first, second = listening_port(), listening_port()
+    for words in [*HOSTS, "--proxy-port", first], [*HOSTS[1:], OTHERS[0]], ["--proxy-port", second]:
+        assert not host.run(init(folder, *words) / "applications", "proxy", stubs=stub)
+    assert calls.read_text().split() == ["restart", "start", "restart"]
+
+
+@pytest.mark.parametrize(
+    ("words", "failing", "error"),
+    [
+        (["--cluster"], "nothing", "in cluster mode, clients connect to the nodes"),
+        ([], "proxy", "install respkv 0.10.0 or later"),
+        ([], "healthcheck", "journalctl -u respkv-proxy"),
+    ],
+)
+def test_a_proxy_that_cannot_serve_is_no_success(tmp_path, host, words, failing, error):
+    folder = init(tmp_path / "deploy", *HOSTS, "--proxy-port", listening_port(), *words)
+    stubs = f"respkv() {{ [ $1 != {failing} ]; }}; sleep() {{ :; }}\n"
+    assert error in host.run(folder / "applications", "proxy", stubs=stubs)
 
 
 def test_a_folder_of_0_9_0_gets_the_new_proxy_with_one_restart(tmp_path: Path, host: Host) -> None:
@@ -153,7 +198,8 @@ def test_no_script_takes_a_port_that_is_in_use(tmp_path, host, listener):
     with (folder / "settings.conf").open("a") as settings:
         settings.write(f"http-port {listener}\n")
     init(folder)
-    assert f"port {listener} is in use" in host.run(folder / "applications", "haproxy")
+    for kind in ("proxy", "haproxy"):
+        assert f"port {listener} is in use" in host.run(folder / "applications", kind)
     assert f"port {listener} is in use" in host.run(folder / HOSTS[0])
     assert host.files() == {}
     with (folder / HOSTS[0] / "respkv.conf").open("a") as own:

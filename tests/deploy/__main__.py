@@ -1,6 +1,7 @@
 """Runs the deployments of docs/deploy, each in namespaces of its own.
 
-python -m tests.deploy [hosts] [life] [units] [kubernetes] [updates] [compose] [--program PATH]
+python -m tests.deploy [hosts] [life] [life-haproxy] [units] [kubernetes] [updates] [compose]
+                       [--program PATH]
 python -m tests.deploy ageing [--minutes 120] [--program PATH]
 
 `ageing` runs only if it is named. It keeps three hosts under load and failovers. No acknowledged
@@ -25,7 +26,8 @@ from tests.manual.generated import ROOT
 
 PARTS = {  # the module, and the programs that it needs
     "hosts": ("deploy.on_hosts", ["haproxy"]),
-    "life": ("deploy.life", ["haproxy"]),
+    "life": ("deploy.life", []),
+    "life-haproxy": ("deploy.life", ["haproxy"]),
     "units": ("deploy.units", ["systemd-analyze", "strace"]),
     "kubernetes": ("deploy.on_kubernetes", ["helm", "kubectl", "kube-apiserver", "etcd"]),
     "updates": ("deploy.updates", ["helm", "kubectl", "kube-apiserver", "etcd"]),
@@ -46,7 +48,7 @@ def run_inside(part: str, directory: Path, minutes: float) -> int:
     """Run a part in this process. After a failure, print the end of each log."""
     threading.excepthook = _exit_at_once
     create_network()
-    arguments = [minutes] if part == "ageing" else []
+    arguments = {"ageing": [minutes], "life-haproxy": ["haproxy"]}.get(part, [])
     try:
         importlib.import_module(f"tests.{PARTS[part][0]}").run(directory, *arguments)
     except Exception as error:

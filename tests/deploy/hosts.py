@@ -5,6 +5,7 @@ import shutil
 import ssl
 import subprocess
 import tempfile
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
 import redis
@@ -19,6 +20,7 @@ from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 ADDRESSES = ("10.0.0.1", "10.0.0.2", "10.0.0.3")
 UNKNOWN_NAME = "unknown.invalid"
 _REQUESTS = "/run/systemctl"
+_POLL_SECONDS = 0.05
 
 
 def step(heading: str) -> list[str]:
@@ -39,36 +41,48 @@ class Host:
             "apt-get", "mkdir -p /etc/haproxy /var/lib/haproxy; : > /etc/haproxy/haproxy.cfg"
         )
         machine.add_program("runuser", 'shift 3; exec "$@"')
-        machine.add_program("systemctl", f'echo "$@" >> {_REQUESTS}')
+        machine.add_program("systemctl", f'case $1 in is-*) exit 1; esac; echo "$@" >> {_REQUESTS}')
 
     def follow(self, script: str) -> None:
-        """Run a block of the page, and then start or restart the units that it named."""
+        """Run a block of the page, and meanwhile start or stop the units that it names."""
         self.machine.write(_REQUESTS, "")
-        self.machine.run(f"cd {HOME}\n{script}")
-        for request in self.machine.path(_REQUESTS).read_text().splitlines():
-            match request.split():
-                case ["daemon-reload"] | ["enable", _]:
-                    pass
-                case ["reload-or-restart" | "restart" | "start", "haproxy"]:
-                    self._stop_haproxy()
-                    self._start_haproxy()
-                case ["stop", "haproxy"]:
-                    self._stop_haproxy()
-                case ["disable", "--now", *names]:
-                    for name in set(names) & self.services.keys():
-                        process = self.services.pop(name).process  # it may have ended with its node
-                        process.terminate()
-                        process.wait(WAIT_TIMEOUT_SECONDS)
-                case ["reload-or-restart", name] if name in self.services:
-                    self.services[name].reload()
-                case ["restart" | "reload-or-restart", name]:
-                    if name in self.services:
-                        self.services[name].stop()
-                    self.services[name] = Service(self.machine, name, self._wrapper)
-                    self.services[name].start()
-                    self.services[name].wait_for_start()
-                case _:
-                    raise AssertionError(f"unexpected: systemctl {request}")
+        with ThreadPoolExecutor(1) as pool, self.machine.path(_REQUESTS).open() as requests:
+            running = pool.submit(self.machine.run, f"cd {HOME}\n{script}")
+            is_done = False
+            while not is_done:
+                is_done = bool(wait([running], _POLL_SECONDS).done)
+                for request in requests.readlines():
+                    self._systemctl(request)
+            running.result()
+
+    def _systemctl(self, request: str) -> None:
+        match request.split():
+            case ["daemon-reload"] | ["enable", _]:
+                pass
+            case ["reload-or-restart" | "restart" | "start", "haproxy"]:
+                self._stop_haproxy()
+                self._start_haproxy()
+            case ["stop", "haproxy"] | ["disable", "--now", "haproxy"]:
+                self._stop_haproxy()
+            case ["stop", name]:
+                self.services.pop(name).stop()
+            case ["disable", "--now", *names]:
+                for name in set(names) & self.services.keys():
+                    process = self.services.pop(name).process  # it may have ended with its node
+                    process.terminate()
+                    process.wait(WAIT_TIMEOUT_SECONDS)
+            case ["start", name] if name in self.services:
+                pass
+            case ["reload-or-restart", name] if name in self.services:
+                self.services[name].reload()
+            case ["start" | "restart" | "reload-or-restart", name]:
+                if name in self.services:
+                    self.services[name].stop()
+                self.services[name] = Service(self.machine, name, self._wrapper)
+                self.services[name].start()
+                self.services[name].wait_for_start()
+            case _:
+                raise AssertionError(f"unexpected: systemctl {request}")
 
     def keep_backup_running(self) -> None:
         """Do what the unit's Restart=always does."""
@@ -108,10 +122,11 @@ class Deployment:
     """Steps 2 and 3: three running nodes. `own` is the operator's and the application's host."""
 
     def __init__(self, directory: Path, wrapper: tuple[str, ...] = ()) -> None:
-        """`wrapper` runs the units of the first node."""
+        """`wrapper` runs the units of the first node, and the proxy."""
         haproxy = shutil.which("haproxy")
         mounts = {str(Path(haproxy).parent): Path(haproxy).parent} if haproxy else {}
-        self.own = Host(Machine(directory / "own", mounts=mounts))
+        self.own = Host(Machine(directory / "own", mounts=mounts), wrapper)
+        self.proxy_unit = "respkv-proxy"  # or haproxy
         self.own.follow(step("2. Generate the files")[0])
         self.generated = self.own.machine.path(f"{HOME}/respkv-deploy")
         self._secrets = self.generated / "secrets"
@@ -143,8 +158,14 @@ class Deployment:
         certificate = (self.generated / address / "node.crt").read_text()
         wait_until(lambda: ssl.get_server_certificate((address, 6379)) == certificate)
 
+    def connect_applications(self) -> None:
+        """Follow step 4, which shows both kinds of proxy."""
+        self.copy("applications", self.own)
+        own_proxy, haproxy = step("4. Give applications one address")
+        self.own.follow(haproxy if self.proxy_unit == "haproxy" else own_proxy)
+
     def application(self) -> redis.Redis:
-        """Return a plain client of HAProxy's address, without timeouts or retries."""
+        """Return a plain client of the proxy's address, without timeouts or retries."""
         return redis.Redis.from_url(
             f"redis://:{self._password}@127.0.0.1:6379",
             socket_timeout=None,

@@ -24,11 +24,6 @@ def _set_up_again(deployment: Deployment) -> None:
         deployment.set_up(node)
 
 
-def _connect_applications(deployment: Deployment) -> None:
-    deployment.copy("applications", deployment.own)
-    deployment.own.follow(*step("4. Give applications one address"))
-
-
 def _wait_for_backup_of(key: str, host: Host, url: str = OLD_BACKUP) -> None:
     host.follow_until_it_works(f"respkv backup log {url} --match {key} | grep {key}")
 
@@ -53,14 +48,14 @@ def _exchange_a_host(deployment: Deployment) -> None:
     _set_up_again(deployment)
     for line in change.splitlines():
         deployment.nodes[0].follow_until_it_works(TOOLS + line)
-    _connect_applications(deployment)
+    deployment.connect_applications()
     retired.follow(disable)
 
 
 def _name_a_host_that_does_not_resolve(deployment: Deployment) -> None:
     hosts = " ".join(node.machine.address for node in deployment.nodes)
     deployment.own.follow(f"respkv init {hosts} {UNKNOWN_NAME}")
-    _connect_applications(deployment)
+    deployment.connect_applications()
     deployment.own.follow(f"respkv init {hosts}")
 
 
@@ -91,13 +86,13 @@ def _lose_everything(deployment: Deployment) -> None:
 def _rebuild(deployment: Deployment) -> None:
     stop, init, set_up, restore, start = step("Everything is lost")
     assert ADDRESSES[0] in set_up
-    deployment.own.follow(stop)
+    deployment.own.follow(stop.replace("respkv-proxy", deployment.proxy_unit))
     deployment.own.follow(init.splitlines()[0])  # `set_up` copies the folders
     _set_up_again(deployment)
     variables, *lines = restore.splitlines()
     for line in lines:
         deployment.nodes[1].follow_until_it_works(f"{variables}\n{line}")
-    deployment.own.follow(start)
+    deployment.own.follow(start.replace("respkv-proxy", deployment.proxy_unit))
 
 
 def _assert_settings(deployment: Deployment) -> None:
@@ -106,9 +101,10 @@ def _assert_settings(deployment: Deployment) -> None:
             assert client.config_get("maxmemory") == {"maxmemory": str(MAXMEMORY)}
 
 
-def run(directory: Path) -> None:
+def run(directory: Path, proxy_unit: str = "respkv-proxy") -> None:
     deployment = Deployment(directory)
-    _connect_applications(deployment)
+    deployment.proxy_unit = proxy_unit
+    deployment.connect_applications()
     with deployment.application() as client, Writer(client) as writer:
 
         def after(change: Callable[[Deployment], None]) -> str:
@@ -125,6 +121,7 @@ def run(directory: Path) -> None:
         after(_name_a_host_that_does_not_resolve)
         after(_move_the_backup)
         _wait_for_backup_of(last := after(_renew), deployment.nodes[1])
+        assert proxy_unit == "haproxy" or writer.errors == []
         backed_up = writer.keys[: writer.keys.index(last) + 1]
         _lose_everything(deployment)
         _wait_for_backup_of(after(_rebuild), deployment.nodes[1], f"{OLD_BACKUP}-2")

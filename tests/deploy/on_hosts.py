@@ -1,4 +1,4 @@
-"""Follows docs/deploy/README.md, and fails the leader under an application behind HAProxy."""
+"""Follows docs/deploy/README.md, and fails the leader under an application behind each proxy."""
 
 import contextlib
 import itertools
@@ -48,7 +48,7 @@ def cut_off(leader: Host, _: list[Host]) -> Iterator[None]:
 
 @contextlib.contextmanager
 def cut_off_from_its_peers(leader: Host, followers: list[Host]) -> Iterator[None]:
-    """HAProxy still reaches the leader, so only readiness shows the fault."""
+    """The proxy still reaches the leader, so only readiness shows the fault."""
 
     def set_links(are_up: bool) -> None:
         leader.machine.set_reaches([each.machine for each in followers], are_up)
@@ -61,7 +61,7 @@ def cut_off_from_its_peers(leader: Host, followers: list[Host]) -> Iterator[None
 
 
 def _used_node(deployment: Deployment) -> Host:
-    """Return the node to which HAProxy connects the applications."""
+    """Return the node to which the proxy connects the applications."""
     addresses = []
 
     def is_known() -> bool:
@@ -97,7 +97,7 @@ def ready_leader(deployment: Deployment) -> Host:
 
 
 def _transfer_leadership(deployment: Deployment, leader: Host, used: Host) -> None:
-    """Move the leadership to the node that HAProxy uses, or away from it."""
+    """Move the leadership to the node that the proxy uses, or away from it."""
     other = next(node for node in deployment.nodes if node not in (leader, used))
     with killed(other, []), contextlib.suppress(*ERRORS), deployment.client_of(leader) as client:
         client.execute_command("SENTINEL", "FAILOVER", "mymaster")  # one follower is left
@@ -124,13 +124,27 @@ def _fail_leader(deployment: Deployment, fault: Fault, uses_leader: bool) -> lis
             wait_until(lambda: writer.seconds_to_write(in_effect))
     pause = writer.seconds_to_write(in_effect)
     result = (
-        f"leader {fault.__name__.replace('_', ' ')}: {'its' if uses_leader else "a follower's"}"
-        f" client wrote again after {pause:.2f} s and {len(writer.errors)} errors"
+        f"{deployment.proxy_unit}, leader {fault.__name__.replace('_', ' ')}:"
+        f" {'its' if uses_leader else "a follower's"} client wrote again after {pause:.2f} s"
+        f" and {len(writer.errors)} errors"
     )
     print(result, flush=True)
+    assert deployment.proxy_unit == "haproxy" or writer.errors == []
     if pause > FAILOVER_SECONDS_MAX:
         raise TimedOut(result)
     return writer.keys
+
+
+def _fail_leaders(deployment: Deployment) -> list[str]:
+    """Return the keys that were written through all faults."""
+    keys = []
+    faults = killed, frozen, cut_off, cut_off_from_its_peers
+    for fault, uses_leader in itertools.product(faults, (True, False)):
+        while not (written := _fail_leader(deployment, fault, uses_leader)):
+            pass
+        keys += written
+        deployment.nodes[0].keep_backup_running()
+    return keys
 
 
 def scrape(host: Host) -> list[str]:
@@ -153,17 +167,17 @@ def run(directory: Path) -> None:
     deployment = Deployment(directory)
     first = deployment.nodes[0]
     (verify_backup,) = step("5. Back up")
-    deployment.own.follow(*step("4. Give applications one address"))
+    deployment.proxy_unit = "haproxy"
+    deployment.connect_applications()
     first.follow_until_it_works(verify_backup)
     deployment.own.follow(*step("6. Monitor"))
-    keys = []
-    faults = killed, frozen, cut_off, cut_off_from_its_peers
-    for fault, uses_leader in itertools.product(faults, (True, False)):
-        while not (written := _fail_leader(deployment, fault, uses_leader)):
-            pass
-        keys += written
-        first.keep_backup_running()
-    ready_leader(deployment)
+    keys = _fail_leaders(deployment)
+    deployment.own.follow("systemctl disable --now haproxy")
+    deployment.proxy_unit = "respkv-proxy"
+    deployment.connect_applications()
+    keys += _fail_leaders(deployment)
+    for node in deployment.nodes:  # after a restart, the HTTP port opens last
+        node.follow_until_it_works(step("3. Start the nodes")[1])
     pages = scrape(deployment.own)
     assert all("\nredis_up 1" in page for page in pages)
     assert any("\nrespkv_backup_follow_age_seconds " in page for page in pages)

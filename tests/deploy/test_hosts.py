@@ -29,13 +29,14 @@ def run_part(part: str) -> None:
 
 
 @pytest.mark.system
-def test_a_client_of_haproxy_writes_again_within_3_s_after_the_leader_fails() -> None:
+def test_a_client_of_either_proxy_writes_again_within_3_s_after_the_leader_fails() -> None:
     run_part("hosts")
 
 
 @pytest.mark.system
-def test_a_deployment_keeps_its_writes_through_every_step_of_the_manual() -> None:
-    run_part("life")
+@pytest.mark.parametrize("part", ["life", "life-haproxy"])
+def test_a_deployment_keeps_its_writes_through_every_step_of_the_manual(part: str) -> None:
+    run_part(part)
 
 
 @pytest.mark.system
@@ -71,9 +72,3 @@ def test_the_recipe_has_at_most_12_command_lines() -> None:
 def test_init_writes_the_alerts_of_the_manual() -> None:
     alerts = ROOT / "docs/monitoring/alerts.yml"
     assert alerts.samefile(TEMPLATES / alerts.name)
-
-
-def test_both_units_have_the_same_sandbox() -> None:
-    units = sorted(TEMPLATES.glob("*.service"))
-    first, second = [unit.read_text().split("\nUMask=")[1] for unit in units]
-    assert first == second

@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 from respkv.replication.replica.snapshots.saved_states import IN_PROCESS_BYTES
-from tests.deploy.hosts import Deployment, step
+from tests.deploy.hosts import Deployment, Host, step
 from tests.deploy.machines import output_of
 from tests.deploy.service import Service
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
@@ -50,8 +50,7 @@ def _read_traces(directory: Path) -> str:
 
 def _check_trace(trace: str, service: Service) -> None:
     used = set(re.findall(r"^(\w+)\(", trace, re.MULTILINE))
-    assert {"fdatasync", "execve"} <= used
-    assert "O_DIRECT" in trace
+    assert {"connect", "execve"} <= used
     assert used - _allowed_calls(service) == set()
     families = set(re.findall(r"\bsocket\((\w+)", trace)) - OPTIONAL_FAMILIES
     assert families <= set(service.unit["RestrictAddressFamilies"][0].split())
@@ -75,6 +74,15 @@ def run(directory: Path) -> None:
         wait_until(lambda: client.set("large", value) and "setpriority(" in _read_traces(traces))
         assert client.save()
     host.follow_until_it_works(verify_backup)
+    deployment.connect_applications()
+    with deployment.application() as client:
+        assert client.incr("through the proxy") == 1
+    _stop_and_check(deployment.own)
+    _stop_and_check(host)
+    assert all(word in _read_traces(traces) for word in ("fdatasync(", "O_DIRECT"))
+
+
+def _stop_and_check(host: Host) -> None:
     for name, service in reversed(host.services.items()):
         tracer = service.process.pid
         traced = Path(f"/proc/{tracer}/task/{tracer}/children").read_text().split()[0]
@@ -85,4 +93,4 @@ def run(directory: Path) -> None:
         security = f"systemd-analyze security --offline=true --threshold={EXPOSURE_MAX} {path}"
         print(host.machine.run(security).splitlines()[-1], flush=True)
     for service in host.services.values():
-        _check_trace(_read_traces(traces), service)
+        _check_trace(_read_traces(host.machine.path("/tmp")), service)

@@ -22,7 +22,8 @@ _SECRETS: Final = ("password", "cluster-secret")
 _HOST_FILES: Final = (
     "setup.sh", "respkv.conf", "peers.conf", "tools.env", "respkv.service", "respkv-backup.service"
 )  # fmt: skip
-_APPLICATION_FILES: Final = ("haproxy.cfg", "prometheus.yml", "alerts.yml")
+_MONITORING_FILES: Final = ("prometheus.yml", "alerts.yml")
+_PROXY_FILES: Final = ("respkv-proxy.service", "haproxy.cfg")  # neither serves cluster mode
 
 
 @dataclass
@@ -76,7 +77,7 @@ def generate(private: Path, state: State) -> dict[str, bytes]:
     shared = {name: _read_private(private / name) for name in ("ca.crt", *_SECRETS)}
     files = {name: render(name, values) for name in SHARED_FILES}
     files["applications/setup.sh"] = render("applications.sh", values)
-    for name in _APPLICATION_FILES[state.is_cluster :]:  # cluster clients need no proxy
+    for name in _MONITORING_FILES + (() if state.is_cluster else _PROXY_FILES):
         files[f"applications/{name}"] = render(name, values)
     for name in ("ca.crt", "password"):
         files[f"applications/{name}"] = shared[name]
@@ -102,6 +103,7 @@ def common_values(state: State) -> dict[str, str]:
     is_pair = state.is_cluster and len(state.hosts) == 2  # a third replica would be missing forever
     return {
         "FUNCTIONS": render("functions.sh", {"IDENTITY": state.identity}),
+        "SANDBOX": render("sandbox.service", {}).rstrip(),
         "IS_CLUSTER": "yes" if state.is_cluster else "no",
         "PEERS": peers_directive(state.hosts),
         "FACTOR_LINE": "\ncluster-replication-factor 2" * is_pair,
@@ -109,6 +111,7 @@ def common_values(state: State) -> dict[str, str]:
         "BACKUP_PATH": state.backup * is_on_local_path,
         "OTHER_BACKUP_PATH": state.backup * (is_on_local_path and state.backup != LOCAL_BACKUP),
         "PROXY_PORT": str(state.proxy_port),
+        "NODES": " ".join(map(address_of, state.hosts)),
         "SERVERS": "\n".join(f"    server {host} {host}:6379" for host in state.hosts),
         "CHECKED_SERVERS": "\n".join(f"    server {host} {host}:8080" for host in state.hosts),
         "TARGETS": json.dumps([address_of(host, 8080) for host in state.hosts]),

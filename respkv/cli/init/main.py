@@ -105,7 +105,7 @@ def _parser() -> argparse.ArgumentParser:
     add("--backup", type=_backup_url, metavar="URL", help=f"s3://... or a path ({LOCAL_BACKUP})")
     add("--backup-host", type=_host, metavar="HOST", help="runs the backup (default: the first)")
     add("--name", type=_name, help="of the deployment in Prometheus (default: its first host)")
-    add("--proxy-port", type=_port, metavar="PORT", help="HAProxy's local port (default: 6379)")
+    add("--proxy-port", type=_port, metavar="PORT", help="the proxy's local port (default: 6379)")
     add("--renew", action="store_true", help="issue new certificates from the same CA")
     return parser
 
@@ -223,7 +223,8 @@ def _print_steps(directory: Path, state: State, before: list[str]) -> None:
     if state.is_cluster:
         print(f"Cluster clients use rediss://:PASSWORD@{address_of(state.hosts[0])}, with ca.crt.")
     else:
-        print("  sh applications/setup.sh haproxy      # on each application host")
+        print("  sh applications/setup.sh proxy        # on each application host, with respkv")
+        print("  sh applications/setup.sh haproxy      # instead, on one without Python")
         print(f"Applications then use redis://:PASSWORD@127.0.0.1:{state.proxy_port}.")
     step = "mount storage there that would outlast all hosts"
     if state.backup.startswith("s3://"):

@@ -1,5 +1,6 @@
 identity=@IDENTITY@ # of this deployment
 memory=/var/lib/respkv-setup
+proxy_unit=/etc/systemd/system/respkv-proxy.service
 
 fail() { echo "$*" >&2; exit 1; }
 
@@ -17,6 +18,26 @@ put() {
         mv "$last.new" "$last"
         sync "$3" "${3%/*}" "$last" "${last%/*}"
     fi
+}
+
+# find_program: set $program to the respkv that the units run.
+find_program() {
+    [ "$(id -u)" = 0 ] || fail "run this script as root"
+    program=/opt/respkv/bin/respkv
+    [ -x "$program" ] || program=$(command -v respkv) || fail "install respkv into /opt/respkv first"
+    real_program=$(readlink -f "$program")
+    for file in "$real_program" "$(readlink -f "${real_program%/*}/python")"; do
+        case $file in /home/* | /root/* | /tmp/*)
+            fail "the service's sandbox hides $file: install Python under /opt, and with it respkv into a \
+new /opt/respkv" ;;
+        esac
+    done
+}
+
+# put_unit FILE: install a unit of this folder, which then runs $program.
+put_unit() {
+    text=$(sed "s|/opt/respkv/bin/respkv|$program|" "$1")
+    printf '%s\n' "$text" | put 644 root "/etc/systemd/system/$1"
 }
 
 # claim DIRECTORY FILE[=NAME_THERE]...: record that the directory is this deployment's. Fails if it
@@ -51,8 +72,11 @@ ports() {
     printf '%s\n' $tls $peer $(option port "$@") $(option http-port "$@") | grep -vx 0
 }
 
-# proxy_ports FILE: print the local ports in a configuration of HAProxy.
-proxy_ports() { sed -En 's/^\s*bind\s+(127\.0\.0\.1|0\.0\.0\.0|\*)?:([0-9]+).*/\2/p' "$1" 2> /dev/null || :; }
+# proxy_ports FILE: print the local ports in a configuration of HAProxy, or in the unit of respkv proxy.
+proxy_ports() {
+    sed -En -e 's/^\s*bind\s+(127\.0\.0\.1|0\.0\.0\.0|\*)?:([0-9]+).*/\2/p' \
+        -e 's/^ExecStart=.* --port[ =]([0-9]+).*/\1/p' "$1" 2> /dev/null || :
+}
 
 # is_listening PORT ADDRESS: does a program listen there? ADDRESS is a pattern for /proc/net/tcp.
 is_listening() { grep -Eqs "^ *[0-9]+: $2:$(printf %04X "$1") [0:]+ 0A " /proc/net/tcp /proc/net/tcp6; }

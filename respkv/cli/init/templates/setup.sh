@@ -6,20 +6,13 @@ runs_backup=@RUNS_BACKUP@ # yes on exactly one host
 backup_path=@BACKUP_PATH@
 
 @FUNCTIONS@
-[ "$(id -u)" = 0 ] || fail "run this script as root"
-program=/opt/respkv/bin/respkv
-[ -x "$program" ] || program=$(command -v respkv) || fail "install respkv into /opt/respkv first"
-real_program=$(readlink -f "$program")
-for file in "$real_program" "$(readlink -f "${real_program%/*}/python")"; do
-    case $file in /home/* | /root/* | /tmp/*)
-        fail "the service's sandbox hides $file: install Python under /opt, and with it respkv into a \
-new /opt/respkv" ;;
-    esac
-done
+find_program
 if [ ! -e /etc/systemd/system/respkv.service ]; then # later, the node itself has the ports
     for port in $(ports settings.conf respkv.conf); do
         ! proxy_ports /etc/haproxy/haproxy.cfg | grep -qx "$port" ||
             fail "HAProxy has port $port here: give it another, as with respkv init --proxy-port 6380"
+        ! proxy_ports "$proxy_unit" | grep -qx "$port" ||
+            fail "respkv proxy has port $port here: give it another, as with respkv init --proxy-port 6380"
         ! is_listening "$port" '[0-9A-F]+' ||
             fail "port $port is in use: stop the program that 'ss -ltnp sport = $port' names"
     done
@@ -43,10 +36,8 @@ for file in settings.conf peers.conf respkv.conf tools.env password cluster-secr
     put 640 respkv "/etc/respkv/$file" < "$file"
 done
 put 600 root /etc/respkv/backup.env < backup.env
-for unit in respkv.service respkv-backup.service; do
-    text=$(sed "s|/opt/respkv/bin/respkv|$program|" "$unit")
-    printf '%s\n' "$text" | put 644 root "/etc/systemd/system/$unit"
-done
+put_unit respkv.service
+put_unit respkv-backup.service
 
 # A running node only reloads its certificate, so this is safe on all hosts at once.
 systemctl daemon-reload
