@@ -20,6 +20,7 @@ from respkv.base.own_modules import run_module
 from respkv.base.system import system
 from respkv.cli.cluster import nodes_up_if_ready
 from respkv.cli.dev_certificates import DevCertificates
+from respkv.cli.dev_services import STOP_SECONDS, DevDashboard, DevProxy, DevService, bind_failure
 from respkv.replication.cluster.view import BUS_PORT_OFFSET
 from respkv.tools.admin.dev_state import (
     HOST,
@@ -32,7 +33,6 @@ from respkv.tools.admin.dev_state import (
 from respkv.tools.admin.formatting import plural
 from respkv.tools.remote.client import Refused, Unreachable
 
-STOP_SECONDS = 10.0
 _HINT_SECONDS = 10.0
 _REQUEST_SECONDS = 2.0
 _POLL_SECONDS = 0.01
@@ -123,66 +123,6 @@ class DevNode:
         return {**entry, "cacert": self._ca_file} if self._ca_file else entry
 
 
-class DevHttp:
-    """The dashboard process. The cluster runs without a dashboard if this process fails."""
-
-    def __init__(self, port: int, node: int, control: str, directory: str, ca_file: str) -> None:
-        self._port = port
-        self._failure = ""
-        self._log = os.path.join(directory, "http.log")
-        self._process: subprocess.Popen[bytes] | None = None
-        self._command = [
-            *run_module("respkv"), "http", "--port", str(port),
-            "--node", f"{HOST}:{node}", "--dev-control", control, "--ends-with-input",
-            *(("--tls", "--cacert", ca_file) if ca_file else ()),
-        ]  # fmt: skip
-
-    def start(self) -> None:
-        """Start the process, unless the dashboard is disabled or its port is in use."""
-        if self._port and (reason := bind_failure(self._port)):
-            self._failure = (
-                f"cannot listen on port {self._port}: {reason}; choose another with --http-port"
-            )
-        elif self._port:
-            with open(self._log, "wb") as log:
-                self._process = system.start_child(
-                    self._command,
-                    stdin=subprocess.PIPE,
-                    stdout=log,
-                    stderr=log,
-                    start_new_session=True,
-                )
-
-    @property
-    def is_started(self) -> bool:
-        """Whether the process was started and is not known to have exited."""
-        return self._process is not None
-
-    def status_line(self) -> str:
-        """Return the dashboard's URL or failure line; empty while starting or if disabled."""
-        process = self._process
-        if process is None:
-            return f"no dashboard: {self._failure}" if self._failure else ""
-        if process.poll() is not None:
-            self._process = None
-            with open(self._log, errors="replace") as log:
-                reason = (log.read().strip() or "the process exited").splitlines()[-1]
-            return f"no dashboard: {reason}"
-        with contextlib.suppress(OSError), socket.create_connection((HOST, self._port), 1):
-            return f"dashboard: http://{HOST}:{self._port}"
-        return ""
-
-    def stop(self) -> None:
-        """Stop the process, and kill it if it does not exit in time."""
-        if self._process is not None:
-            self._process.terminate()
-            try:
-                self._process.wait(STOP_SECONDS)
-            except subprocess.TimeoutExpired:
-                self._process.kill()
-                self._process.wait()
-
-
 class Supervisor:
     """Owns the processes of one dev-cluster; `run` returns once they have stopped."""
 
@@ -194,6 +134,7 @@ class Supervisor:
         http_port: int = 0,
         replicated: bool = False,
         has_tls: bool = False,
+        proxy_port: int = 0,
     ) -> None:
         """Prepare the nodes, in replicated mode if `replicated` and otherwise in cluster mode.
 
@@ -212,7 +153,14 @@ class Supervisor:
             for number, node_port in enumerate(ports, 1)
         ]
         self._replicated = replicated
-        self._http = DevHttp(http_port, port, self._control, self._directory, self._ca_file)
+        self._services: list[DevService] = []
+        if proxy_port:
+            self._services.append(DevProxy(proxy_port, peers, self._directory, self._ca_file))
+        if http_port:
+            first = f"{HOST}:{port}"
+            self._services.append(
+                DevDashboard(http_port, first, self._control, self._directory, self._ca_file)
+            )
         self._stop_requests = 0  # signals and `stop` subcommands received
         self._known_exits: set[int] = set()  # nodes killed on request, or whose exit was reported
 
@@ -239,7 +187,6 @@ class Supervisor:
             try:
                 return self._serve(listener, wakeup_reader)
             finally:
-                self._http.stop()
                 self._stop_all()
                 os.remove(self._control)
 
@@ -269,9 +216,9 @@ class Supervisor:
             pid = node.process.pid if node.process is not None else 0
             print(f"node {node.number}  {HOST}:{node.port}  pid {pid}", flush=True)
         self._save()
-        self._http.start()
+        for service in self._services:
+            service.start()
         waiting, hint_at = list(self._nodes), time.monotonic() + _HINT_SECONDS
-        dashboard_reported = False  # whether the dashboard's status line was printed
         while not self._stop_requests:
             if waiting:
                 alive = [node for node in self._nodes if node.is_alive]
@@ -288,13 +235,11 @@ class Supervisor:
                         f"not ready yet; check {waiting[0].log}, or press Ctrl-C to stop",
                         flush=True,
                     )
-            elif not dashboard_reported:
-                line = self._http.status_line()
-                dashboard_reported = bool(line) or not self._http.is_started
-                if line:
-                    print(line, flush=True)
+            if not waiting:
+                for service in self._services:
+                    service.report()
             files = [listener.fileno(), wakeup_reader]
-            polls = waiting or not dashboard_reported
+            polls = waiting or any(service.is_starting for service in self._services)
             readable, _, _ = select.select(files, [], [], _POLL_SECONDS if polls else None)
             if wakeup_reader in readable:
                 os.read(wakeup_reader, 4096)
@@ -325,6 +270,8 @@ class Supervisor:
         return bool(exited)
 
     def _stop_all(self) -> None:
+        for service in self._services:
+            service.stop()
         for node in self._nodes:
             node.signal(signal.SIGTERM)
             node.signal(signal.SIGCONT)
@@ -389,7 +336,11 @@ class Supervisor:
             node.auto_restarted = action == "restart"
             self._save()
             return {"node": node.describe()}
-        return {"directory": self._directory, "nodes": [node.describe() for node in self._nodes]}
+        return {
+            "directory": self._directory,
+            "nodes": [node.describe() for node in self._nodes],
+            "addresses": {each.name: each.address for each in self._services if each.address},
+        }
 
     def _find(self, name: str) -> DevNode:
         for node in self._nodes:
@@ -400,17 +351,6 @@ class Supervisor:
             f"unknown node '{name}'; give a number, 1 to {last.number}, "
             f"or a port, {self._port} to {last.port}"
         )
-
-
-def bind_failure(port: int) -> str:
-    """Return why a loopback port cannot be bound; empty if it is free."""
-    with socket.socket() as probe:
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        try:
-            probe.bind((HOST, port))
-        except OSError as error:
-            return error.strerror or str(error)
-    return ""
 
 
 def _refusal(action: str, node: DevNode) -> str:

@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 from respkv.cli.cluster import fetch_nodes
-from respkv.cli.dev_cluster import HTTP_PORT_OFFSET
+from respkv.cli.dev_cluster import HTTP_PORT_OFFSET, PROXY_PORT_OFFSET
 from respkv.tools.admin import dev_state
 from respkv.tools.remote.client import Refused, Unreachable
 from tests.harness.cluster import preferred_leaders
@@ -31,8 +31,8 @@ def environment() -> dict[str, str]:
 
 
 def free_ports(count: int) -> int:
-    """Return the first of `count` consecutive free ports whose bus and HTTP ports are free too."""
-    return listening_port(BUS_PORT_OFFSET, HTTP_PORT_OFFSET, count=count)
+    """Return the first of `count` consecutive free ports whose other ports are free too."""
+    return listening_port(BUS_PORT_OFFSET, HTTP_PORT_OFFSET, PROXY_PORT_OFFSET, count=count)
 
 
 def is_alive(pid: int) -> bool:
@@ -46,9 +46,12 @@ def is_alive(pid: int) -> bool:
 class DevCluster(Process):
     """A running dev-cluster, as a context manager that always stops it."""
 
-    def __init__(self, *options: str, port: int = 0, with_http: bool = False) -> None:
+    def __init__(
+        self, *options: str, port: int = 0, with_http: bool = False, with_proxy: bool = False
+    ) -> None:
         super().__init__()
         self._http = () if with_http else ("--http-port", "0")
+        self._proxy = () if with_proxy else ("--proxy-port", "0")
         self.port = port or free_ports(3)
         self.ports = [self.port, self.port + 1, self.port + 2]
         self.lines: list[str] = []
@@ -58,7 +61,7 @@ class DevCluster(Process):
         self.spawn(
             [
                 sys.executable, "-m", "respkv", "dev-cluster", "--port", str(self.port),
-                *self._http, *self._options,
+                *self._http, *self._proxy, *self._options,
             ],
             stdout=subprocess.PIPE, text=True, env=environment(),
         )  # fmt: skip
