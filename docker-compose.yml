@@ -10,8 +10,9 @@ x-node: &node
   command: ["server", "--bind", "0.0.0.0", "--protected-mode", "no", "--dir", "/data", "--servers-per-host", "3", "--cluster-enabled", "yes", "--cluster-peers", "node-1:6379 node-2:6379 node-3:6379"]
   restart: unless-stopped
 
-# Three nodes in replicated mode: docker compose up one-1 one-2 one-3. Any client can use any node, at
-# one-1:6379 and so on, or from the host at 127.0.0.1, ports 6389 to 6391.
+# Three nodes in replicated mode, and their proxy: docker compose up one one-1 one-2 one-3. Clients
+# connect to one:6379, or from the host to 127.0.0.1:6388. The nodes themselves are at one-1:6379 and
+# so on, and on the host's ports 6389 to 6391.
 # To stop them: docker compose --profile one-server down
 x-one: &one
   <<: *node
@@ -78,6 +79,19 @@ services:
       - "127.0.0.1:6391:6379"
     volumes:
       - one-3-data:/data
+  # One address for the replicated nodes, at which a failover is only a pause. It needs no password:
+  # the nodes check those of its clients, and see them as clients of another host.
+  one:
+    image: respkv
+    pull_policy: never
+    profiles: ["one-server"]
+    depends_on: [one-1, one-2, one-3]
+    command: ["proxy", "--bind", "0.0.0.0", "--port", "6379", "--http-port", "8080", "--nodes", "one-1:6379", "one-2:6379", "one-3:6379"]
+    healthcheck:
+      test: ["CMD", "python", "-c", "from urllib.request import urlopen; urlopen('http://127.0.0.1:8080/health')"]
+    ports:
+      - "127.0.0.1:6388:6379"
+    restart: unless-stopped
   # REST, dashboard and metrics at http://127.0.0.1:8080.
   http:
     image: respkv

@@ -134,6 +134,11 @@ class Machine:
         """Run a script in the clone, and return its output. It must succeed."""
         return output_of(self.command(["bash", "-ec", script], directory=str(ROOT)))
 
+    def enter_network(self) -> None:
+        """Move the calling thread, and those that it starts, into the machine's network."""
+        with open(f"/proc/{self._holder.pid}/ns/net") as namespace:
+            os.setns(namespace, os.CLONE_NEWNET)
+
     def set_connected(self, is_connected: bool) -> None:
         """Let the switch forward the machine's packets, or drop them silently."""
         ip(f"link set {self._port} {'master switch' if is_connected else 'nomaster'}")

@@ -9,11 +9,14 @@ import ssl
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import httpx
 import redis
 import yaml
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
 from tests.deploy.control_plane import ControlPlane
 from tests.deploy.kubelet import Kubelet
@@ -25,6 +28,13 @@ from tests.harness.wait import wait_until
 PAGE = "kubernetes.md"
 UPGRADE = "helm upgrade respkv docs/deploy/helm --reset-then-reuse-values"
 HOSTILE = "$(POD_NAME)$$HOME`id`;'\"{{.Release.Name}}#\\"  # must reach the server as it is
+RESTRICTED = {  # what the namespace demands of every container
+    "allowPrivilegeEscalation": False,
+    "capabilities": {"drop": ["ALL"]},
+    "readOnlyRootFilesystem": True,
+    "runAsNonRoot": True,
+    "seccompProfile": {"type": "RuntimeDefault"},
+}
 _STEP_SECONDS = 180
 _POLL_SECONDS = 1
 
@@ -115,6 +125,32 @@ class Release:
         self.follow("Install")
         self.expect_nodes(3)
         assert self._config("respkv-0", "sentinel-master-name") == HOSTILE
+
+    @contextlib.contextmanager
+    def application_with_sidecar(self) -> Iterator[None]:
+        """Run a writer in a pod with the page's sidecar. It must see no error."""
+        (text,) = blocks(PAGE, "The proxy as a sidecar", "yaml")
+        spec = yaml.safe_load(text.replace(".default.", f".{self._mode}."))
+        (sidecar,) = spec["initContainers"]
+        sidecar["securityContext"] = RESTRICTED
+        spec["containers"] = [{"name": "app", "image": "app", "securityContext": RESTRICTED}]
+        manifest = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "app"}, "spec": spec}
+        (self._home / "app.yaml").write_text(yaml.safe_dump(manifest))
+        self.run("kubectl create --validate=strict -f app.yaml")
+        _wait(lambda: any(pod.name == "app" for pod in list(self._kubelet.pods.values())))
+        pod = self._kubelet.pod("app")
+        _wait(lambda: not pod.probe(sidecar["startupProbe"]))
+        password, never = self._secret("respkv", "password"), Retry(NoBackoff(), 0)
+        client = redis.Redis("127.0.0.1", password=password, retry=never)
+        with client, contextlib.ExitStack() as stack:
+            with ThreadPoolExecutor(1, initializer=pod.machine.enter_network) as in_pod:
+                writer = in_pod.submit(stack.enter_context, Writer(client, 0.25)).result()
+            yield
+        assert writer.errors == []
+        with self.client() as direct:
+            assert_stored(direct, writer.keys)
+        print(f"  sidecar: ok; {len(writer.keys)} writes without an error", flush=True)
+        self.run("kubectl delete pod app")
 
     def update(self) -> None:
         password = self._secret("respkv", "password")
@@ -228,7 +264,10 @@ def run(directory: Path) -> None:
         release = Release(plane, kubelet, directory / mode, mode)
         release.install()
         print(f"{mode} mode: installed", flush=True)
-        with release.client() as client, Writer(client, 0.25) as writer:
+        sidecar = (
+            release.application_with_sidecar if mode == "replicated" else contextlib.nullcontext
+        )
+        with sidecar(), release.client() as client, Writer(client, 0.25) as writer:
             for change in (
                 release.update, release.scale_up, release.reschedule, release.scale_down,
                 release.replace_volume, release.scrape,

@@ -27,7 +27,7 @@ def expand(text: str, variables: dict[str, str]) -> str:
 
 
 class Pod:
-    """A pod with one container, which runs the source tree with the Dockerfile's settings."""
+    """Runs a pod's sidecar or its only container: the source tree with the Dockerfile's settings."""
 
     def __init__(self, plane: ControlPlane, pod: Object, directory: Path, address: str) -> None:
         metadata = pod["metadata"]
@@ -41,10 +41,10 @@ class Pod:
         self._pod = pod
         self._directory = directory
         self._namespace = f"/api/v1/namespaces/{metadata['namespace']}"
-        (self._container,) = pod["spec"]["containers"]
+        (self._container,) = pod["spec"].get("initContainers") or pod["spec"]["containers"]
         self._image = Image(Path("/data"))
         self._environment = {"RESPKV_DEFAULTS": self._image.defaults()}
-        for variable in self._container["env"]:
+        for variable in self._container.get("env", []):
             self._environment[variable["name"]] = self._value_of(variable)
         volumes = {volume["name"]: volume for volume in pod["spec"]["volumes"]}
         mounts = {
@@ -109,12 +109,12 @@ class Pod:
         while not self.is_deleted.wait(readiness["periodSeconds"] if readiness else 1):
             if process.poll() is not None:
                 return process.returncode
-            failures = 0 if not (readiness and self._probe(readiness)) else failures + 1
+            failures = 0 if not (readiness and self.probe(readiness)) else failures + 1
             is_ready = not failures or (self.is_ready and failures < readiness["failureThreshold"])
             if is_ready != self.is_ready:
                 self._report(is_ready)
             if liveness and time.monotonic() > liveness_due:
-                self.liveness_problems.append(self._probe(liveness))
+                self.liveness_problems.append(self.probe(liveness))
                 recent = self.liveness_problems[-liveness["failureThreshold"] :]
                 is_alive = len(recent) < liveness["failureThreshold"] or not all(recent)
                 assert is_alive, f"a kubelet would restart {self.name}: {recent}"
@@ -125,7 +125,7 @@ class Pod:
         process.terminate()
         return process.wait(self._pod["spec"]["terminationGracePeriodSeconds"])
 
-    def _probe(self, probe: Object) -> str:
+    def probe(self, probe: Object) -> str:
         """Return why a probe fails; empty if it passes."""
         seconds = probe["timeoutSeconds"]
         try:

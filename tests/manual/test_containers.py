@@ -253,14 +253,17 @@ class Composed:
         }
 
     def start(self) -> None:
-        for name, service in self.services.items():
-            subcommand, *words = service["command"]
-            words = [self._localize(name, word) for word in words]
-            with (self._directory / f"{name}.log").open("wb") as log:
-                self._running[name] = subprocess.Popen(
-                    [sys.executable, "-m", "respkv", subcommand, *words],
-                    stdout=log, stderr=log, env=self.environment(name),
-                )  # fmt: skip
+        for name in self.services:
+            self._start(name)
+
+    def _start(self, name: str) -> None:
+        subcommand, *words = self.services[name]["command"]
+        words = [self._localize(name, word) for word in words]
+        with (self._directory / f"{name}.log").open("ab") as log:
+            self._running[name] = subprocess.Popen(
+                [sys.executable, "-m", "respkv", subcommand, *words],
+                stdout=log, stderr=log, env=self.environment(name),
+            )  # fmt: skip
 
     @contextlib.asynccontextmanager
     async def published(self) -> AsyncIterator[None]:
@@ -291,6 +294,12 @@ class Composed:
         command = [sys.executable, *check]
         done = subprocess.run(command, env=self.environment(name), check=False, capture_output=True)
         return done.returncode == 0
+
+    def restart(self, name: str) -> None:
+        """Kill a service, and start it as its restart policy does."""
+        self._running[name].kill()
+        self._running[name].wait()
+        self._start(name)
 
     def logs(self) -> str:
         return "\n".join([path.read_text() for path in sorted(self._directory.glob("*.log"))])
@@ -362,14 +371,40 @@ async def test_compose_replicated_nodes_share_all_keys(tmp_path: Path) -> None:
     try:
         await until(composed.is_healthy, composed.logs)
         async with composed.published():
-            clients = [Redis(port=composed.outside("", port)[1]) for port in (6389, 6390, 6391)]
+            clients = [Redis(port=composed.outside("", port)[1]) for port in range(6388, 6392)]
             for number, client in enumerate(clients):
                 assert await client.mset({"one": number, "other": number})
                 values = [await each.mget("one", "other") for each in clients]
-                assert values == [[b"%d" % number] * 2] * 3
+                assert values == [[b"%d" % number] * 2] * 4
                 assert await client.config_get("report-cluster") == {"report-cluster": "no"}
                 assert (await client.info("replication"))["role"] == "master"
             for client in clients:
                 await client.aclose()
     finally:
-        assert composed.stop() == [0, 0, 0]
+        assert composed.stop() == [0, 0, 0, 0]
+
+
+@pytest.mark.parametrize("password", ["", "secret"])
+def test_compose_keeps_another_containers_connection_while_each_node_dies(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, password: str
+) -> None:
+    if password:
+        monkeypatch.setenv("RESPKV_REQUIREPASS", password)
+    composed = Composed(tmp_path, ["one-server"])
+    composed.start()
+    try:
+        wait_until(composed.is_healthy, composed.logs)
+        other_container = ("127.0.0.5", 0)
+        client = socket.create_connection(composed.inside("one", 6379), 60, other_container)
+        with client, client.makefile("rb") as replies:
+            if password:
+                client.sendall(b"INCR count\r\nAUTH secret\r\n")
+                assert replies.readline().startswith(b"-NOAUTH ")
+                assert replies.readline() == b"+OK\r\n"
+            for number in (1, 2, 3):
+                composed.restart(f"one-{number}")
+                client.sendall(b"INCR count\r\n")
+                assert replies.readline() == b":%d\r\n" % number
+                wait_until(composed.is_healthy, composed.logs)
+    finally:
+        assert composed.stop() == [0, 0, 0, 0]
