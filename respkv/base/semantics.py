@@ -82,8 +82,6 @@ SCAN_COUNT_SEMANTICS: Final = 11
 REMOVED_PASSWORDS_SEMANTICS: Final = 11  # every leader logs the digests of removed passwords
 LIST_DEADLINE_SEMANTICS: Final = 11  # a delivery returns with the deadline of its vanished list
 NACK_COUNT_SEMANTICS: Final = 11  # XNACK refuses a count of IDs above 31 bits in Redis' words
-# RESPKV.SEAL exists, blocked calls and deliveries may have tickets, and a record of RESPKV.ONCE drops
-# its long replies before the others.
 # RESPKV.SEAL exists, and blocked calls and deliveries may have tickets. RESPKV.ONCE logs some reads
 # instead of their replies, and its records drop long replies before the others.
 SEAL_SEMANTICS: Final = 11

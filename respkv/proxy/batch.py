@@ -125,7 +125,7 @@ class Batch:
         calls, transaction = self.calls, self._state.transaction
         is_queued, needs_ticket = transaction is not None, self._state.has_lost_watch
         if transaction is not None:
-            needs_ticket = needs_ticket or any([_has_effect(each) for each in transaction])
+            needs_ticket = needs_ticket or self._state.has_queued_effect
         ticketed, may_write, reads_left = 0, True, STORED_READ_BYTES_MAX // self._read_bytes
         while calls.count < CALLS_MAX:
             call = waiting.first
@@ -134,7 +134,7 @@ class Batch:
             role = call.kind
             if is_queued:
                 role = _role_in_transaction(call, needs_ticket)
-                needs_ticket = needs_ticket or _has_effect(call)
+                needs_ticket = needs_ticket or call.has_effect
                 if role != QUEUED or call.name == b"DISCARD":
                     is_queued = needs_ticket = False
             elif role == QUEUED:
@@ -174,10 +174,6 @@ class Batch:
 
 def _blocks(call: Call) -> bool:
     return call.timeout is not None and call.role != QUEUED
-
-
-def _has_effect(call: Call) -> bool:
-    return call.kind == WRITE or call.kind == UNKNOWN
 
 
 def _role_in_transaction(call: Call, needs_ticket: bool) -> int:

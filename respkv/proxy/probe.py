@@ -51,6 +51,7 @@ class Probe(LinkOwner):
         self.deployment_ids: set[bytes] = set()
         self.members: list[Address] = []
         self.reports_gaps = True  # disconnect-on-gap
+        self.reads_stale = False  # replica-reads
         self.is_synced = True  # appendfsync always
         self.is_stalled = False  # so many disks hang that only reads are served
         self._request = [b"RESPKV.PROBE", b"QUORUM"] if reads else [b"RESPKV.PROBE"]
@@ -110,7 +111,7 @@ class Probe(LinkOwner):
             semantics, mode, ids, members, words = items_of(frame)[:5]
             facts = [text_of(each) for each in items_of(words)]
             self.reports_gaps, self.is_stalled = b"disconnect-on-gap" in facts, b"stalled" in facts
-            self.is_synced = b"unsynced" not in facts
+            self.is_synced, self.reads_stale = b"unsynced" not in facts, b"replica-reads" in facts
             self.deployment_ids = {text_of(each) for each in items_of(ids)}
             self.members = [parse_address(text_of(each).decode()) for each in items_of(members)]
             if text_of(mode) == b"cluster":

@@ -46,7 +46,7 @@ class Replies:
             return
         batch.calls.remove_first()
         if call.role <= WRITE and call.timeout is None and not is_error:
-            if call.step >= 0 or not state.may_read_stale:
+            if call.step >= 0 or not (state.may_read_stale or self._nodes.current.reads_stale):
                 self._nodes.has_served = True
             if call.role == READ:
                 batch.note_read(len(frame))

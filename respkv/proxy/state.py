@@ -20,7 +20,9 @@ class SessionState:
         self.library_version = b""
         self.is_logged_in = False  # certainly; the default user may need no password
         self.is_resp3 = False
+        self.may_read_stale = False  # a node without a quorum may answer its reads
         self.transaction: list[Call] | None = None  # MULTI, and the queued calls
+        self.has_queued_effect = False  # of one of those
         self.has_lost_watch = False
         self.subscriptions: dict[bytes, dict[bytes, None]] = {}  # by subscribing command
         self.caching: Argv = []  # CLIENT CACHING, until the command that it applies to
@@ -34,11 +36,6 @@ class SessionState:
     def is_tracking(self) -> bool:
         """Whether the client caches replies until it gets their invalidations."""
         return self.is_resp3 and any([key[0] == b"CLIENT|TRACKING" for key in self._settings])
-
-    @property
-    def may_read_stale(self) -> bool:
-        """Whether a node without a quorum may answer its reads."""
-        return (b"READONLY",) in self._settings
 
     @property
     def null_array(self) -> bytes:
@@ -94,10 +91,11 @@ class SessionState:
                 self.transaction, self.caching = None, []
                 self._unwatch()
             else:
+                self.has_queued_effect = self.has_queued_effect or call.has_effect
                 self.transaction.append(call if is_ok else Call(_BREAKS_TRANSACTION, 0.0))
             return
         if name == b"MULTI" and is_ok:
-            self.transaction = [call]
+            self.transaction, self.has_queued_effect, self.is_logged_in = [call], False, True
             return
         self.caching = []
         if name == b"CLIENT|SETINFO" and len(call.argv) == 4:  # even without the permission
@@ -112,6 +110,7 @@ class SessionState:
             self._unwatch()
         elif name in SETTINGS:
             self._note_setting(name, call.argv)
+            self.may_read_stale = (b"READONLY",) in self._settings
 
     def _unwatch(self) -> None:
         self._is_watching = self.has_lost_watch = False

@@ -190,3 +190,19 @@ def test_a_crowd_that_has_timed_out_gets_no_connections(server, proxy) -> None:
     server.advance(0.1)
     assert server.nodes[0].pipeline("GET timed-out", "GET unread") == [None, b"1"]
     assert len(proxy.links) < HANDSHAKES_MAX + 5
+
+
+@pytest.mark.parametrize("how", ["READONLY", "replica-reads"])
+def test_stale_reads_do_not_keep_the_writers_at_a_cut_off_node(how) -> None:
+    options = ("--replica-reads", "yes") if how == "replica-reads" else ()
+    with SimulatedReplicatedCluster(*options) as cluster:
+        node = cluster.followers()[0]
+        proxy = SimulatedProxy(cluster, node)
+        reader = proxy.client("READONLY" if how == "READONLY" else "PING")
+        writer = proxy.client("PING", seconds=0.01)
+        cluster.cut(node)
+        writer.send("INCR", "n")
+        for _ in range(10):
+            assert reader.call("GET", "k") is None
+            cluster.advance(0.1)
+        assert writer.reply() == 1

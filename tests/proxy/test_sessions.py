@@ -1,5 +1,6 @@
 """What a connection keeps through a move: logins, settings, transactions and subscriptions."""
 
+from contextlib import suppress
 from hashlib import sha1
 
 import pytest
@@ -313,3 +314,29 @@ def test_an_endless_request_is_refused(server, proxy, monkeypatch) -> None:
     client = proxy.client("PING")
     client.send_bytes(b"*1000000\r\n" + (b"$100000\r\n" + bytes(100_000) + b"\r\n") * 20)
     assert texts(client.replies(2)) == [TOO_MUCH, "closed"]
+
+
+@pytest.mark.parametrize("queued", ["SELECT 1", "SET k " + "x" * 600_000], ids=["pin", "long"])
+def test_the_check_of_the_login_is_not_queued(proxy, queued) -> None:
+    client = proxy.client("MULTI")
+    request = client._encode(queued)
+    for at in range(0, len(request), 100_000):
+        client.send_bytes(request[at : at + 100_000])
+    assert (client.reply(), client.call("EXEC")) == (b"QUEUED", [b"OK"])
+
+
+def test_a_long_command_in_a_first_transaction(proxy) -> None:
+    client = proxy.client("MULTI", "HSET k a 1 b 2 c 3")
+    assert client.call("EXEC") == [3]
+
+
+def test_a_busy_subscriber_is_closed_at_a_move(server, proxy) -> None:
+    client = proxy.client("HELLO 3", "SUBSCRIBE c")
+    lose_replies(proxy, client, "INCR n")
+    for _ in range(600):
+        with suppress(OSError):
+            client.send("INCR", "n")
+        server.advance(0.0005)
+        if not proxy.proxy.shared.sessions:
+            break
+    assert not proxy.proxy.shared.sessions
