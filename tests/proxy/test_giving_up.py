@@ -15,14 +15,14 @@ def client_of(proxy, library: str, version: str):
 @pytest.mark.parametrize(
     ("library", "version", "option", "seconds"),
     [
-        ("ioredis", "5.8.0", 0, 30),
+        ("ioredis", "6.2.0", 0, 30),
         ("redis-py(django-redis_v7)", "8.2.1", 0, 4.5),
         ("redis-py", "7.1.0", 0, 30),
         ("go-redis(,go1.27)", "9.22.0", 0, 4.5),
         ("go-redis(,go1.27)", "9.21.0", 0, 2.7),
-        ("redis-client(sidekiq_v8)", "0.26.1", 0, 2.7),
+        ("redis-client(sidekiq_v8.1.7)", "0.31.0", 0, 2.7),
         ("redis-py", "8.2.1", 10, 10),
-        ("ioredis", "5.8.0", 1, 1),
+        ("ioredis", "6.2.0", 1, 1),
     ],
 )
 def test_a_long_outage_gives_errors_in_time(server, library, version, option, seconds) -> None:
@@ -37,6 +37,18 @@ def test_a_long_outage_gives_errors_in_time(server, library, version, option, se
     server.advance(1)
     assert server.nodes[0].call("GET", "n") in (None, b"1")
     assert not proxy.proxy.shared.sessions
+
+
+@pytest.mark.parametrize(
+    ("library", "timeout", "seconds"),
+    [("redis-py", 2, 4.5), ("redis-py", 5, 9.5), ("redis-client", 2, 4.7), ("rueidis", 2, 30)],
+)
+def test_a_blocking_call_gets_its_error_in_time(server, proxy, library, timeout, seconds) -> None:
+    client = client_of(proxy, library, "8.2.1")
+    server.nodes[0].pause()
+    began = proxy.now()
+    assert texts(client.pipeline(f"BLMOVE a b LEFT RIGHT {timeout}")) == [UNKNOWN]
+    assert seconds <= proxy.now() - began < seconds + 0.2
 
 
 def test_without_a_quorum_a_write_gets_an_error_and_an_idle_client_stays(cluster) -> None:
