@@ -10,7 +10,7 @@ from packaging.version import Version
 
 from tests.applications.clients.programs import build_drivers
 from tests.applications.search.packages import install_search_libraries, installed
-from tests.harness.reference_programs import unpack_reference
+from tests.harness.reference_programs import unpack_reference, unpacked
 from tests.manual.generated import ROOT
 from tests.tools.backup.store.seaweedfs import MISSING, find_weed
 from tests.tools.migration.sources import REDIS_6, REDIS_7, program_of
@@ -73,6 +73,7 @@ def fetch_for(tier: str) -> None:
             if not _succeeds("npm", "ci", "--prefix", prefix, "--no-audit", "--no-fund"):
                 raise SystemExit("that command failed, so no test was run")
         build_drivers()
+        unpacked("sidekiq")
         install_search_libraries()
         installed(ROOT / "tests/client/requirements-monitoring.txt")
 

@@ -14,7 +14,16 @@ class Call(NamedTuple):
 
     @property
     def is_ok(self) -> bool:
-        return self.reply == "ok"
+        return self.reply.partition(" ")[0] == "ok"
+
+    @property
+    def is_failed(self) -> bool:
+        return not self.is_ok and self.reply not in ("taken", "revoked")
+
+    @property
+    def result(self) -> int:
+        """The number in the reply to a successful call."""
+        return int(self.reply.removeprefix("ok "))
 
 
 class Hold(NamedTuple):
@@ -42,6 +51,13 @@ def write_violations(calls: list[Call], stored: list[int], may_double: bool) -> 
             yield f"undone: {number} ran after {latest}"
         elif number in acknowledged:
             latest = number
+
+
+def reply_violations(calls: list[Call], stored: list[int]) -> Iterator[str]:
+    """Compare the lengths that a writer has got with the positions of its numbers."""
+    for call in calls:
+        if call.is_ok and stored[call.result - 1 : call.result] != [call.number]:
+            yield f"wrong reply: {call}"
 
 
 def lock_violations(holds: list[Hold]) -> Iterator[str]:

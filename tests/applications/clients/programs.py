@@ -1,12 +1,21 @@
 """Builds and starts the drivers: one small program for each client library.
 
-A driver's arguments are PORT KIND ADDRESS..., where KIND is plain, sentinel or cluster. It creates
-one client, listens on PORT, and serves each connection in its own thread. A request is one line,
-and becomes one call of the library:
+A driver's arguments are PORT KIND ADDRESS..., where KIND is plain, sentinel or cluster for the
+settings of the manual, default for none, or cached for none but go-redis' cache. It creates one
+client, listens on PORT, and serves each connection in its own thread. A request is one line, and
+becomes one call of the library:
 
-    push KEY VALUE      ok
+    push KEY VALUE      ok, and the list's new length
     lock KEY TOKEN      ok, or taken
     unlock KEY TOKEN    ok, or revoked if the library had told the holder that the lock was gone
+
+The tests of the proxy also send these, except to Redisson:
+
+    pipeline KEY VALUE      like push, as LLEN and RPUSH; the length is one more than LLEN's
+    transaction KEY VALUE   like push, as RPUSH and LLEN within MULTI
+    script KEY VALUE        like push, by EVALSHA
+    pop KEY SECONDS         ok, and the element that BLPOP returns, or 0
+    length KEY 0            ok, and the list's length from the cache; only for Go
 
 The reply to a failed call is "error" and its text.
 """
@@ -50,8 +59,11 @@ class Driver(Process):
         self._arguments = [str(self.port), kind, *(f"127.0.0.1:{port}" for port in ports)]
 
     def start(self) -> None:
-        self.spawn([*command_of(self.library), *self._arguments])
+        self.spawn([*self.command(), *self._arguments])
         self.wait(lambda: "driver ready" in self.log_text())
+
+    def command(self) -> list[str]:
+        return command_of(self.library)
 
 
 def build_drivers() -> None:

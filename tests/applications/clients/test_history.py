@@ -2,11 +2,17 @@
 
 import pytest
 
-from tests.applications.clients.history import Call, Hold, lock_violations, write_violations
+from tests.applications.clients.history import (
+    Call,
+    Hold,
+    lock_violations,
+    reply_violations,
+    write_violations,
+)
 
 pytestmark = pytest.mark.ecosystem
 
-CALLS = [Call(1, 0, 1, "ok"), Call(2, 1, 2, "error timeout"), Call(3, 2, 3, "ok")]
+CALLS = [Call(1, 0, 1, "ok 1"), Call(2, 1, 2, "error timeout"), Call(3, 2, 3, "ok 3")]
 
 
 @pytest.mark.parametrize(
@@ -25,6 +31,11 @@ def test_lost_doubled_and_undone_writes_are_found(
     stored: list[int], may_double: bool, expected: list[str]
 ) -> None:
     assert [text.split(":")[0] for text in write_violations(CALLS, stored, may_double)] == expected
+
+
+def test_wrong_lengths_are_found() -> None:
+    assert not list(reply_violations(CALLS, [1, 2, 3]))
+    assert list(reply_violations(CALLS, [1, 3]))
 
 
 def test_overlapping_holds_are_found() -> None:

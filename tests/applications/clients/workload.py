@@ -25,6 +25,7 @@ class Worker(threading.Thread):
         super().__init__(name=f"{driver.library} on {key}", daemon=True)
         self.key = key
         self.calls: list[Call] = []
+        self.side_calls: list[Call] = []  # such as unlocks, whose success is no progress
         self.stopping = threading.Event()
         self._socket = socket.create_connection(("127.0.0.1", driver.port))
         self._replies = self._socket.makefile()
@@ -52,9 +53,12 @@ class Worker(threading.Thread):
 class Writer(Worker):
     """Appends increasing numbers to its own list, which thus records each write's executions."""
 
+    operation = "push"
+    interval_seconds = WRITE_INTERVAL_SECONDS
+
     def step(self) -> None:
-        self.calls.append(self.call("push", next(_numbers)))
-        self.stopping.wait(random.uniform(0, 2 * WRITE_INTERVAL_SECONDS))
+        self.calls.append(self.call(self.operation, next(_numbers)))
+        self.stopping.wait(random.uniform(0, 2 * self.interval_seconds))
 
 
 class Contender(Worker):
@@ -70,6 +74,7 @@ class Contender(Worker):
         if lock.is_ok:
             self.stopping.wait(HOLD_SECONDS)
             unlock = self.call("unlock", lock.number)
+            self.side_calls.append(unlock)
             released = lock.ended if unlock.reply == "revoked" else unlock.began
             expires = lock.began + LEASE_SECONDS
             if lock.ended < expires:  # a frozen node can reply after the lease has ended

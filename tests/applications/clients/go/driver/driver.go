@@ -9,12 +9,16 @@ import (
 	"log"
 	"net"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 )
 
 // Lease is the time after which a lock expires.
 const Lease = 5 * time.Second
+
+// Push is the source of the operation "script".
+const Push = "return redis.call('RPUSH', KEYS[1], ARGV[1])"
 
 // These errors have replies of their own.
 var (
@@ -23,7 +27,12 @@ var (
 )
 
 // Operations has a function for each kind of request.
-type Operations map[string]func(ctx context.Context, key, value string) error
+type Operations map[string]func(ctx context.Context, key, value string) (int64, error)
+
+// Number converts the text of a request, or of a list's element.
+func Number(text string) int64 {
+	return Must(strconv.ParseInt(text, 10, 64))
+}
 
 // Must returns the value, or exits if there is an error.
 func Must[T any](value T, err error) T {
@@ -47,9 +56,9 @@ func serve(connection net.Conn, operations Operations) {
 	defer connection.Close()
 	for lines := bufio.NewScanner(connection); lines.Scan(); {
 		words := strings.Fields(lines.Text())
-		switch err := operations[words[0]](context.Background(), words[1], words[2]); err {
+		switch result, err := operations[words[0]](context.Background(), words[1], words[2]); err {
 		case nil:
-			fmt.Fprintln(connection, "ok")
+			fmt.Fprintln(connection, "ok", result)
 		case ErrTaken, ErrRevoked:
 			fmt.Fprintln(connection, err)
 		default:

@@ -10,16 +10,22 @@ import java.util.Scanner;
 /** Turns the test's requests into calls of a library. programs.py describes the protocol. */
 abstract class Driver {
     static final long LEASE_MS = 5000;
+    static final String PUSH = "return redis.call('RPUSH', KEYS[1], ARGV[1])";
     static final String UNLOCK =
         "return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('DEL', KEYS[1]) or 0";
 
     abstract void connect(String kind, List<String> addresses);
 
-    abstract void push(String key, String value);
+    abstract long push(String key, String value);
 
     abstract boolean lock(String key, String token);
 
     abstract void unlock(String key, String token);
+
+    /** Runs one of the operations that only the tests of the proxy send. */
+    long other(String operation, String key, String value) {
+        throw new UnsupportedOperationException(operation);
+    }
 
     void run(String[] arguments) throws IOException {
         connect(arguments[1], List.of(arguments).subList(2, arguments.length));
@@ -47,14 +53,15 @@ abstract class Driver {
 
     private String call(String operation, String key, String value) {
         try {
-            switch (operation) {
-                case "push" -> push(key, value);
-                case "unlock" -> unlock(key, value);
-                default -> {
-                    return lock(key, value) ? "ok" : "taken";
+            return switch (operation) {
+                case "push" -> "ok " + push(key, value);
+                case "lock" -> lock(key, value) ? "ok" : "taken";
+                case "unlock" -> {
+                    unlock(key, value);
+                    yield "ok";
                 }
-            }
-            return "ok";
+                default -> "ok " + other(operation, key, value);
+            };
         } catch (RuntimeException error) {
             return "error " + error.toString().replaceAll("\\s", " ");
         }

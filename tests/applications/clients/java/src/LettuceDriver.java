@@ -2,6 +2,8 @@ import io.lettuce.core.RedisClient;
 import io.lettuce.core.RedisURI;
 import io.lettuce.core.ScriptOutputType;
 import io.lettuce.core.SetArgs;
+import io.lettuce.core.api.StatefulRedisConnection;
+import io.lettuce.core.api.sync.RedisCommands;
 import io.lettuce.core.cluster.ClusterClientOptions;
 import io.lettuce.core.cluster.ClusterTopologyRefreshOptions;
 import io.lettuce.core.cluster.RedisClusterClient;
@@ -16,6 +18,9 @@ import java.util.List;
 /** Lettuce, with one connection for all threads. */
 public class LettuceDriver extends Driver {
     private RedisClusterCommands<String, String> redis;
+    private StatefulRedisConnection<String, String> shared;
+    private RedisCommands<String, String> transactions, pops; // each for one thread
+    private String pushSha;
 
     public static void main(String[] arguments) throws IOException {
         new LettuceDriver().run(arguments);
@@ -43,11 +48,19 @@ public class LettuceDriver extends Driver {
             }
         }
         // end
+        if (kind.equals("default")) {
+            var client = RedisClient.create("redis://" + addresses.get(0));
+            shared = client.connect();
+            redis = shared.sync();
+            transactions = client.connect().sync();
+            pops = client.connect().sync();
+            pushSha = redis.scriptLoad(PUSH);
+        }
     }
 
     @Override
-    void push(String key, String value) {
-        redis.rpush(key, value);
+    long push(String key, String value) {
+        return redis.rpush(key, value);
     }
 
     @Override
@@ -58,5 +71,28 @@ public class LettuceDriver extends Driver {
     @Override
     void unlock(String key, String token) {
         redis.eval(UNLOCK, ScriptOutputType.INTEGER, new String[] {key}, token);
+    }
+
+    @Override
+    long other(String operation, String key, String value) {
+        return switch (operation) {
+            case "pipeline" -> {
+                var length = shared.async().llen(key);
+                redis.rpush(key, value);
+                yield length.toCompletableFuture().join() + 1;
+            }
+            case "transaction" -> {
+                transactions.multi();
+                transactions.rpush(key, value);
+                transactions.llen(key);
+                yield transactions.exec().<Long>get(1);
+            }
+            case "script" -> redis.<Long>evalsha(pushSha, ScriptOutputType.INTEGER, new String[] {key}, value);
+            case "pop" -> {
+                var popped = pops.blpop(Long.parseLong(value), key);
+                yield popped == null ? 0 : Long.parseLong(popped.getValue());
+            }
+            default -> super.other(operation, key, value);
+        };
     }
 }

@@ -19,6 +19,12 @@ public class RedissonDriver extends Driver {
 
     @Override
     void connect(String kind, List<String> addresses) {
+        if (kind.equals("default")) {
+            var config = new Config();
+            config.useSingleServer().setAddress("redis://" + addresses.get(0));
+            redis = Redisson.create(config);
+            return;
+        }
         // begin docs/clients.md
         var urls = addresses.stream().map(each -> "redis://" + each).toArray(String[]::new);
         var config = new Config().setCheckLockSyncedSlaves(false).setSlavesSyncTimeout(1);
@@ -36,10 +42,10 @@ public class RedissonDriver extends Driver {
     }
 
     @Override
-    void push(String key, String value) {
+    long push(String key, String value) {
         // Redisson resends scripts, which most of its objects use, more readily than RPUSH.
-        redis.getScript(StringCodec.INSTANCE).eval(key, RScript.Mode.READ_WRITE,
-            "return redis.call('RPUSH', KEYS[1], ARGV[1])", RScript.ReturnType.LONG, List.of(key), value);
+        return redis.getScript(StringCodec.INSTANCE).<Long>eval(key, RScript.Mode.READ_WRITE,
+            PUSH, RScript.ReturnType.LONG, List.of(key), value);
     }
 
     // The token takes the place of the thread's ID. Otherwise a thread whose unlock has failed

@@ -1,0 +1,1 @@
+"""Libraries with default settings behind `respkv proxy`, while nodes fail."""
