@@ -18,6 +18,7 @@ def client_of(proxy, library: str, version: str):
         ("ioredis", "6.2.0", 0, 30),
         ("redis-py(django-redis_v7)", "8.2.1", 0, 4.5),
         ("redis-py", "7.1.0", 0, 30),
+        ("redis-py(celery_v5.7.0)", "8.2.1", 0, 30),
         ("go-redis(,go1.27)", "9.22.0", 0, 4.5),
         ("go-redis(,go1.27)", "9.21.0", 0, 2.7),
         ("redis-client(sidekiq_v8.1.7)", "0.31.0", 0, 2.7),
@@ -48,6 +49,32 @@ def test_a_blocking_call_gets_its_error_in_time(server, proxy, library, timeout,
     server.nodes[0].pause()
     began = proxy.now()
     assert texts(client.pipeline(f"BLMOVE a b LEFT RIGHT {timeout}")) == [UNKNOWN]
+    assert seconds <= proxy.now() - began < seconds + 0.2
+
+
+@pytest.mark.parametrize(
+    ("before", "commands", "seconds"),
+    [
+        ([], ["BRPOP celery celery\x06\x163 1"], 30),
+        ([], ["MULTI", "ZADD unacked_index 1 tag", "HSET unacked tag job", "EXEC"], 30),
+        (["MULTI", "ZREM unacked_index tag"], ["EXEC"], 30),
+        ([], ["PUBLISH /0.celeryev/worker.heartbeat {}"], 30),
+        ([], ["PING"], 30),
+        ([], ["PING", "INCR n"], 4.5),
+        ([], ["SMEMBERS _kombu.binding.celery"], 30),
+        ([], ["EVALSHA digest 1 unacked_mutex token"], 30),
+        ([], [["LPUSH", "mail", '{"body": "", "properties": {"delivery_tag": "1"}}']], 30),
+        ([], [["LPUSH", "mail", '{"body": ""}']], 4.5),
+        ([], ["MULTI", "INCR unacked:n", "EXEC"], 4.5),
+        ([], ["RPUSH states unacked"], 4.5),
+    ],
+)
+def test_celery_gets_no_early_error(server, proxy, before, commands, seconds) -> None:
+    client = client_of(proxy, "redis-py", "8.2.1")
+    client.pipeline(*before)
+    server.nodes[0].pause()
+    began = proxy.now()
+    client.pipeline(*commands)
     assert seconds <= proxy.now() - began < seconds + 0.2
 
 

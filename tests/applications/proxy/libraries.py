@@ -76,7 +76,7 @@ LIBRARIES = {
     "Celery": Library(
         _python(f"{PACKAGE}.celery_jobs"),
         ("job",),
-        4.5,
+        30,
         _python("celery", "--app", f"{PACKAGE}.celery_jobs", "worker"),
     ),
     "Sidekiq": Library(lambda: _sidekiq(False), ("job",), 2.7, lambda: _sidekiq(True)),
