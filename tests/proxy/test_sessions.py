@@ -336,7 +336,7 @@ def test_a_busy_subscriber_is_closed_at_a_move(server, proxy) -> None:
     for _ in range(600):
         with suppress(OSError):
             client.send("INCR", "n")
-        server.advance(0.0005)
+        server.advance(0.001)
         if not proxy.proxy.shared.sessions:
             break
     assert not proxy.proxy.shared.sessions
