@@ -51,4 +51,51 @@ BUGS = [
         [("if was_attached:\n            self._batch.prepare_seal()", "if was_attached:")],
         test="tests/proxy/test_jobs.py::test_a_job_in_progress_is_not_returned_after_its_node_has_died",
     ),
+    PlantedBug(
+        "a proxy keeps a sealed ticket for its next batch",
+        "proxy/batch.py",
+        [
+            (
+                "self.sequence = self._tickets.next_sequence()\n        self.sent_at",
+                'self.sequence = b"1"\n        self.sent_at',
+            )
+        ],
+        test="tests/proxy/test_broken_links.py::test_a_sample_of_bytes",
+    ),
+    PlantedBug(
+        "a proxy restores a setting that was refused",
+        "proxy/state.py",
+        [("if not is_ok:\n            return", "if False:\n            return")],
+        test="tests/proxy/test_sessions.py::test_a_refused_setting_is_not_restored",
+    ),
+    PlantedBug(
+        "a proxy's batch goes on behind a blocking call",
+        "proxy/batch.py",
+        [("if _blocks(call):\n                break", "if False:\n                break")],
+        test="tests/proxy/test_jobs.py::test_the_commands_behind_a_blocking_call_wait_for_it",
+    ),
+    PlantedBug(
+        "a proxy lends its address to a client of another host",
+        "proxy/handshake.py",
+        [(', *[b"remote"] * is_remote', "")],
+        test="tests/proxy/test_sessions.py::test_a_client_of_another_host_is_not_local",
+    ),
+    PlantedBug(
+        "a proxy hands over a pop that comes too late",
+        "proxy/replies.py",
+        [("if is_late and self", "if False and self")],
+        test="tests/proxy/test_jobs.py::test_a_late_pop_goes_back_to_its_list_if_it_can",
+    ),
+    PlantedBug(
+        "a proxy leaves a node that serves its clients",
+        "proxy/replies.py",
+        [("self._nodes.has_served = True", "pass")],
+        test="tests/proxy/test_moves.py::test_a_node_that_serves_its_clients_is_kept_although_its_probe_is_late",
+    ),
+    PlantedBug(
+        "a proxy keeps its clients for another deployment",
+        "proxy/nodes.py",
+        [("self._owner.deployment_changed()", "pass")],
+        test="tests/proxy/test_moves.py::test_another_deployment_is_adopted_after_its_clients_have_got_errors",
+    ),
 ]

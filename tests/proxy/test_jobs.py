@@ -170,3 +170,9 @@ def test_all_pops_of_a_pipeline_are_undone_for_a_client_that_has_left(server, pr
     client.close()
     server.advance(0.5)
     assert server.nodes[0].call("LRANGE", "k", "0", "-1") == [b"a", b"b", b"c"]
+
+
+def test_the_commands_behind_a_blocking_call_wait_for_it(server, proxy) -> None:
+    client = proxy.client("PING")
+    lose_replies(proxy, client, "BLPOP l 0.1", "INCR n")  # a timeout stores no reply
+    assert client.replies(2) == [None, 1]

@@ -340,3 +340,10 @@ def test_a_busy_subscriber_is_closed_at_a_move(server, proxy) -> None:
         if not proxy.proxy.shared.sessions:
             break
     assert not proxy.proxy.shared.sessions
+
+
+def test_a_refused_setting_is_not_restored(proxy) -> None:
+    client = proxy.client("SELECT 1", "SET k v")
+    assert "out of range" in str(client.pipeline("SELECT 99")[0])
+    drop_link(proxy)
+    assert client.call("GET", "k") == b"v"
