@@ -20,7 +20,7 @@ from respkv.proxy.calls import (
 )
 from respkv.proxy.frames import ERROR, items_of, text_of
 from respkv.proxy.inbox import CALLS_MAX
-from respkv.proxy.pops import DELIVERING_POPS
+from respkv.proxy.pops import DELIVERING_POPS, is_pop
 from respkv.proxy.state import SessionState
 from respkv.proxy.tickets import Tickets
 
@@ -51,6 +51,11 @@ class Batch:
         """Whether only a blocking call is left."""
         call = self.calls.first
         return call is not None and call.following is None and _blocks(call)
+
+    @property
+    def may_have_popped(self) -> bool:
+        """Whether a seal could confirm a job, or find an element to push back."""
+        return self._has_popped or any([is_pop(call) for call in self.calls.as_list()])
 
     def is_due_for_renewal(self, now: float) -> bool:
         """Return whether a null reply comes from the proxy's own timeout, not CLIENT UNBLOCK."""

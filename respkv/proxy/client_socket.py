@@ -28,7 +28,7 @@ class Handler(LinkOwner):
         """Note that the client is no longer slow."""
 
     def attach(self) -> None:
-        """Connect to the current node, after `Shared.enqueue`."""
+        """Connect to the current node, after `LinkQueue.add`."""
 
     def move(self, failed_at: float) -> None:
         """Leave a node that is no longer the current one."""

@@ -37,6 +37,7 @@ class Link:
         self.frames = Frames()
         self.transport: Transport | None = None
         self.is_full = True  # the transport takes no more output
+        self.has_sent_eof = False
         self._is_reading = True
         self._writer: SocketWriter | None = None
         self._output: deque[bytes | memoryview] = deque()
@@ -69,6 +70,7 @@ class Link:
         transport = self.transport
         if transport is None or self.is_full or transport.is_closing():
             return
+        self.has_sent_eof = True
         if isinstance(transport, TlsTransport):
             transport.send_close_notify()
         else:

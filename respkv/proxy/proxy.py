@@ -27,11 +27,12 @@ class Proxy:
         """Do what is due; call this every `TICK_SECONDS`."""
         shared, now = self.shared, self.shared.host.now()
         shared.tickets.tick()
+        shared.links.tick()
         shared.nodes.tick(now)
         self._ticks += 1
         is_failing = shared.nodes.failed_at > 0 or shared.nodes.stalled_at > 0
         checks_all = is_failing or self._ticks % TICKS_PER_SWEEP == 0
-        for session in list(shared.sessions) if checks_all else shared.unattached():
+        for session in list(shared.sessions) if checks_all else shared.links.sessions():
             session.check(now)
 
     def stop(self) -> None:
@@ -47,13 +48,13 @@ class Proxy:
 
     def node_answered(self) -> None:
         """Let the waiting sessions connect."""
-        self.shared.retry_failed()
+        self.shared.links.retry_failed()
 
     def node_changed(self, failed_at: float) -> None:
         """Move all sessions to the current node."""
         for session in list(self.shared.sessions):
             session.move(failed_at)
-        self.shared.retry_failed()
+        self.shared.links.retry_failed()
 
     def deployment_changed(self) -> None:
         """End all sessions: the new nodes know nothing of their tickets."""

@@ -8,6 +8,7 @@ from contextlib import suppress
 from typing import Final, cast
 
 from respkv.base.config.parsers import shown_address
+from respkv.proxy.admission import Admission
 from respkv.proxy.errors import CLOSING
 from respkv.proxy.host import TICK_SECONDS, Address
 from respkv.proxy.monitoring import HttpConnection
@@ -42,7 +43,10 @@ async def serve(
     loop, proxy = asyncio.get_running_loop(), Proxy(SocketHost(tls), options)
     nodes = proxy.shared.nodes
     listener = ListeningPorts(
-        lambda: cast(asyncio.Protocol, proxy.accept()), "--bind or --port", BACKLOG
+        lambda: cast(asyncio.Protocol, proxy.accept()),
+        "--bind or --port",
+        BACKLOG,
+        Admission(proxy.shared.links),
     )
     listener.listen([address[0]], address[1])
     listener.keep_alive(KEEPALIVE_SECONDS)

@@ -3,8 +3,8 @@
 import pytest
 
 from respkv.proxy import monitoring
+from respkv.proxy.link_queue import HANDSHAKES_MAX
 from respkv.proxy.probe import CLUSTER_MODE, NEEDS_UPGRADE, Probe
-from respkv.proxy.shared import HANDSHAKES_MAX
 from respkv.testing.simulation.faulty_disk import FaultyDisk
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 from tests.proxy.application import Application

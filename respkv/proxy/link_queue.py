@@ -1,0 +1,85 @@
+"""The sessions that need a connection to the node, and how many may make one at a time."""
+
+from collections import OrderedDict
+from typing import Final
+
+from respkv.proxy.client_socket import Handler
+from respkv.proxy.nodes import Nodes
+
+HANDSHAKES_MAX: Final = 64  # a crowd would delay the probes of its new node
+GROWTH: Final = 17 / 16  # of the limit in each tick, after a retry storm has lowered it
+
+
+class LinkQueue:
+    """Calls each session's `attach` in its turn."""
+
+    def __init__(self, nodes: Nodes) -> None:
+        self._nodes = nodes
+        self._limit = float(HANDSHAKES_MAX)
+        self._moving: OrderedDict[Handler, None] = OrderedDict()
+        self._new: dict[Handler, None] = {}  # the newest is next: its client is still waiting
+        self._failed: dict[Handler, None] = {}  # they move once the node has answered
+        self._attaching: dict[Handler, None] = {}
+
+    @property
+    def is_storm(self) -> bool:
+        """Whether clients have lately timed out in a crowd."""
+        return self._limit < HANDSHAKES_MAX
+
+    @property
+    def room(self) -> int:
+        """How many more sessions could connect without waiting."""
+        return max(int(self._limit) - len(self._attaching), 0)
+
+    def sessions(self) -> list[Handler]:
+        """Return those that wait for a connection, or for its first reply."""
+        return [*self._failed, *self._moving, *self._new, *self._attaching]
+
+    def add(self, session: Handler, is_new: bool) -> None:
+        """Let a session connect, perhaps at once. New ones come last."""
+        if session not in self._failed and session not in self._new:
+            if is_new:
+                self._new[session] = None
+            else:
+                self._moving[session] = None
+            self._admit()
+
+    def add_failed(self, session: Handler) -> None:
+        """Like `add`, once the node has answered again."""
+        self._failed[session] = None
+
+    def remove(self, session: Handler) -> None:
+        """End a session's wait, or its handshake."""
+        self._failed.pop(session, None)
+        self._moving.pop(session, None)
+        self._new.pop(session, None)
+        if session in self._attaching:
+            del self._attaching[session]
+            self._admit()
+
+    def retry_failed(self) -> None:
+        """Let all sessions connect, since the node has just answered."""
+        if self._failed:
+            self._moving.update(self._failed)
+            self._failed.clear()
+        self._admit()
+
+    def note_timeout(self) -> None:
+        """Record that a client has timed out in a crowd, or in the storm that this began."""
+        self._limit = max(self._limit / 2, 1.0)
+
+    def tick(self) -> None:
+        """Let a storm fade."""
+        self._limit = min(self._limit * GROWTH, float(HANDSHAKES_MAX))
+
+    def _admit(self) -> None:
+        """Sessions that had a link are not held back by a storm."""
+        while not self._nodes.failed_at:
+            if self._moving and len(self._attaching) < HANDSHAKES_MAX:
+                session = self._moving.popitem(last=False)[0]
+            elif self._new and self.room:
+                session = self._new.popitem()[0]
+            else:
+                return
+            self._attaching[session] = None
+            session.attach()
