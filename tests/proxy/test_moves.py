@@ -186,7 +186,8 @@ def test_a_crowd_that_has_timed_out_gets_no_connections(server, proxy) -> None:
     for client in impatient[HANDSHAKES_MAX:]:
         client.close()
     server.advance(0.1)
-    impatient[0].close()
+    for client in impatient[:HANDSHAKES_MAX]:
+        client.close()
     server.advance(0.1)
     assert server.nodes[0].pipeline("GET timed-out", "GET unread") == [None, b"1"]
     assert len(proxy.links) < HANDSHAKES_MAX + 5
@@ -206,3 +207,21 @@ def test_stale_reads_do_not_keep_the_writers_at_a_cut_off_node(how) -> None:
             assert reader.call("GET", "k") is None
             cluster.advance(0.1)
         assert writer.reply() == 1
+
+
+def test_new_clients_connect_one_by_one_until_a_storm_has_faded(server, proxy) -> None:
+    def links_for(count: int) -> int:
+        before, clients = len(proxy.links), [proxy.client() for _ in range(count)]
+        for client in clients:
+            client.send("PING")
+        server.advance(0.03)
+        made = len(proxy.links) - before
+        for client in clients:
+            client.close()
+        server.advance(0.01)
+        return made
+
+    proxy.on_link = lambda link: setattr(link, "is_muted", True)
+    assert [links_for(100), links_for(100)] == [HANDSHAKES_MAX, 1]
+    server.advance(4)
+    assert links_for(100) == HANDSHAKES_MAX
