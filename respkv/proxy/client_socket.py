@@ -30,6 +30,9 @@ class Handler(LinkOwner):
     def attach(self) -> None:
         """Connect to the current node, after `LinkQueue.add`."""
 
+    def resume(self) -> None:
+        """Send a batch, after `LinkQueue.add_yielding`."""
+
     def move(self, failed_at: float) -> None:
         """Leave a node that is no longer the current one."""
 

@@ -20,6 +20,8 @@ class LinkQueue:
         self._new: dict[Handler, None] = {}  # the newest is next: its client is still waiting
         self._failed: dict[Handler, None] = {}  # they move once the node has answered
         self._attaching: dict[Handler, None] = {}
+        self._yielding: dict[Handler, None] = {}
+        self.has_crowd = False  # of sessions that wait to move
 
     @property
     def is_storm(self) -> bool:
@@ -48,11 +50,16 @@ class LinkQueue:
         """Like `add`, once the node has answered again."""
         self._failed[session] = None
 
+    def add_yielding(self, session: Handler) -> None:
+        """Call `resume` after the crowd, or in a sweep. Busy clients would starve its handshakes."""
+        self._yielding[session] = None
+
     def remove(self, session: Handler) -> None:
         """End a session's wait, or its handshake."""
         self._failed.pop(session, None)
         self._moving.pop(session, None)
         self._new.pop(session, None)
+        self._yielding.pop(session, None)
         if session in self._attaching:
             del self._attaching[session]
             self._admit()
@@ -68,9 +75,14 @@ class LinkQueue:
         """Record that a client has timed out in a crowd, or in the storm that this began."""
         self._limit = max(self._limit / 2, 1.0)
 
-    def tick(self) -> None:
-        """Let a storm fade."""
+    def tick(self, is_sweep: bool) -> None:
+        """Let a storm fade, and resume the sessions that have yielded."""
         self._limit = min(self._limit * GROWTH, float(HANDSHAKES_MAX))
+        self._admit()
+        if is_sweep or not self.has_crowd:
+            yielding, self._yielding = self._yielding, {}
+            for session in yielding:
+                session.resume()
 
     def _admit(self) -> None:
         """Sessions that had a link are not held back by a storm."""
@@ -80,6 +92,7 @@ class LinkQueue:
             elif self._new and self.room:
                 session = self._new.popitem()[0]
             else:
-                return
+                break
             self._attaching[session] = None
             session.attach()
+        self.has_crowd = bool(self._moving)

@@ -27,12 +27,12 @@ class Proxy:
         """Do what is due; call this every `TICK_SECONDS`."""
         shared, now = self.shared, self.shared.host.now()
         shared.tickets.tick()
-        shared.links.tick()
         shared.nodes.tick(now)
         self._ticks += 1
+        is_sweep = self._ticks % TICKS_PER_SWEEP == 0
+        shared.links.tick(is_sweep)
         is_failing = shared.nodes.failed_at > 0 or shared.nodes.stalled_at > 0
-        checks_all = is_failing or self._ticks % TICKS_PER_SWEEP == 0
-        for session in list(shared.sessions) if checks_all else shared.links.sessions():
+        for session in list(shared.sessions) if is_failing or is_sweep else shared.links.sessions():
             session.check(now)
 
     def stop(self) -> None:

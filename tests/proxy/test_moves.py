@@ -225,3 +225,24 @@ def test_new_clients_connect_one_by_one_until_a_storm_has_faded(server, proxy) -
     assert [links_for(100), links_for(100)] == [HANDSHAKES_MAX, 1]
     server.advance(4)
     assert links_for(100) == HANDSHAKES_MAX
+
+
+def test_a_busy_client_yields_to_a_crowd_that_moves(server, proxy) -> None:
+    busy, *crowd = [proxy.client("PING") for _ in range(HANDSHAKES_MAX + 2)]
+    for link in proxy.links[-len(crowd) :]:
+        link.reset()
+    server.advance(0.01)
+    proxy.on_link = lambda link: setattr(link, "is_muted", True)
+    for client in crowd:
+        client.send("INCR", "crowd")
+    server.advance(0.1)
+    began = proxy.now()
+    assert [busy.call("INCR", "n") for _ in range(3)] == [1, 2, 3]
+    assert 0.9 < proxy.now() - began < 1.6
+    proxy.on_link = id
+    for link in proxy.links[-HANDSHAKES_MAX:]:
+        link.reset()
+    assert sorted(client.reply() for client in crowd) == list(range(1, len(crowd) + 1))
+    began = proxy.now()
+    assert [busy.call("INCR", "n") for _ in range(3)] == [4, 5, 6]
+    assert proxy.now() - began < 0.1
