@@ -5,7 +5,7 @@ import os
 import re
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from tests.harness.fault_proxy import FaultProxy
@@ -13,7 +13,7 @@ from tests.harness.local_cluster import LocalNode
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.ports import listening_port
 from tests.harness.proxy_process import ProxyProcess
-from tests.harness.wait import wait_until
+from tests.harness.wait import TimedOut, wait_until
 from tests.proxy.test_process import tls_options
 
 FAULTS = ("kill", "freeze", "stop", "cut")
@@ -126,6 +126,8 @@ class Drill:
                 (third,) = set(self.cluster.nodes) - {leader, used}
                 stack.enter_context(self._broken(third, "cut"))
                 leader.call("SET", "ahead", "")
-            leader.call("SENTINEL", "FAILOVER", "mymaster")
-            wait_until(lambda: not leader.leads())
+            # It is refused while the successor has failed too recently, and abandoned after 5 s.
+            wait_until(lambda: leader.call("SENTINEL", "FAILOVER", "mymaster") == b"OK")
+            with suppress(TimedOut):
+                wait_until(lambda: not leader.leads(), seconds=10)
         self.cluster.wait_settled()
