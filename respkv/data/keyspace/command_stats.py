@@ -303,7 +303,7 @@ class CommandStats:
             return spent
         call = unwrapped(argv)
         if call is not argv:
-            return self._times_of(None, call)
+            return self._by_spelling.get(call[0]) or self._times_of(None, call)
         is_named = handler in self._names
         spent = None if is_named else self._by_spelling.get(argv[0])
         if spent is None:
