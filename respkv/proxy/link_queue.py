@@ -7,7 +7,9 @@ from respkv.proxy.client_socket import Handler
 from respkv.proxy.nodes import Nodes
 
 HANDSHAKES_MAX: Final = 64  # a crowd would delay the probes of its new node
-GROWTH: Final = 17 / 16  # of the limit in each tick, after a retry storm has lowered it
+# Of the limit in each tick, after a retry storm has lowered it. While it is in use, the storm may go on.
+GROWTH: Final = 17 / 16
+GROWTH_IN_USE: Final = 129 / 128
 
 
 class LinkQueue:
@@ -77,7 +79,8 @@ class LinkQueue:
 
     def tick(self, is_sweep: bool) -> None:
         """Let a storm fade, and resume the sessions that have yielded."""
-        self._limit = min(self._limit * GROWTH, float(HANDSHAKES_MAX))
+        growth = GROWTH_IN_USE if self._attaching and self.room < self._limit / 2 else GROWTH
+        self._limit = min(self._limit * growth, float(HANDSHAKES_MAX))
         self._admit()
         if is_sweep or not self.has_crowd:
             yielding, self._yielding = self._yielding, {}

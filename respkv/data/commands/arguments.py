@@ -2,10 +2,10 @@
 
 from typing import Final
 
+from respkv.base.digits import short_number
 from respkv.base.errors import CommandError, NotAnInteger, WrongType
 from respkv.data.keyspace.keyspace import Keyspace
 from respkv.data.keyspace.types.values import Container, StringValue, Value, type_name
-from respkv.data.wire.digits import short_number
 
 INT64_MIN: Final = -(1 << 63)
 INT64_MAX: Final = (1 << 63) - 1

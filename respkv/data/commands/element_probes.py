@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from respkv.base.digits import short_number
 from respkv.data.commands.arguments import int64_or_none
 from respkv.data.commands.common.scan_options import position_and_mark
 from respkv.data.commands.common.scores import strtod
@@ -13,7 +14,6 @@ from respkv.data.keyspace.paged.stream import PagedStream
 from respkv.data.keyspace.paged.zset import PagedZSet
 from respkv.data.keyspace.types.values import Container
 from respkv.data.storage.prefetch import Probe
-from respkv.data.wire.digits import short_number
 from respkv.data.wire.streamed_reply import LONG_ITEMS
 
 WORDS_MAX: Final = 2_000  # of one call

@@ -4,11 +4,11 @@ import re
 from math import inf, isinf, isnan
 from typing import Final
 
+from respkv.base.digits import short_number
 from respkv.base.errors import CommandError, NotAFloat
 from respkv.data.commands.arguments import parse_int64
 from respkv.data.keyspace.types.zset import ZSet
 from respkv.data.keyspace.types.zset_index import ScoreOrder
-from respkv.data.wire.digits import short_number
 
 _HEX: Final = re.compile(
     rb"[ \t-\r]*[+-]?0x(?:[0-9a-f]+\.?[0-9a-f]*|\.[0-9a-f]+)(?:p[+-]?[0-9]+)?", re.IGNORECASE

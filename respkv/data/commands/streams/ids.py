@@ -5,11 +5,11 @@ In memory an ID is a single integer, `ms << 64 | sequence`.
 
 from typing import Final
 
+from respkv.base.digits import short_number
 from respkv.base.errors import CommandError, InvalidStreamId
 from respkv.data.commands.arguments import int64_or_none
 from respkv.data.keyspace.types.streams.node import SEQUENCE_MASK
 from respkv.data.keyspace.types.streams.stream import MAX_ID
-from respkv.data.wire.digits import short_number
 
 ID_BYTES_MAX: Final = 127
 _KEY_BYTES: Final = 16

@@ -4,6 +4,7 @@ from functools import partial
 from math import isnan
 from typing import Any, Final, cast
 
+from respkv.base.digits import short_number
 from respkv.base.errors import BadSyntax, CommandError, WrongArity, WrongType
 from respkv.base.semantics import (
     BULK_REMOVAL_SEMANTICS,
@@ -41,7 +42,6 @@ from respkv.data.keyspace.scan_generations import REMOVED_MAX, TRIMMED_BYTES_MAX
 from respkv.data.keyspace.types.indexed_set import BULK
 from respkv.data.keyspace.types.zset import MemoryZSet, PackedZSet, ZSet, new_packed_zset
 from respkv.data.keyspace.types.zset_index import REMOVED_SINGLY
-from respkv.data.wire.digits import short_number
 from respkv.data.wire.reply import NULL_ARRAY, Pairs, Reply, format_17_digits, format_double
 
 NX: Final = 1
