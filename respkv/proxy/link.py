@@ -13,6 +13,7 @@ from respkv.server.network.socket_writer import SocketWriter
 from respkv.server.network.tls.client import failure_of
 from respkv.server.network.tls.transport import TlsTransport
 
+CLOSED: Final = "it closed the connection"
 PIECE_BYTES: Final = 256 << 10  # a longer argument is not copied, but written piece by piece
 
 
@@ -142,7 +143,7 @@ class Link:
         if owner is not None and isinstance(error, SSLError):
             owner.link_lost(failure_of(error))
         elif owner is not None:
-            owner.link_lost("it closed the connection" if error is None else str(error))
+            owner.link_lost(CLOSED if error is None else str(error))
 
     def pause_writing(self) -> None:
         """Hold further output."""

@@ -124,3 +124,12 @@ def test_cluster_mode_ends_the_start(tmp_path) -> None:
 def test_a_wrong_option_is_named(options, error) -> None:
     done = subprocess.run([*COMMAND, *options.split()], capture_output=True, text=True, timeout=60)
     assert (done.returncode, error in done.stderr) == (2, True)
+
+
+def test_the_log_suggests_tls_for_a_tls_port(tmp_path) -> None:
+    port = listening_port()
+    with ServerProcess(tmp_path, *tls_options(tmp_path)[0], "--tls-port", str(port)):
+        proxy = ProxyProcess(tmp_path, [port])
+        proxy.start = lambda: proxy.spawn([*COMMAND, "--port", str(proxy.port), *proxy.options])
+        with proxy:
+            wait_until(lambda: "if that is a TLS port, use --tls" in proxy.log_text())
