@@ -20,7 +20,14 @@ TIMED = (b"TTL", b"PTTL")
 names = st.sampled_from(["a", "b"])
 calls = commands.filter(lambda argv: argv[0] not in TIMED)
 refused = st.sampled_from(
-    [[b"GET"], [b"NOSUCH", b"x"], [b"MULTI"], [b"WATCH", b"a"], [b"EXEC", b"x"], [b"OBJECT", b"X"]]
+    [
+        [b"GET"],
+        [b"NOSUCH", b"x"],
+        [b"MULTI"],
+        [b"WATCH", b"a"],
+        [b"DISCARD", b"x"],
+        [b"OBJECT", b"X"],
+    ]
 )
 
 
