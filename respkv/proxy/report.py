@@ -37,7 +37,7 @@ class Report:
     def note_recovery(self, node: str, cause: str, seconds: float) -> None:
         """Record that the current node serves again."""
         self.paused_seconds += seconds
-        logger.info("%s serves again after a pause of %.2f s: %s", node, seconds, cause)
+        logger.info("%s serves again after a pause of %.2f s (its cause: %s)", node, seconds, cause)
 
     def note_pin(self, library: bytes, command: bytes) -> None:
         """Record that a connection has lost its protection."""
