@@ -89,6 +89,8 @@ class Faults:
         def tap(link) -> None:
             if not link.is_probe and self.world.happens(500):
                 link.replies_left = self.world.rng.below(SHORTEST_SEAL_BYTES - 1)
+                if b"RESPKV.SEAL" not in link.sent:  # a batch that fails three times is given up
+                    link.replies_left = min(link.replies_left, len(b"+OK\r\n") - 1)
 
         proxy = self.any_of(self.proxies)
         proxy.on_link = tap
