@@ -75,7 +75,7 @@ class LinkQueue:
 
     def note_timeout(self) -> None:
         """Record that a client has timed out in a crowd, or in the storm that this began."""
-        self._limit = max(self._limit / 2, 0.5)  # below 1, no new client connects
+        self._limit = max(self._limit / 2, 1.0)
 
     def tick(self, is_sweep: bool) -> None:
         """Let a storm fade, and resume the sessions that have yielded."""

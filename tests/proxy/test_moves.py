@@ -188,7 +188,7 @@ def test_a_crowd_that_has_timed_out_gets_no_connections(server, proxy) -> None:
     server.advance(0.1)
     for client in impatient[:HANDSHAKES_MAX]:
         client.close()
-    server.advance(1)
+    server.advance(0.1)
     assert server.nodes[0].pipeline("GET timed-out", "GET unread") == [None, b"1"]
     assert len(proxy.links) < HANDSHAKES_MAX + 5
 
@@ -222,10 +222,8 @@ def test_new_clients_connect_one_by_one_until_a_storm_has_faded(server, proxy) -
         return made
 
     proxy.on_link = lambda link: setattr(link, "is_muted", True)
-    assert [links_for(100), links_for(100)] == [HANDSHAKES_MAX, 0]
-    server.advance(0.7)
-    assert links_for(100) == 1
-    server.advance(4.5)
+    assert [links_for(100), links_for(100)] == [HANDSHAKES_MAX, 1]
+    server.advance(4)
     assert links_for(100) == HANDSHAKES_MAX
 
 
