@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from respkv.proxy.calls import REPLICATION_COMMANDS
 from respkv.proxy.client_socket import ClientSocket, Handler
-from respkv.proxy.errors import KILLED, TOO_MUCH_INPUT
+from respkv.proxy.errors import KILLED
 from respkv.proxy.inbox import Inbox
 from respkv.proxy.link import Link
 from respkv.proxy.shared import Shared
@@ -103,7 +103,7 @@ class Pinned(Handler):
     def _regulate(self) -> None:
         self._link.set_reading(not self._client.is_slow)
         if not self._client.limit_input(self._inbox):
-            self.end(TOO_MUCH_INPUT)
+            self._close(has_failed=False)
 
     def _close(self, has_failed: bool) -> None:
         self._shared.sessions.pop(self, None)
