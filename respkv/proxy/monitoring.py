@@ -30,7 +30,7 @@ def metrics(proxy: Proxy) -> str:
         ("commands_total", report.commands, "Commands sent for unpinned clients."),
         ("moves_total", report.moves, "Changes of the node."),
         ("pause_seconds_total", report.paused_seconds, "Length of the pauses that have ended."),
-        ("lost_links_total", report.lost_links, "Connections to a node that a failure has ended."),
+        ("lost_links_total", report.lost_links, "Links of unpinned clients that have failed."),
         ("gaps_total", report.gaps, "Subscribers that may have missed messages."),
         ("seals_total", report.seals, "Tickets sealed after a lost connection."),
         ("pins_total", report.pins, "Connections that a failure will close."),

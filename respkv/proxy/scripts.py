@@ -3,9 +3,9 @@
 A library expects that only with a new connection: ioredis then sends each script's source again.
 """
 
-from hashlib import sha1
 from typing import Final
 
+from respkv.base.script_sha import sha_of
 from respkv.data.wire.run import Argv
 from respkv.proxy.call_queue import CallQueue
 
@@ -44,7 +44,7 @@ class Scripts:
         return [[b"SCRIPT", b"LOAD", sources[each]] for each in sorted(used) if each in sources]
 
     def _add(self, source: bytes) -> bytes:
-        digest, sources = sha1(source, usedforsecurity=False).hexdigest().encode(), self._sources
+        digest, sources = sha_of(source), self._sources
         if digest not in sources:
             sources[digest] = source
             self._size += len(source)

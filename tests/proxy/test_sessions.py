@@ -222,6 +222,7 @@ def test_quit_closes_and_is_no_pin_to_report(proxy) -> None:
     client.send_all("INCR n", "QUIT", "INCR n")
     assert client.replies(3) == [1, b"OK", "closed"]
     assert (proxy.report.pins, proxy.client().call("GET", "n")) == (0, b"1")
+    assert "respkv_proxy_lost_links_total 0\n" in monitoring.metrics(proxy.proxy)
 
 
 def test_the_slow_log_shows_the_plain_command_and_the_name(server, proxy) -> None:

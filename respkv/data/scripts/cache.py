@@ -9,11 +9,12 @@ from sys import getsizeof
 from typing import Final, NamedTuple
 
 from respkv.base.errors import CommandError, InvariantViolation
+from respkv.base.script_sha import sha_of
 from respkv.data.commands.table import READONLY, Argv, Command, lookup
 from respkv.data.keyspace.cluster_wide.functions import Libraries
 from respkv.data.scripts.engine import engine
 from respkv.data.scripts.invoke import count_of_keys
-from respkv.data.scripts.shebang import COMPATIBLE, NO_WRITES, flags_of, sha_of
+from respkv.data.scripts.shebang import COMPATIBLE, NO_WRITES, flags_of
 
 EVAL_SCRIPTS_MAX: Final = 500  # as in Redis 7.4
 

@@ -3,6 +3,7 @@
 from typing import Any, Final
 
 from respkv.base.errors import CommandError, Refused, RelayedError, quoted
+from respkv.base.script_sha import sha_of
 from respkv.base.steps import Steps, Waits
 from respkv.data.keyspace.cluster_wide.functions import Code, Function, Libraries
 from respkv.data.keyspace.context import IN_SCRIPT
@@ -31,7 +32,7 @@ class Script:
     def __init__(self, source: bytes) -> None:
         self.key = source
         self.flags = shebang.flags_of(source)
-        self.name = shebang.sha_of(source)
+        self.name = sha_of(source)
 
 
 class Engine:

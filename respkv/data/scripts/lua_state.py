@@ -18,11 +18,12 @@ from typing import Any, Final
 import respkv
 from respkv import REDIS_VERSION
 from respkv.base.errors import REFUSAL_PREFIXES, CommandError, Refused, ScriptTooSlow, copy_of
+from respkv.base.script_sha import sha_of
 from respkv.base.system import system
 from respkv.data.commands.common.lost_values import lost_error
 from respkv.data.keyspace.cluster_wide.functions import Code, Function, Libraries
 from respkv.data.keyspace.keyspace import Keyspace
-from respkv.data.scripts import preemption, shebang
+from respkv.data.scripts import preemption
 from respkv.data.scripts.accelerator import Accelerator
 from respkv.data.scripts.lua_values import (
     PORTION,
@@ -158,7 +159,7 @@ class LuaState:
             b"grown": self._grown,
             b"registered": self._register,
             b"is_allowed": self._is_allowed,
-            b"sha1hex": shebang.sha_of,
+            b"sha1hex": sha_of,
             b"json_decoder": self._json_decoder,
             b"log": _log,
             b"setresp": self._set_resp,

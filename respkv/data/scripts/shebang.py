@@ -1,6 +1,5 @@
 """Parses the shebang line of scripts and libraries, such as `#!lua flags=no-writes`."""
 
-from hashlib import sha1
 from typing import Final, Protocol
 
 from respkv.base.config.tokenizer import split_words
@@ -40,11 +39,6 @@ class Program(Protocol):
     def flags(self) -> int:
         """A bit mask of the shebang flags."""
         ...
-
-
-def sha_of(source: bytes) -> bytes:
-    """Return a script's SHA1 in hexadecimal, as EVALSHA takes it."""
-    return sha1(source, usedforsecurity=False).hexdigest().encode()
 
 
 def flags_of(source: bytes, is_legacy: bool = False) -> int:

@@ -14,6 +14,7 @@ They are refused if the ACL has changed at all; see `node/acl/conditional.py`.
 from typing import Final
 
 from respkv.base.errors import NOT_RUN, CommandError, copy_of
+from respkv.base.script_sha import sha_of
 from respkv.base.semantics import NOPERM_SEMANTICS
 from respkv.data.acl.feed_access import check_feed_access
 from respkv.data.acl.sort_patterns import sort_denial
@@ -23,7 +24,6 @@ from respkv.data.commands.table import AS_USER, INTERNAL, TABLE, Argv, Handler, 
 from respkv.data.keyspace.keyspace import Keyspace
 from respkv.data.keyspace.positions.requests import unwrapped
 from respkv.data.scripts.as_user import AsUser, permissions_in
-from respkv.data.scripts.shebang import sha_of
 from respkv.data.wire.reply import Reply
 from respkv.data.wire.run import encode_command
 

@@ -7,8 +7,8 @@ import pytest
 
 from respkv.base.clock import SeededRng
 from respkv.base.entry import COMMANDS
+from respkv.base.script_sha import sha_of
 from respkv.data.commands.table import SCRIPT, resolve, resolve_logged
-from respkv.data.scripts.shebang import sha_of
 from respkv.data.wire.run import encode_command
 from respkv.replication.replica.execution.transaction import Transaction
 from respkv.replication.replica.principal import Principal

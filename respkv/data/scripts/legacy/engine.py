@@ -7,6 +7,7 @@ script that outgrows the shared state therefore restarts in a fresh one, with it
 from typing import Any, Final
 
 from respkv.base.errors import CommandError
+from respkv.base.script_sha import sha_of
 from respkv.data.keyspace.context import IN_LEGACY_SCRIPT
 from respkv.data.keyspace.keyspace import Keyspace
 from respkv.data.keyspace.local import NodeEnvironment, NoNode
@@ -29,7 +30,7 @@ class Script:
     def __init__(self, text: bytes) -> None:
         self.text = text
         self.flags = shebang.flags_of(text, is_legacy=True)
-        self.sha = shebang.sha_of(text)
+        self.sha = sha_of(text)
 
 
 class Engine:

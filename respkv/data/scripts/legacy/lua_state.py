@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from respkv.base.errors import CommandError
+from respkv.base.script_sha import sha_of
 from respkv.base.system import system
-from respkv.data.scripts import shebang
 from respkv.data.scripts.legacy.caller import find
 from respkv.data.scripts.legacy.calls import Calls, Outgrown
 from respkv.data.scripts.legacy.chance import ScriptChance
@@ -63,7 +63,7 @@ class LuaState:
         functions: dict[bytes, object] = {
             b"call": self._call,
             b"known": self._known,
-            b"sha1hex": shebang.sha_of,
+            b"sha1hex": sha_of,
             b"log": _log,
             b"setresp": self._set_resp,
             b"random": self._chance.fraction,

@@ -16,10 +16,10 @@ from zlib import crc32
 from respkv.base.clock import TimeSlice
 from respkv.base.entry import Entry
 from respkv.base.errors import ScriptUndone
+from respkv.base.script_sha import sha_of
 from respkv.base.steps import Steps
 from respkv.data.commands.table import Argv
 from respkv.data.keyspace.keyspace import Keyspace
-from respkv.data.scripts.shebang import sha_of
 from respkv.replication.replica.execution.replay import EntryReplay
 from respkv.replication.replica.execution.speculation import Speculation
 from respkv.replication.replica.execution.transaction import Transaction

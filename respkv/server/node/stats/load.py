@@ -6,10 +6,10 @@ from typing import Any, Final
 
 from respkv.base.clock import Clock
 from respkv.base.errors import CommandError
+from respkv.base.script_sha import sha_of
 from respkv.base.system import system
 from respkv.data.commands.table import INTERNAL, SCRIPT, Command, keys_of, resolve
 from respkv.data.keyspace.slots import slot_of
-from respkv.data.scripts.shebang import sha_of
 from respkv.data.wire.reply import EncodedReply, MapReply, PairMap, Pairs, SetReply
 from respkv.data.wire.run import Argv
 from respkv.server.node.clients.session import Session

@@ -16,9 +16,9 @@ from functools import partial
 from typing import Final
 
 from respkv.base.errors import LogTimeBehind, ScriptTooSlow
+from respkv.base.script_sha import sha_of
 from respkv.data.acl.visibility import shown_to
 from respkv.data.commands.table import ADMIN, SCRIPT, SKIP_MONITOR, Command
-from respkv.data.scripts.shebang import sha_of
 from respkv.data.wire.run import Argv
 from respkv.server.node.clients.session import Session
 from respkv.server.node.stats.slowlog import redacted

@@ -7,8 +7,8 @@ clients keep using that of the original.
 import re
 from typing import Any, Final
 
+from respkv.base.script_sha import sha_of
 from respkv.data.commands.table import Argv
-from respkv.data.scripts.shebang import sha_of
 
 SCRIPTS_MAX: Final = 10_000  # a forgotten one gets NOSCRIPT, and its client sends it again
 # The flag goes with one of the commas beside it.
