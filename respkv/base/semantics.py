@@ -85,3 +85,4 @@ NACK_COUNT_SEMANTICS: Final = 11  # XNACK refuses a count of IDs above 31 bits i
 # RESPKV.SEAL exists, and blocked calls and deliveries may have tickets. RESPKV.ONCE logs some reads
 # instead of their replies, and its records drop long replies before the others.
 SEAL_SEMANTICS: Final = 11
+ONE_RANGE_SEMANTICS: Final = 11  # a new cluster gives each leader one range of slots

@@ -6,7 +6,7 @@ import pytest
 
 from respkv.base.clock import SeededRng
 from respkv.replication.cluster.bootstrap import PROPOSE, Bootstrapper
-from respkv.replication.cluster.initial_cluster import InitialCluster, Member
+from respkv.replication.cluster.initial_cluster import COPYSET_PLACEMENT, InitialCluster, Member
 from respkv.replication.cluster.join import Answer
 from respkv.server.member.multiraft.cluster_file import Membership
 from respkv.testing.simulation.faulty_disk import FaultyDisk, SimulatedCrash
@@ -15,14 +15,15 @@ from respkv.testing.simulation.world import MILLISECOND, SECOND
 from tests.simulation.model.cluster import Cluster
 from tests.simulation.model.faults import PROFILES
 from tests.simulation.model.node import SimulatedNode
+from tests.simulation.upgrades import UpgradedCluster
 
 TIMEOUT = 12 * SECOND
 
 
-def calm_cluster() -> Cluster:
+def calm_cluster(kind: Callable[[int], Cluster] = Cluster) -> Cluster:
     """Return three nodes with correct clocks, and no faults except those that the test injects."""
     seed = 0
-    while (cluster := Cluster(seed)).size != 3:
+    while (cluster := kind(seed)).size != 3:
         seed += len(PROFILES)  # the other profiles attack each new leader
     cluster.faults.bootstrap_crashes = 0
     for node in cluster.nodes.values():
@@ -237,3 +238,12 @@ def test_a_wiped_node_is_refused_and_the_others_continue(number: int) -> None:
     assert "respkv cluster replace" in wiped.bootstrap_error
     others = [node for node in cluster.nodes.values() if node is not wiped]
     assert sum(len(node.led) for node in others) == cluster.partitions
+
+
+def test_founders_of_the_last_release_get_a_placement_that_they_can_compute() -> None:
+    cluster = calm_cluster(UpgradedCluster)
+    boot(cluster)
+    run_until_bootstrapped(cluster)
+    (agreed,) = map(InitialCluster.decode, initial_clusters(cluster))
+    assert not agreed.databases
+    assert agreed.placement_version == COPYSET_PLACEMENT

@@ -20,6 +20,7 @@ REPLICATED_FORMAT = 2  # FORMAT plus the field `databases`
 # Placement versions, which are stored
 RING_PLACEMENT = 1  # `ring.place`
 COPYSET_PLACEMENT = 2  # `copysets.place_copysets`
+RANGE_PLACEMENT = 3  # the same, and each leader's first partitions are neighbours
 
 
 class Member:
@@ -155,9 +156,21 @@ class InitialCluster:
             else:
                 empty = Placement([[]] * self.partitions, [""] * self.partitions)
                 placed = place_copysets(nodes, empty, self.replication_factor)
+            if self.placement_version == RANGE_PLACEMENT:
+                placed = _in_ranges(placed)
             voters = [tuple(map(self.number_of, ids)) for ids in placed.voters]
             self._placement = voters, [self.number_of(node_id) for node_id in placed.leaders]
         return self._placement
+
+
+def _in_ranges(placed: Placement) -> Placement:
+    """Reorder empty partitions so that each leader has one range of slots, as in a new Redis.
+
+    Some clients, such as node-redis 4, take each row of CLUSTER SLOTS for a master.
+    """
+    leaders = placed.leaders
+    order = sorted(range(len(leaders)), key=lambda partition: leaders.index(leaders[partition]))
+    return Placement([placed.voters[at] for at in order], [leaders[at] for at in order])
 
 
 def peers_digest(peers: list[tuple[str, int]]) -> str:

@@ -717,7 +717,7 @@ def first_topology(
         {each.old_id: each.member.node_id for each in member_list.replacements},
         placements,
     )
-    topology.placement_version = initial_cluster.placement_version
+    topology.placement_version = min(initial_cluster.placement_version, COPYSET_PLACEMENT)
     return topology
 
 

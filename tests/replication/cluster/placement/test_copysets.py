@@ -1,12 +1,13 @@
 """Placement by copysets stays even as a cluster grows, and moves little data."""
 
 from collections import Counter
+from itertools import groupby
 from math import ceil
 
 import pytest
 
 from respkv.data.keyspace.slots import Layout
-from respkv.replication.cluster.initial_cluster import COPYSET_PLACEMENT
+from respkv.replication.cluster.initial_cluster import COPYSET_PLACEMENT, RANGE_PLACEMENT
 from respkv.replication.cluster.topology import Topology
 from tests.replication.cluster.membership.topologies import member, move_all, topology_of
 
@@ -52,6 +53,22 @@ def test_the_initial_placement_never_changes() -> None:
     """Nodes of different releases compute it from the same initial cluster."""
     assert new_cluster(5, 0, 7).placement()[0] == [(1, 3, 4), (3, 4, 2), (5, 1, 3), (4, 5, 2), (1, 3, 4), (2, 5, 1), (2, 5, 1)]  # fmt: skip
     assert new_cluster(7, 4, 9).placement()[0] == [(6, 1, 7), (3, 2, 4), (5, 6, 3), (4, 1, 2), (1, 4, 3), (2, 1, 7), (7, 5, 6), (7, 5, 6), (3, 2, 4)]  # fmt: skip
+    assert topology_of(5, 0, 3, 7, RANGE_PLACEMENT).placement()[0] == [(1, 3, 4), (1, 3, 4), (3, 4, 2), (5, 1, 3), (4, 5, 2), (2, 5, 1), (2, 5, 1)]  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    ("nodes", "zones", "partitions"), [(3, 0, 6), (3, 3, 16), (4, 0, 8), (6, 3, 12), (9, 3, 64)]
+)
+def test_each_leader_of_a_new_cluster_has_one_range(
+    nodes: int, zones: int, partitions: int
+) -> None:
+    topology = topology_of(nodes, zones, 3, partitions, RANGE_PLACEMENT)
+    assert_even(topology)  # which rebalances
+    topology.plan_splits(2 * partitions)
+    assert settle(topology) == 0
+    leaders = topology.placement()[1]
+    in_order = [leaders[at] for at in Layout(partitions, 2 * partitions).in_slot_order]
+    assert len(list(groupby(in_order))) == nodes
 
 
 @pytest.mark.parametrize("nodes", [4, 5, 9, 27])
