@@ -199,7 +199,8 @@ class Service(ABC):
         """
         if self._directory is not None:
             raise Error(
-                f"reset() would destroy {self._directory}: leave `dir` out, or use FLUSHALL"
+                f"reset() would destroy {self._directory}: leave `dir` out, or use FLUSHALL, "
+                "which empties the whole cluster or server"
             )
         self._close_clients()
         self._group.reset()

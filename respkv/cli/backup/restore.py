@@ -19,6 +19,7 @@ from respkv.tools.backup.history.source import History
 from respkv.tools.backup.restore import Outcome, Restore, RestoreOptions, unfinished_restore
 from respkv.tools.backup.times import format_duration, format_time
 from respkv.tools.remote.client import Refused
+from respkv.tools.remote.errors import FLUSHALL_ADVICE
 from respkv.tools.remote.refusals import code_of
 from respkv.tools.remote.router import Router
 
@@ -35,7 +36,7 @@ _NOT_FOR_UNDO: Final = (
     "shift-deadlines", "no-users", "no-indexes",
 )  # fmt: skip
 _KEYS_SHOWN: Final = 20
-_START_OVER: Final = "empty the target with FLUSHALL, and run this command again"
+_START_OVER: Final = f"empty the target with {FLUSHALL_ADVICE}, and run this command again"
 
 
 def restore(arguments: list[str]) -> int:
@@ -126,7 +127,9 @@ def _resumed_moment(
     except OutOfRange:
         raise BackupError(f"{unfinished}, which the source no longer has: {_START_OVER}") from None
     except BackupError as error:
-        error.add_note(f"Also, {unfinished}: before you restore another, empty it with FLUSHALL.")
+        error.add_note(
+            f"Also, {unfinished}: before you restore another, empty it with {FLUSHALL_ADVICE}."
+        )
         raise
     if (options.every_write or options.from_dir) and cut.time_ms != begun_ms:
         raise BackupError(f"{unfinished}, and the source has changed since: {_START_OVER}")

@@ -21,6 +21,7 @@ from respkv.tools.migration.live.followers import STATUS_SECONDS, Followers, ins
 from respkv.tools.migration.live.link import SCAN_LIMITS
 from respkv.tools.migration.server import Server
 from respkv.tools.migration.target.deployment import FINISHED, Deployment, Request
+from respkv.tools.remote.errors import FLUSHALL_ADVICE
 
 _ADDRESS: Final = re.compile(r"[^/]+:\d+")
 
@@ -223,6 +224,6 @@ def _abort(deployment: Deployment, options: argparse.Namespace) -> None:
         deployment.abort()
         summary = (
             f"Aborted the import of {begun.origin}. The target keeps the keys that it has, which "
-            "may not be all; FLUSHALL removes them."
+            f"may not be all; {FLUSHALL_ADVICE} removes them."
         )
     common.show(options, {"aborted": begun and begun.origin}, [summary])

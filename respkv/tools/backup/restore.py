@@ -39,6 +39,7 @@ from respkv.tools.remote.capacity import (
     node_infos,
 )
 from respkv.tools.remote.client import Refused, pack_command
+from respkv.tools.remote.errors import FLUSHALL_ADVICE
 from respkv.tools.remote.indexes import Definitions, put_index
 from respkv.tools.remote.layout import layout_of, read_status, routing_keys
 from respkv.tools.remote.refusals import code_of
@@ -107,7 +108,8 @@ def unfinished_restore(router: Router, request: str | None) -> int | None:
     if begun[0] != request:
         raise BackupError(
             f"the target holds an unfinished restore of {begun[0]}: run that again, or empty the "
-            f"target with FLUSHALL. To keep its keys as they are, run DEL {MARKER.decode()}"
+            f"target with {FLUSHALL_ADVICE}. To keep its keys as they are, run "
+            f"DEL {MARKER.decode()}"
         )
     return begun[1]
 
@@ -129,7 +131,7 @@ def _not_empty(keys: int) -> BackupError:
         f"the target is not empty: it has {keys:,} key{'s' * (keys != 1)}. Restore into a new "
         "deployment, or bring keys back into this one with --match PATTERN ('*' for all), which "
         "leaves out users and functions. If the target is new and its keys can be discarded, stop "
-        "its clients, run FLUSHALL on it, and restore again"
+        f"its clients, run {FLUSHALL_ADVICE}, and restore again"
     )
 
 

@@ -35,11 +35,12 @@ from respkv.tools.migration.target.writes import (
 from respkv.tools.migration.unsupported import Unsupported, refused_kind, unsupported_kind
 from respkv.tools.remote.capacity import EVICTED, EvictionWatch, count_keys, node_infos
 from respkv.tools.remote.client import Refused
+from respkv.tools.remote.errors import FLUSHALL_ADVICE
 from respkv.tools.remote.indexes import Definitions, read_indexes
 
 INCOMPLETE: Final = (
     "The import is incomplete, so the target refuses writes: run the same command again, or empty "
-    "the target with FLUSHALL."
+    f"the target with {FLUSHALL_ADVICE}."
 )
 UNREAD_INDEXES: Final = (
     "the search indexes in the snapshot are not imported{}: create them again with FT.CREATE, or "

@@ -197,7 +197,9 @@ def test_the_step_that_a_restore_names_after_a_stray_write_works(source, cluster
     source.run("SET order paid")
     create(url, source)
     cluster.run(*[f"SET stray{number} 1" for number in range(20)])
-    assert "run FLUSHALL on it" in refused_restore(cluster, url)
+    assert "run FLUSHALL (in a cluster, at a master: it empties the whole" in refused_restore(
+        cluster, url
+    )
     cluster.call("FLUSHALL")
     assert restore_into(cluster, url)["keys"] == 1
 

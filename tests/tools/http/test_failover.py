@@ -11,6 +11,7 @@ from tests.harness.http_server import HttpServer, value_of
 from tests.harness.local_cluster import LocalCluster
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
+from tests.replication.cluster.repair.test_repair import copies
 from tests.replication.cluster.split.splits import partitions_at, split
 from tests.tools.http.test_kv import pages
 
@@ -168,3 +169,16 @@ def test_writes_that_waited_for_a_frozen_node_do_not_come_back(tmp_path):
             group.resume(node)
             assert http.post("/command", json=["SET", "ready", "1"]).status_code == 200
             assert node.call("EXISTS", "sent", "unsent") == 0
+
+
+def test_a_flush_goes_to_a_master_if_the_own_node_has_no_replica(tmp_path):
+    with LocalCluster(tmp_path, "--cluster-partitions", "1", count=4) as local_cluster:
+        empty = local_cluster.nodes[copies(local_cluster).index(0)]
+        with HttpServer(empty.port) as process, process.client() as http:
+            for path, body in (
+                ("/command", ["FLUSHALL"]),
+                ("/upstash/pipeline", [["FLUSHDB", "ASYNC"]]),
+            ):
+                assert http.put("/kv/key", json={"value": 1}).status_code == 201
+                assert http.post(path, json=body).status_code == 200
+                assert http.get("/kv/key").status_code == 404

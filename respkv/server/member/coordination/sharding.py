@@ -101,7 +101,8 @@ class Sharding:
         if used := self._other_databases():
             return (
                 f"a cluster has only database 0, but there are keys in database {', '.join(used)}: "
-                "move them with MOVE, or delete them with FLUSHDB"
+                "move them with MOVE, or delete them with FLUSHDB, which empties the selected "
+                "database in the whole cluster"
             )
         return split_obstacle(keyspace, Layout(1))
 

@@ -48,6 +48,7 @@ RETRY_SECONDS: Final = 5.0  # total, while a slot has no leader or no node is re
 PAUSE_SECONDS: Final = 0.05
 GROUP_COMMANDS_MAX: Final = 1_000  # of a pipeline, sent at once
 _ALL_KEYS: Final = (b"DBSIZE", b"KEYS", b"SCAN")
+_FLUSHES: Final = (b"FLUSHALL", b"FLUSHDB")
 _FROM_THE_START: Final = 1 << 40  # a scan position beyond the end of any partition
 
 # Raised by `Nodes.ask_node` if the node is unreachable or replies with an error.
@@ -311,6 +312,8 @@ class Nodes:
                         await topology.refresh(self.pool)
                     if slot is None and topology.is_cluster:
                         slot = _slot_of(commands)
+                    if topology.is_cluster and unwrapped(commands[0])[0].upper() in _FLUSHES:
+                        slot = await self._slot_for_flush()
                     address, is_sent = topology.node_for(slot), True
                     write_began = began if topology.has_peers and _may_write(commands) else None
                     replies = await self.pool.exchange(
@@ -350,6 +353,14 @@ class Nodes:
                     await _pause(deadline, unavailable(_reason_of(refusal)))
         except Problem as problem:
             return answered + [problem] * len(commands)
+
+    async def _slot_for_flush(self) -> int:
+        """Reload the map and return any slot: a node without replicas would delete nothing."""
+        try:
+            await self.topology.load_leaders(self.pool)
+        except ResponseError as error:
+            raise refused(error) if is_denial(error) else unavailable(_reason_of(error)) from None
+        return 0
 
     async def _reject_partial(self, commands: list[Argv], replies: list[Any]) -> None:
         """Replace replies about all keys if `cluster shard` has run, which no MOVED would show."""

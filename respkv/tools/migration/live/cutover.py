@@ -22,7 +22,7 @@ from respkv.tools.migration.target.deployment import (
     Request,
 )
 from respkv.tools.remote.client import Refused, Unreachable, pack_command
-from respkv.tools.remote.errors import ToolError
+from respkv.tools.remote.errors import FLUSHALL_ADVICE, ToolError
 from respkv.tools.remote.pipeline import Pipeline
 
 POLL_SECONDS: Final = 0.01
@@ -246,8 +246,8 @@ class Cutover:
                 raise ImportEnded(FINISHED)
             listed = "; ".join([each.describe("the source", "the target") for each in differences])
             raise MigrationError(
-                f"the two sides differ: {listed}. {_REPLAYED}. Empty the target with FLUSHALL and "
-                "import again, which copies everything from a new snapshot"
+                f"the two sides differ: {listed}. {_REPLAYED}. Empty the target with "
+                f"{FLUSHALL_ADVICE} and import again, which copies everything from a new snapshot"
             )
         if rounded:
             warnings.append(

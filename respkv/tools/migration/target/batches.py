@@ -20,6 +20,7 @@ from respkv.tools.migration.target.deployment import (
 )
 from respkv.tools.remote import capacity
 from respkv.tools.remote.client import Refused, pack_command
+from respkv.tools.remote.errors import FLUSHALL_ADVICE
 from respkv.tools.remote.pipeline import Pipeline
 
 ROUND_BYTES: Final = 256 << 10  # of all partitions; a node applies that much in about 20 ms
@@ -216,5 +217,5 @@ class Batches:
 def resharded(cause: str = "slots of the source have moved to another master") -> MigrationError:
     """Return the error for a source whose slots have moved: two streams have no common order."""
     return MigrationError(
-        f"{cause}: let the resharding end, empty the target with FLUSHALL, and import again"
+        f"{cause}: let the resharding end, empty the target with {FLUSHALL_ADVICE}, and import again"
     )

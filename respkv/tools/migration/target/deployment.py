@@ -10,6 +10,7 @@ from respkv.data.keyspace.slots import SLOTS
 from respkv.tools.migration.errors import ImportEnded, MigrationError
 from respkv.tools.remote.capacity import count_keys
 from respkv.tools.remote.client import Refused
+from respkv.tools.remote.errors import FLUSHALL_ADVICE
 from respkv.tools.remote.layout import (
     IS_SPLITTING,
     has_split,
@@ -157,7 +158,7 @@ class Deployment:
                 used = ", and clients may use its finished import" * self.is_finished()
                 raise MigrationError(
                     f"the target is not empty: it has {keys:,} key{'s' * (keys != 1)}{used}. "
-                    "Import into a new deployment, or empty this one with FLUSHALL"
+                    f"Import into a new deployment, or empty this one with {FLUSHALL_ADVICE}"
                 )
         elif (begun.is_live, begun.only_db) != (request.is_live, request.only_db) or not (
             is_same_source or begun.origin == request.origin
@@ -165,7 +166,7 @@ class Deployment:
             option = "" if begun.only_db is None else f" --db {begun.only_db}"
             raise MigrationError(
                 f"the target holds an unfinished import of {begun.origin}{option}: run that again, "
-                "or empty the target with FLUSHALL"
+                f"or empty the target with {FLUSHALL_ADVICE}"
             )
 
     def database_for(self, db: int, request: Request) -> int | None:

@@ -23,6 +23,7 @@ from respkv.tools.migration.target.translation import (
     portable_payload,
 )
 from respkv.tools.remote.client import Refused, pack_command
+from respkv.tools.remote.errors import FLUSHALL_ADVICE
 from respkv.tools.remote.indexes import Definitions, drop_index, put_index
 from respkv.tools.remote.large_values import temporary_key, writing_commands
 
@@ -148,8 +149,8 @@ def _resolve_path(batches: Batches, json: JsonWrites, db: int, argv: Argv) -> No
     except CommandError as error:
         raise MigrationError(
             f"respkv refuses the path of the source's {argv[0].decode()} {shown(key)} "
-            f"({error.text.decode(errors='replace')}): empty the target with FLUSHALL, and import "
-            "an RDB file or with --scan"
+            f"({error.text.decode(errors='replace')}): empty the target with {FLUSHALL_ADVICE}, "
+            "and import an RDB file or with --scan"
         ) from None
     router.select(0)
 
