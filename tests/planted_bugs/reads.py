@@ -8,16 +8,17 @@ _MESSAGES = "tests/server/node/frontend/test_held_messages.py::"
 
 BUGS = [
     PlantedBug(
-        "SCAN omits the slots that a node leads",
-        "server/node/routing/scan.py",
-        [("{*self._maybe_named(), *self._fixed()}", "self._fixed()")],
+        "SCAN lists the slots that a node has lost, to any client",
+        "server/node/routing/scan_call.py",
+        [("if self._may_miss(each, now_ms)]", "]")],
         simulation="tests listings",
     ),
     PlantedBug(
-        "SCAN omits the slots that a node has just lost",
-        "server/node/routing/scan.py",
-        [("share |= lost", "pass")],
-        simulation="tests listings",
+        "SCAN omits the slots that their new master has just omitted",
+        "server/node/routing/scan_call.py",
+        [("if any(slots & ~scan.share for scan in self._scans[master]):", "if False:")],
+        test="tests/replication/cluster/routing/test_fan_out.py::"
+        "test_scans_miss_nothing_if_slots_move_to_a_node_that_was_asked",
     ),
     PlantedBug(
         "KEYS omits the slots that their new master has just omitted",

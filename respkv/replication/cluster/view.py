@@ -226,17 +226,6 @@ class ClusterView:
         nodes = self.nodes
         return [(first, last, leader) for first, last, leader in self._ranges if leader in nodes]
 
-    def fixed_reporter(self, partition: int, voters: Sequence[int]) -> int:
-        """Return the node whose SCAN covers a partition wherever its leadership moves, or 0.
-
-        This is the preferred leader, or else the first other voter that is up.
-        """
-        nodes = self.nodes
-        for number in (self.preferred[partition], *voters):
-            if number in voters and number in nodes and nodes[number].up:
-                return number
-        return 0
-
     def key_reporters(self) -> frozenset[int]:
         """Return the nodes that report the keys of some partition; together they cover all keys."""
         return frozenset(self.shown) - {0}

@@ -7,7 +7,6 @@ from typing import Final
 from respkv.base.clock import Rng
 from respkv.base.errors import CommandError, LeadersChanged, SlotsMoved, TryAgain
 from respkv.base.steps import Steps
-from respkv.data.commands.common.scan_options import ScanOptions, parse_cursor
 from respkv.data.commands.table import WRITE, Command
 from respkv.data.wire.reply import OK, Reply, SteppedReply, note_call
 from respkv.data.wire.run import Argv, encode_command
@@ -20,6 +19,7 @@ from respkv.server.node.routing.keys_fan_out import all_keys
 from respkv.server.node.routing.leader_rpc import HAS_OMITTED, OMITTED, LeaderRpc
 from respkv.server.node.routing.propagation import LibraryPropagator
 from respkv.server.node.routing.scan import KeyShares
+from respkv.server.node.routing.scan_call import ScanCall
 
 CHANGES_LIBRARIES: Final = frozenset(
     (b"FUNCTION|DELETE", b"FUNCTION|FLUSH", b"FUNCTION|LOAD", b"FUNCTION|RESTORE")
@@ -93,8 +93,6 @@ class FanOut:
         self._calls = calls
         self._command = command
         self.argv = argv
-        self._cursor = 0  # of SCAN
-        self._only_slot: int | None = None  # that its pattern can match
         self._combine = FAN_OUT_COMMANDS[command.name]
         self._retry = retry
         self._done: Callable[[Reply], None] | None = done
@@ -103,20 +101,11 @@ class FanOut:
         self._wanted: list[int] = []
         self._lost: list[int] = []  # the partitions that a listing may have missed elsewhere
         self._has_missed_loss = False
+        self._scan_call: ScanCall | None = None
 
     def start(self, wanted: list[int], libraries: LibraryPropagator, rng: Rng) -> None:
-        """Submit the command; SCAN visits one partition at a time, selected by its cursor."""
+        """Submit any command but SCAN, KEYS and DBSIZE."""
         name, self._wanted = self._command.name, wanted
-        if name == b"SCAN":
-            try:
-                options = ScanOptions(parse_cursor(self.argv[1]), explains_novalues=True)
-                options.parse(self.argv, 2, accepts_type=True)
-            except CommandError as error:
-                self._finish(error)
-                return
-            self._cursor, self._only_slot = options.cursor, options.only_slot()
-            self._scan()
-            return
         if name in CHANGES_LIBRARIES:
             self._wanted = [0]
             part = self.parts[0] = PartitionCall(self, 0, None)
@@ -126,8 +115,24 @@ class FanOut:
             leading = [number for number, replica in self._replicas.items() if replica.leads]
             self._wanted = (leading or list(self._replicas))[:1]
         if name == b"RANDOMKEY":
-            self._wanted = sorted(self._wanted, key=lambda _: rng.below(1 << 30))
+            shuffled, own = (
+                sorted(wanted, key=lambda _: rng.below(1 << 30)),
+                self._shares.reported(),
+            )
+            self._wanted = sorted(
+                shuffled, key=lambda each: each not in own
+            )  # a key that it serves
         self._submit_wanted()
+
+    def start_scan(self, call: ScanCall) -> None:
+        """Submit SCAN, which visits one partition at a time, selected by its cursor."""
+        self._scan_call = call
+        try:
+            call.parse(self.argv)
+        except CommandError as error:
+            self._finish(error)
+            return
+        call.choose_share(partial(self._scan, call))
 
     def start_listing(self, wanted: list[int], has_missed_loss: bool, adds_lost: bool) -> None:
         """Submit KEYS or DBSIZE; see "Listing all keys" in cluster/DESIGN.md.
@@ -173,13 +178,14 @@ class FanOut:
         for partition in list(self._wanted):
             self._submit(partition)
 
-    def _scan(self) -> None:
-        page = self._shares.page(self._cursor, self._only_slot)
+    def _scan(self, call: ScanCall) -> None:
+        page = call.page()
         if page.partition is None:
+            call.note_end()
             self._finish([b"0", []])
             return
         self._wanted, self._known_partitions = [page.partition], self._view.partitions
-        self._combine = lambda replies: page.reply(replies[0][1])
+        self._combine = lambda replies: page.reply(replies[0][1], call.note_end)
         self.argv = [self.argv[0], b"%d" % page.position, *self.argv[2:]]
         self._submit(page.partition)
 
@@ -214,8 +220,8 @@ class FanOut:
             if self._may_retry() and self._retry(partial(self._submit, part.partition)):
                 return
             reply = LeadersChanged()
-        if children and self._command.name == b"SCAN":  # the position was from before the split
-            self._scan()
+        if children and self._scan_call is not None:  # the position was from before the split
+            self._scan(self._scan_call)
             return
         self._replies[part.partition] = reply
         self._wanted += children
@@ -278,14 +284,15 @@ def _any(replies: list[tuple[int, Reply]]) -> Reply:
     if error is not None:
         return error
     found = [reply for _, reply in replies if reply is not None]
-    keys = [reply for reply in found if not isinstance(reply, SteppedReply)]
-    if keys:
-        return keys[0]  # the partitions were queried in random order
-    return SteppedReply(_first_found(found), []) if found else None
+    if found and isinstance(found[0], SteppedReply):
+        return SteppedReply(_first_found(found), [])
+    return found[0] if found else None  # the partitions were queried in order of preference
 
 
-def _first_found(searches: list[SteppedReply]) -> Steps[Reply]:
+def _first_found(searches: list[Reply]) -> Steps[Reply]:
     for search in searches:
+        if not isinstance(search, SteppedReply):
+            return search
         if (key := (yield from search.steps)) is not None:
             return key
     return None

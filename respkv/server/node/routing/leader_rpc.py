@@ -28,8 +28,10 @@ from respkv.replication.replica.replica import Replica
 from respkv.replication.replica.runtime import Runtime
 from respkv.server.node.clients.internal_client import InternalClient
 
+FLUSHES: Final = (b"FLUSHALL", b"FLUSHDB")
 CHANGE: Final = b"CHANGE-EVERYWHERE"
 # Asks whether the leader has just answered a command without the partition: OK or OMITTED.
+# With SCAN and a pattern's id, the reply is a page of the node's recent scans; before 0.10.0, OK.
 HAS_OMITTED: Final = b"HAS-OMITTED"
 OMITTED: Final = b"OMITTED"
 TIMEOUT_MS: Final = 5_000  # for the leader to reply and the local replica to catch up
@@ -67,7 +69,7 @@ class LeaderRpc:
         send: Callable[[int, RpcMessage], None],
         handle_change: Callable[[Argv, bool, Client], None],
         grow: Callable[[int], None],
-        has_omitted: Callable[[bytes, int], bool],
+        has_omitted: Callable[[Argv, int], Reply],
         clock: Runtime,
         starts: int,
     ) -> None:
@@ -102,7 +104,7 @@ class LeaderRpc:
         Before that, the view and `on_split` learn of the partition's last split before the command.
         """
         # The caller repeats a flush that came late, unless its client has closed meanwhile.
-        is_flush = argv[0].upper() in (b"FLUSHALL", b"FLUSHDB")
+        is_flush = argv[0].upper() in FLUSHES
         delay_ms = min(self._clock.delayed_ms, DELAYED_MS) if is_flush else TIMEOUT_MS
         payload = encode_command(argv)
         if client.principal.name:
@@ -253,8 +255,7 @@ class LeaderRpc:
         if argvs[0][0] == CHANGE:
             self._handle_change(argvs[0][2:], argvs[0][1] == b"1", client)
         elif argvs[0][0] == HAS_OMITTED:
-            has_omitted = self._has_omitted(argvs[0][1], partition)
-            client.reply(CommandError(OMITTED) if has_omitted else OK)
+            client.reply(self._has_omitted(argvs[0][1:], partition))
         elif argvs[0][0].upper() == b"SCAN":
             replica.begin_input()
             replica.submit_read(client, resolve_logged(argvs[0]), [_with_limited_count(argvs[0])])

@@ -14,6 +14,7 @@ from respkv.replication.replica.core.blocked_call import BlockedClientCall
 from respkv.replication.replica.pipeline import Pipeline
 from respkv.replication.replica.runtime import Runtime
 from respkv.server.node.clients.session import Session
+from respkv.server.node.routing.scan_history import Scanner
 from respkv.server.node.waiting import reasons
 
 SEARCHED_MAX: Final = 128  # items of `ReplyOrder.awaited`; see `_last_given`
@@ -289,12 +290,14 @@ Awaited = tuple[PartitionClient | None, int, Encoded | OrderedCall]
 class ReplyOrder:
     """The router's state for one client: reply order, slot map and watched slots."""
 
-    def __init__(self, masters: frozenset[int], log_order: LogOrder) -> None:
+    def __init__(self, masters: frozenset[int], log_order: LogOrder, now_ms: int) -> None:
         self.log_order = log_order  # shared by all clients
         self.masters = masters  # masters in the slot map that this client saw last
         self.has_map = False  # False: `masters` is only a guess from when the client connected
+        self.map_ms = now_ms  # when `masters` was fetched or guessed
         self.has_inherited_map = False  # from a closed connection of the same client
         self.losses_known = 0  # `KeyShares.losses`, when this client last learned of them
+        self.scanner: Scanner | None = None  # from its first SCAN on
         self.partition_clients: dict[int, PartitionClient] = {}
         self.awaited: list[Awaited] = []
         self.in_fan_out = False

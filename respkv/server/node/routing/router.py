@@ -29,7 +29,7 @@ from respkv.data.keyspace.cluster_wide.functions import Libraries
 from respkv.data.keyspace.command_stats import CommandStats
 from respkv.data.keyspace.keyspace import Watched
 from respkv.data.keyspace.slots import slot_of
-from respkv.data.wire.reply import Reply, is_error
+from respkv.data.wire.reply import OK, Reply, is_error
 from respkv.data.wire.run import Argv, encode_command
 from respkv.data.wire.streamed_reply import encode_or_begin
 from respkv.replication.cluster.redirect import moved_to, redirect
@@ -46,7 +46,7 @@ from respkv.server.node.clients.session import Session
 from respkv.server.node.routing.fan_out import FAN_OUT_COMMANDS, SHOWS_LIBRARIES, FanOut
 from respkv.server.node.routing.keyless_scripts import KeylessScripts
 from respkv.server.node.routing.keys_fan_out import keys_of_partition
-from respkv.server.node.routing.leader_rpc import LeaderRpc
+from respkv.server.node.routing.leader_rpc import FLUSHES, OMITTED, LeaderRpc
 from respkv.server.node.routing.propagation import LibraryPropagator, Propagator
 from respkv.server.node.routing.remote_libraries import RemoteLibraries
 from respkv.server.node.routing.reply_order import (
@@ -56,6 +56,7 @@ from respkv.server.node.routing.reply_order import (
     ReplyOrder,
 )
 from respkv.server.node.routing.scan import KeyShares
+from respkv.server.node.routing.scan_call import ScanCall
 from respkv.server.node.routing.slot_maps import REFRESH_ON_ERROR, ClientKey, SlotMaps
 from respkv.server.node.waiting import reasons
 from respkv.server.node.waiting.inbox import Wait
@@ -365,6 +366,8 @@ class ClusterRouter:
         reply_order = self._reply_orders.pop(connection.id, None)
         if reply_order is not None:
             reply_order.close()
+            if reply_order.scanner is not None:
+                self.shares.history.note_closed(reply_order.scanner)
             lacks_master = not reply_order.masters.issuperset(self.view.preferred)
             if reply_order.has_map and connection.library.name and lacks_master:
                 self._slot_maps.add_incomplete(_client_key(connection), reply_order.masters)
@@ -399,9 +402,10 @@ class ClusterRouter:
                         self._uncount(connection, len(rest) - 1)
                         break
                     continue
-                if (
-                    command.name not in FAN_OUT_COMMANDS
-                ):  # such as OBJECT HELP, which needs no keyspace
+                # OBJECT HELP and the like need no keyspace. An empty node flushes only itself.
+                if command.name not in FAN_OUT_COMMANDS or (
+                    command.name in FLUSHES and self._is_empty()
+                ):
                     self.answer(
                         connection, execute(command.handler, self._keyless.keyspace(), argv)
                     )
@@ -437,6 +441,11 @@ class ClusterRouter:
             self._reject(connection, refusal)
         is_one_partition = len(shares) == 1 and routed == len(argvs)
         self._submit_shares(command, shares, raw if is_one_partition else b"", logged)
+
+    def _is_empty(self) -> bool:
+        """Return whether the topology gives this node no replica, although one may be left over."""
+        own = self.view.own_number
+        return own not in self.view.shown and not any([own in each for each in self.view.voters])
 
     def _run_keyless(
         self,
@@ -570,7 +579,7 @@ class ClusterRouter:
         reply_order = self._reply_orders.get(connection.id)
         if reply_order is None:
             reply_order = self._reply_orders[connection.id] = ReplyOrder(
-                self.view.key_reporters(), self._log_order
+                self.view.key_reporters(), self._log_order, self._runtime.monotonic_ms()
             )
             if self._losses_sent:
                 reply_order.losses_known = self._losses_sent.get(_client_key(connection)[0], 0)
@@ -645,8 +654,15 @@ class ClusterRouter:
         """Record that the client has fetched the current slot map."""
         reply_order = self._reply_order(connection)
         reply_order.masters, reply_order.has_map = self.view.key_reporters(), True
+        reply_order.map_ms = self._runtime.monotonic_ms()
         losses = reply_order.losses_known = self.shares.losses
         self._slot_maps.record(_client_key(connection), subcommand, reply_order.masters, losses)
+
+    def has_omitted(self, asked: Argv, partition: int) -> Reply:
+        """Answer a peer's HAS_OMITTED."""
+        if asked[0] == b"SCAN":
+            return [b"0", self.shares.encoded_scans(int(asked[1]))]
+        return CommandError(OMITTED) if self.shares.has_just_omitted(asked[0], partition) else OK
 
     def _knows_losses(self, connection: Session) -> bool:
         """Return whether the client has fetched the map since this node last lost slots."""
@@ -760,6 +776,11 @@ class ClusterRouter:
         fan_out.client = connection
         if is_listing:
             fan_out.start_listing(wanted, has_missed_loss, adds_lost)
+        elif command.name == b"SCAN":
+            host = connection.host
+            fan_out.start_scan(
+                ScanCall(self.view, self.shares, self.calls, self._runtime, reply_order, host)
+            )
         else:
             fan_out.start(wanted, self._libraries, self._runtime.rng)
 

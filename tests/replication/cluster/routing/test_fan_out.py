@@ -171,7 +171,8 @@ def test_a_count_that_begins_after_a_failover_gets_no_error(filled: SimulatedClu
 def test_listings_are_complete_in_the_simulator() -> None:
     def is_exercised(counts) -> bool:
         return all(
-            counts[f"{kind} checked"] for kind in ("scans", "scans of one slot", "key lists")
+            counts[f"{kind} checked"]
+            for kind in ("scans", "scans of one slot", "scans of one master", "key lists")
         )
 
     run_until_exercised(ListingCluster, 30, is_exercised, times=1)
