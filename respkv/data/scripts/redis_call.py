@@ -21,6 +21,7 @@ from respkv.data.commands.arguments import INT32_MAX, INT32_MIN, parse_int64, pa
 from respkv.data.commands.common.blocking import check_timeout, parse_timeout_ms
 from respkv.data.commands.common.import_guard import IMPORTING, is_read_only, write_refusal
 from respkv.data.commands.common.lost_values import first_loss, refusal_for_loss, spread_loss
+from respkv.data.commands.common.scan_options import tagged_slot
 from respkv.data.commands.estimates import check_fits, estimate_elements
 from respkv.data.commands.generic.sort_store import is_logged
 from respkv.data.commands.routing import slot_of_command
@@ -50,6 +51,10 @@ from respkv.data.wire.reply import OK, Reply
 from respkv.data.wire.streamed_reply import LONG_ITEMS, is_long
 
 NOT_LOCAL: Final = b"ERR Script attempted to access a non local key in a cluster node"
+NEEDS_TAG: Final = (
+    b"ERR in cluster mode, a script can use %b only with a pattern that begins with the hash tag "
+    b"of its declared keys, such as {tag}*"
+)
 READ_ONLY: Final = b"ERR Write commands are not allowed from read-only scripts."
 UNKNOWN: Final = b"ERR Unknown Redis command called from script"
 WRONG_ARITY: Final = b"ERR Wrong number of args calling Redis command from script"
@@ -305,15 +310,30 @@ class Caller:
             slot = slot_of_command(command, argv)
         except CrossSlot:
             slot = -1
+        is_listing = slot < 0 and command.name in (b"KEYS", b"SCAN")
+        if is_listing:
+            slot = _listed_slot(command, argv)
         if slot == self._slot and slot >= 0:
             return
         if self.counted_as:
             self._keyspace.node.count_cross_slot(self.counted_as)
             self._slot = None
             return
+        if is_listing:
+            raise CommandError(NEEDS_TAG % command.name)
         if slot < 0 and not command.keys[0] and not command.flags & MOVABLE_KEYS:
             raise NotAllowedInScript  # it would see this partition only
         raise CommandError(NOT_LOCAL)
+
+
+def _listed_slot(command: Command, argv: Argv) -> int:
+    """Return the slot of all keys that KEYS or SCAN can list; -1 if there are several."""
+    pattern = argv[1] if command.name == b"KEYS" else b"*"
+    for at in range(2, len(argv) - 1, 2):
+        if argv[at].upper() == b"MATCH":  # the last one counts
+            pattern = argv[at + 1]
+    slot = tagged_slot(pattern)
+    return -1 if slot is None else slot
 
 
 def _ping(_: Keyspace, argv: Argv) -> Reply:

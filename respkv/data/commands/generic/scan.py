@@ -27,11 +27,13 @@ from respkv.data.keyspace.iteration import (
 )
 from respkv.data.keyspace.key_walk import KeyWalk
 from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.scan_generations import GENERATIONS
 from respkv.data.keyspace.types.values import Value, type_name
 from respkv.data.wire.reply import ArrayInParts, Reply, SteppedReply
 from respkv.data.wire.streamed_reply import LONG_ITEMS
 
 Select = Callable[[list[bytes]], list[bytes]]
+_PER_SPLIT: Final = 97  # generations; so a split differs from a few other changes
 
 
 class KeyList:
@@ -118,8 +120,10 @@ def scan(keyspace: Keyspace, argv: Argv) -> Reply:
     """Return a page of keys. A key that exists throughout the scan is returned at least once."""
     options = scan_options(keyspace, argv, 1)
     options.parse(argv, 2, accepts_type=True)
-    if not (keyspace.node.in_cluster or keyspace.context.in_legacy_script):
-        options.resume(keyspace, keyspace.scans.of_database(keyspace.db_index), keyspace.size())
+    context = keyspace.context
+    # The cursors of a cluster's clients have their own form: see `scan_cursor.py`.
+    if (context.in_script or not keyspace.node.in_cluster) and not context.in_legacy_script:
+        options.resume(keyspace, _generation(keyspace), keyspace.size())
     if options.goes_by_hashes:
         return keys_by_hashes(keyspace, options)
     position, count = (0, INT64_MAX) if options.shares else (options.cursor, options.count)
@@ -133,6 +137,13 @@ def scan(keyspace: Keyspace, argv: Argv) -> Reply:
     if options.type_name is not None:
         keys = [key for key in keys if _type_at(keyspace, key) == options.type_name]
     return [cursor, keys]
+
+
+def _generation(keyspace: Keyspace) -> int:
+    """Return the generation of the keys' positions, which each split of the partition changes."""
+    split = keyspace.split
+    splits = ((split.partitions - 1) // split.initial).bit_length() if split.initial else 0
+    return (keyspace.scans.of_database(keyspace.db_index) + splits * _PER_SPLIT) % GENERATIONS
 
 
 def scan_warm(
