@@ -5,12 +5,10 @@ from respkv.data.commands.table import (
     CONNECTION,
     MOVABLE_KEYS,
     PUBSUB,
-    SCRIPT,
     Argv,
     Command,
     keys_of,
 )
-from respkv.data.keyspace.local import NodeEnvironment
 from respkv.data.keyspace.slots import slot_of
 
 
@@ -19,19 +17,13 @@ def is_routed(command: Command) -> bool:
     return not command.flags & CONNECTION or bool(command.flags & PUBSUB and command.specs)
 
 
-def count_cross_slot(node: NodeEnvironment, command: Command, argvs: list[Argv]) -> None:
-    """Count the calls whose keys are in several slots. Scripts are counted when they run."""
-    if not command.flags & SCRIPT:
-        for argv in argvs:
-            keys = keys_of(command, argv)
-            if len(keys) > 1 and spans_slots(keys):
-                node.count_cross_slot((command.inner or command).display_name)
-
-
-def spans_slots(keys: list[bytes]) -> bool:
-    """Return whether the keys are in several slots."""
-    first = slot_of(keys[0]) if keys else 0
-    return any(slot_of(key) != first for key in keys[1:])
+def spanning_keys(keys: list[bytes]) -> list[bytes]:
+    """Return two of the keys that are in different slots; none if all have the same slot."""
+    first = slot_of(keys[0]) if len(keys) > 1 else 0
+    for at in range(1, len(keys)):
+        if slot_of(keys[at]) != first:
+            return [keys[0], keys[at]]
+    return []
 
 
 def slot_of_command(command: Command, argv: Argv) -> int:

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import Final
 
 from respkv.base.semantics import SEMANTICS
+from respkv.data.keyspace.cross_slot import ScriptFinding
 
 # The modes of `CommandContext.enter`. At most one runner; a read that needs no entry has none.
 IN_BATCH: Final = 1  # a committed batch, which may include reads, for the clients of this node
@@ -59,6 +60,7 @@ class CommandContext:
         self.user: bytes = b""  # ACL user that a script runs as; empty: unrestricted
         self.client_id: int = 0  # of that user's connection, for ACL LOG; 0 on another node
         self.script_calls: int = 0  # that have yet to be added to their client's commands
+        self.cross_slot: list[ScriptFinding] = []  # likewise yet to be counted for their client
         # Set during speculative execution (before the batch is logged), so that scripts may write.
         self.effects: Effects | None = None
         self.on_script_read: Callable[[list[bytes]], None] | None = None  # gets each read's keys

@@ -10,6 +10,7 @@ from respkv.base.semantics import SEMANTICS
 from respkv.data.budget.memory import MemoryBudget
 from respkv.data.keyspace.cache.backing import Backing
 from respkv.data.keyspace.command_stats import CommandStats
+from respkv.data.keyspace.cross_slot import Kind, Offences, offences_in
 from respkv.data.keyspace.hash_order import HashOrders
 from respkv.data.keyspace.lazyfree import LazyFreeQueue
 from respkv.data.keyspace.lru_lfu import AccessTracker
@@ -91,8 +92,8 @@ class NodeEnvironment:
         self.filter_defaults: FilterDefaults = STANDARD_FILTER
         self.in_cluster: bool = False  # True: a script may use the keys of one slot only
         self.layout: Layout | None = None  # as far as the node knows; only in cluster mode
-        # Calls that cluster mode would refuse, by hour and name. Empty except in replicated mode.
-        self.cross_slot: list[dict[str, int]] = []
+        # Calls that cluster mode would refuse, by hour and kind. Empty except in replicated mode.
+        self.cross_slot: list[dict[Kind, Offences]] = []
         self.is_paused: bool = False  # during CLIENT PAUSE, no expiry or eviction is logged
         self.maxmemory_bytes: int = 0  # 0: no limit
         self.refuses_huge: bool = False  # see `respkv.data.commands.estimates`
@@ -104,10 +105,14 @@ class NodeEnvironment:
         # `Monitors.script`, which encloses each run of a script; None if there is no MONITOR.
         self.monitor_script: Callable[[int, list[bytes], bool], Any] | None = None
 
-    def count_cross_slot(self, name: str) -> None:
-        """Count a call for `respkv cluster shard --dry-run`."""
-        if self.cross_slot:
-            self.cross_slot[-1][name] = self.cross_slot[-1].get(name, 0) + 1
+    def count_cross_slot(self, kind: Kind, client: str, keys: list[bytes], calls: int = 1) -> int:
+        """Count a call for `respkv cluster shard --dry-run`; return this hour's count of its kind."""
+        if not self.cross_slot:
+            return 0
+        offences = offences_in(self.cross_slot[-1], kind)
+        offences.count += calls
+        offences.add_example(client, keys)
+        return offences.count
 
     def configure(self, option: Callable[[str], Any]) -> None:
         """Reload the options from the configuration; `option` returns a directive's value."""

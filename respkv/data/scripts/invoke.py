@@ -4,7 +4,7 @@ from typing import Any
 
 from respkv.base.errors import CommandError, copy_of
 from respkv.data.commands.arguments import parse_int64
-from respkv.data.commands.routing import spans_slots
+from respkv.data.commands.routing import spanning_keys
 from respkv.data.commands.table import Argv
 from respkv.data.keyspace.keyspace import Keyspace
 from respkv.data.keyspace.slots import slot_of
@@ -49,12 +49,15 @@ def call(keyspace: Keyspace, program: Program, count: int, argv: Argv, read_only
         slot = slot_of(argv[3]) if count else -1
     elif keyspace.node.cross_slot:
         counted_as = "fcall" if argv[0][:1] in b"Ff" else "eval"
-        if flags & NO_CLUSTER or (count > 1 and spans_slots(argv[3 : 3 + count])):
-            keyspace.node.count_cross_slot(counted_as)
+        declared = argv[3 : 3 + count]
+        spanning = spanning_keys(declared)
+        if spanning or flags & NO_CLUSTER:
+            keyspace.context.cross_slot.append((counted_as, program.name, spanning or declared[:1]))
         else:
             slot = slot_of(argv[3]) if count else -1
     caller = Caller(keyspace, argv, read_only or flags & NO_WRITES != 0, refusal, slot)
-    caller.counted_as = counted_as
+    if counted_as:
+        caller.counted_as, caller.script = counted_as, program.name
     if keyspace.node.monitor_script is None:
         reply = engine().run(program, keyspace, count, argv, caller)
     else:

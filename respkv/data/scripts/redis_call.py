@@ -24,7 +24,7 @@ from respkv.data.commands.common.lost_values import first_loss, refusal_for_loss
 from respkv.data.commands.common.scan_options import tagged_slot
 from respkv.data.commands.estimates import check_fits, estimate_elements
 from respkv.data.commands.generic.sort_store import is_logged
-from respkv.data.commands.routing import slot_of_command
+from respkv.data.commands.routing import slot_of_command, spanning_keys
 from respkv.data.commands.table import (
     BLOCKING,
     CONNECTION,
@@ -112,6 +112,7 @@ class Caller:
         self._effects = keyspace.context.effects
         self._slot = slot
         self.counted_as = ""  # replicated mode: a key outside `slot` is allowed, and counted once
+        self.script = b""  # the name under which it is counted
         # Under a memory limit: makes room for so many bytes, or ends the script.
         self.reserve: Callable[[int], None] | None = None
         self._read_only = read_only
@@ -316,7 +317,9 @@ class Caller:
         if slot == self._slot and slot >= 0:
             return
         if self.counted_as:
-            self._keyspace.node.count_cross_slot(self.counted_as)
+            keys = (self._argv[3:4] if self._slot != -1 else []) + keys_of(command, argv)
+            finding = self.counted_as, self.script, spanning_keys(keys) or keys[:1]
+            self._keyspace.context.cross_slot.append(finding)
             self._slot = None
             return
         if is_listing:

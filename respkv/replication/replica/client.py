@@ -229,6 +229,10 @@ class Client:
     def count_error(self, error: CommandError) -> None:
         """Count an error that is nested in a transaction's reply."""
 
+    def describe(self) -> str:
+        """Return the name and the host by which an operator finds the client; empty if unknown."""
+        return ""
+
     def count_script_calls(self, calls: int) -> None:
         """Count the commands that the client's scripts have called."""
 

@@ -8,7 +8,7 @@ from zlib import crc32
 
 from respkv.base.errors import CommandError, CrossSlot, Discarded, copy_of
 from respkv.data.commands.generic.sort_store import is_logged
-from respkv.data.commands.routing import is_routed, slot_of_command
+from respkv.data.commands.routing import is_routed, slot_of_command, spanning_keys
 from respkv.data.commands.table import (
     AFTER_REPLIES,
     ALLOW_BUSY,
@@ -22,10 +22,12 @@ from respkv.data.commands.table import (
     SCRIPT,
     WRITE,
     Command,
+    keys_of,
     lookup,
     resolve_logged,
 )
 from respkv.data.commands.transactions import condition_keys
+from respkv.data.keyspace.cross_slot import offences_in
 from respkv.data.keyspace.keyspace import Watched
 from respkv.data.keyspace.slots import slot_of
 from respkv.data.scripts.cache import is_evalsha, is_function
@@ -282,7 +284,7 @@ class Multi:
         if self._node.environment.cross_slot and not fits_one_slot(
             transaction, transaction.watches
         ):
-            self._node.environment.count_cross_slot("multi")
+            self._count_cross_slot(session, transaction)
         if sent is not argv:
             self._add_ticket(session, transaction, sent)
         if self._uses_index:
@@ -318,6 +320,13 @@ class Multi:
         if is_awaited and not (session.is_waiting or session.closing):
             session.inbox.begin_wait(reasons.TRANSACTION)
             session.when_answered(partial(self._settle_after, session, transaction))
+
+    def _count_cross_slot(self, session: Session, transaction: Transaction) -> None:
+        kind = "multi", b"", session.principal.name
+        offences = offences_in(self._node.environment.cross_slot[-1], kind)
+        offences.count += 1
+        if offences.needs_example(session.describe()):
+            offences.add_example(session.describe(), _example_keys(transaction))
 
     def _shares_outcome(self, session: Session, transaction: Transaction, argv: Argv) -> bool:
         """Return whether the rest of the pipeline joins the transaction's batch or read round.
@@ -452,6 +461,15 @@ class Multi:
 
     def _encode_again(self, transaction: Transaction) -> None:
         self._raws = [encode_command(argv) for _, argv, local in transaction.commands if not local]
+
+
+def _example_keys(transaction: Transaction) -> list[bytes]:
+    """Return two of a transaction's keys that are in different slots, if it has any."""
+    keys = [watched[1] for watched in transaction.watches if watched != ALWAYS_CHANGED]
+    keys += condition_keys(transaction.conditions or [])
+    for _, argv, _ in transaction.commands:
+        keys += keys_of(resolve_logged(argv), argv)
+    return spanning_keys(keys)
 
 
 def fits_one_slot(transaction: Transaction, watches: list[Watched]) -> bool:

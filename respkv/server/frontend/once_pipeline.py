@@ -9,7 +9,6 @@ from zlib import crc32
 
 from respkv.base.errors import CommandError, NeedsUpgrade
 from respkv.data.commands.generic.once import REPLY_COMMAND
-from respkv.data.commands.routing import count_cross_slot
 from respkv.data.commands.table import (
     ADMIN,
     BLOCKING,
@@ -28,6 +27,7 @@ from respkv.data.commands.table import (
 from respkv.data.keyspace.positions.requests import serialize
 from respkv.data.wire.request import parse_batch
 from respkv.data.wire.run import encode_command
+from respkv.replication.replica.execution.call import count_cross_slot
 from respkv.replication.replica.execution.transaction import TICKET_COMMAND, Transaction
 from respkv.server.node.clients.session import Session
 from respkv.server.node.node import Node
@@ -57,7 +57,7 @@ def submit_pipeline(node: Node, session: Session, record: bytes, ticket: bytes, 
         node.command_stats.call(command.stats_number, len(argvs))
         session.activity.commands += len(argvs)
         if command.has_several_keys and node.environment.cross_slot:
-            count_cross_slot(node.environment, command, argvs)
+            count_cross_slot(node.environment, session, command, argvs)
         for argv in argvs:
             transaction.commands.append((command.handler, argv, False))
     if node.monitors:

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Any
 
-from respkv.tools.admin.formatting import plural
+from respkv.tools.admin.formatting import plural, shown
 from respkv.tools.admin.members import submit_change
 from respkv.tools.admin.membership import MembershipReader
 from respkv.tools.admin.waiting import REQUEST_TIMEOUT_SECONDS, wait
@@ -12,6 +12,8 @@ from respkv.tools.remote.target import Target
 
 IRREVERSIBLE = "every application will need a Redis Cluster client, and this cannot be undone"
 DAY_SECONDS = 86_400  # the nodes keep their counts for this long
+REQUESTS_SHOWN = 50
+_REQUEST_NAMES = {"psubscribe": "subscriptions to keyspace notifications"}
 
 
 def plan_sharding(target: Target, is_dry_run: bool, show: Callable[[str], None]) -> dict[str, Any]:
@@ -107,6 +109,22 @@ def _duration(seconds: int) -> str:
     return plural(seconds, "second")
 
 
+def _show_requests(requests: list[dict[str, Any]], show: Callable[[str], None]) -> None:
+    if requests:
+        show("these requests would break:")
+    for each in requests[:REQUESTS_SHOWN]:
+        name = _REQUEST_NAMES.get(each["command"], each["command"].upper())
+        if each["script"]:
+            name += f" of {'function' if name == 'FCALL' else 'script'} {each['script']}"
+        user = f" by user {shown(each['user'].encode())}" if each["user"] else ""
+        show(f"  {name}{user} ({each['count']:,})")
+        for example in each["examples"]:
+            keys = " and ".join([shown(key.encode()) for key in example["keys"]])
+            show(f"    client {example['client'] or 'unknown'}" + f", with {keys}" * bool(keys))
+    if len(requests) > REQUESTS_SHOWN:
+        show(f"  and {len(requests) - REQUESTS_SHOWN} rarer kinds, which --json lists")
+
+
 def _show_findings(report: dict[str, Any], show: Callable[[str], None]) -> None:
     for db, keys in report["databases"].items():
         show(f"database {db} has {plural(keys, 'key')}")
@@ -114,6 +132,7 @@ def _show_findings(report: dict[str, Any], show: Callable[[str], None]) -> None:
         show("cluster clients can connect already; the option report-cluster decides that")
     for warning in report["warnings"]:
         show(f"warning: {warning}")
+    _show_requests(report.get("requests", []), show)  # 0.9.0 does not list them
     if report["obstacle"]:
         show(f"it would be refused: {report['obstacle']}")
     elif not report["warnings"]:

@@ -37,7 +37,11 @@ from respkv.replication.replica.core.message_forwarding import (
 )
 from respkv.replication.replica.core.reads import ENTRY_BYTES_MAX
 from respkv.replication.replica.core.wake_notices import await_served
-from respkv.replication.replica.execution.call import count_script_calls, execute
+from respkv.replication.replica.execution.call import (
+    count_cross_slot_scripts,
+    count_script_calls,
+    execute,
+)
 from respkv.replication.replica.execution.forwarded_results import (
     Results,
     encode_results,
@@ -123,6 +127,8 @@ class Executor:
             )
             if keyspace.context.script_calls:
                 count_script_calls(keyspace, client)
+            if keyspace.context.cross_slot:
+                count_cross_slot_scripts(keyspace, principal.name, client)
             if has_blocked:
                 self._blocked.block(replica, client, keyspace.context.position - 1, replies.pop())
             if client is not None:
@@ -461,6 +467,8 @@ class Executor:
         if results:
             for item, replies in ran:
                 results.pop_times(item, replies, replica.keyspace.node.command_stats)
+            if results:
+                results.pop_cross_slot([item for item, _ in ran], replica.keyspace.node)
         answered = items[:done] if origin.has_rest or batch.is_part else None
         del items[:done]
         if answered is not None:

@@ -6,7 +6,6 @@ from respkv.base.errors import CommandError, Discarded, HugeCommand
 from respkv.data.commands.common.blocking import is_blocking, unblock_reply
 from respkv.data.commands.estimates import ALWAYS_FITS_BYTES, Need, estimate_elements
 from respkv.data.commands.generic.once import recaller
-from respkv.data.commands.routing import count_cross_slot
 from respkv.data.commands.table import (
     BLOCKING,
     DENYOOM,
@@ -32,6 +31,7 @@ from respkv.replication.replica.core.base import ReplicaParts
 from respkv.replication.replica.core.blocking import BlockedClients
 from respkv.replication.replica.core.late_writes import is_late
 from respkv.replication.replica.core.reads import ReadPath
+from respkv.replication.replica.execution.call import count_cross_slot
 from respkv.replication.replica.execution.effects_log import encode_watched, logged_conditions
 from respkv.replication.replica.execution.transaction import Transaction
 from respkv.replication.replica.node_storage import AMPLE
@@ -118,7 +118,7 @@ class WritePath(ReadPath):
         if self.is_crowded:
             self._storage.is_crowded = True
         if self.routing.forwards_writes and command.has_several_keys:
-            count_cross_slot(node, command, argvs)
+            count_cross_slot(node, client, command, argvs)
         if may_block:
             client.blocking_calls += 1
             self._blocked.record_submitted(self, client, command, argvs, raw, 0)

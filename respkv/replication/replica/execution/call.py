@@ -15,7 +15,11 @@ from respkv.base.errors import (
     drop_frames,
 )
 from respkv.data.commands.common.lost_values import lost_error, spread_loss
+from respkv.data.commands.routing import spanning_keys
+from respkv.data.commands.table import SCRIPT, Argv, Command, keys_of
+from respkv.data.keyspace.cross_slot import ScriptFinding
 from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.local import NodeEnvironment
 from respkv.data.storage.damage import RecordDamaged, RecordLost, RecordUnreadable
 from respkv.data.wire.reply import Reply, note_call
 from respkv.replication.replica.client import Client
@@ -27,6 +31,7 @@ _RERAISED: Final = (
     *(LogTimeBehind, ScriptTooSlow, ScriptUndone),
 )
 _ITSELF: Final = object()
+_SAMPLE_STRIDE: Final = 61  # a prime, so that clients which take turns all appear
 
 internal_errors = 0  # unexpected exceptions in handlers, which are bugs; CI fails if not 0
 last_failed_command = ""
@@ -97,3 +102,30 @@ def count_script_calls(keyspace: Keyspace, client: Client | None) -> None:
     calls, keyspace.context.script_calls = keyspace.context.script_calls, 0
     if client is not None:
         client.count_script_calls(calls)
+
+
+def count_cross_slot(
+    node: NodeEnvironment, client: Client, command: Command, argvs: list[Argv]
+) -> None:
+    """Count the calls whose keys are in several slots. Scripts are counted when they run."""
+    if not command.flags & SCRIPT:
+        for argv in argvs:
+            if keys := spanning_keys(keys_of(command, argv)):
+                kind = (command.inner or command).display_name, b"", client.principal.name
+                node.count_cross_slot(kind, client.describe(), keys)
+
+
+def count_cross_slot_scripts(
+    keyspace: Keyspace, user: bytes, client: Client | None
+) -> list[ScriptFinding]:
+    """Count the scripts that have just left their slot; return a sample of them."""
+    findings, keyspace.context.cross_slot = keyspace.context.cross_slot, []
+    described = "" if client is None else client.describe()
+    sample: list[ScriptFinding] = []
+    for finding in findings:
+        count = keyspace.node.count_cross_slot(
+            (finding[0], finding[1], user), described, finding[2]
+        )
+        if count < _SAMPLE_STRIDE or count % _SAMPLE_STRIDE == 0:
+            sample.append(finding)
+    return sample

@@ -9,7 +9,8 @@ and the commands that read in between. Replaying the entry shows neither who wro
 NOLOOP needs, nor whether a read came before or after a write.
 
 The last entry of a batch ends with the microseconds of each call, for the follower's statistics.
-Stored entries of older releases lack them.
+Stored entries of older releases lack them. A sample of the scripts that cluster mode would refuse
+may follow, so that the follower can name their clients. Older releases do not read that far.
 """
 
 import struct
@@ -31,7 +32,8 @@ from respkv.data.commands.arguments import parse_int64
 from respkv.data.commands.common.blocking import BlockedReply
 from respkv.data.commands.table import AS_USER, PUBSUB, READONLY, SCRIPT, Argv, lookup
 from respkv.data.keyspace.command_stats import CommandStats
-from respkv.data.keyspace.local import Change
+from respkv.data.keyspace.cross_slot import NAME_BYTES_MAX, ScriptFinding
+from respkv.data.keyspace.local import Change, NodeEnvironment
 from respkv.data.keyspace.positions.requests import unwrapped
 from respkv.data.scripts.as_user import AsUser
 from respkv.data.wire.reply import EncodedReply, Reply, encode, is_error
@@ -324,6 +326,9 @@ def encode_results(outcomes: list[Outcome], batch: Batch, stats: CommandStats) -
     if len(outcomes) == len(batch.items):
         for outcome in outcomes:
             _write_times(out, outcome, stats)
+        for position, outcome in enumerate(outcomes):
+            if outcome.cross_slot is not None:
+                _write_cross_slot(out, position, outcome.cross_slot)
     return b"".join([*parts, out.getvalue()])
 
 
@@ -342,6 +347,12 @@ def _write_times(out: BytesWriter, outcome: Outcome, stats: CommandStats) -> Non
         write_u32_le(out, int(min((end - began) * 1e6, 4e9)))
         stats.note_run_for_peer(calls[position][1], end - began)
         began = end
+
+
+def _write_cross_slot(out: BytesWriter, position: int, findings: list[ScriptFinding]) -> None:
+    for name, script, keys in findings:
+        shown = [key[:NAME_BYTES_MAX] for key in keys]
+        out.write(encode_command([b"%d" % position, name.encode(), script, *shown]))
 
 
 class Results:
@@ -411,6 +422,16 @@ class Results:
             for at, argv in enumerate(item.argvs):
                 reply = replies[at] if at < len(replies) else None
                 stats.record_forwarded(item.handler, argv, seconds, item.client, reply, not replies)
+
+    def pop_cross_slot(self, items: list[Item], node: NodeEnvironment) -> None:
+        """Name the clients of the scripts that follow the times. The leader has counted them."""
+        rest, self._at = self._payload[self._at :], len(self._payload)
+        for argvs, _ in RequestParser(len(rest)).feed_logged(rest):
+            for words in argvs:
+                item = items[parse_int64(words[0])]
+                if item.client is not None:
+                    kind = words[1].decode(), words[2], item.principal.name
+                    node.count_cross_slot(kind, item.client.describe(), words[3:], 0)
 
     def _number(self) -> int:
         self._at += 4

@@ -14,13 +14,18 @@ from respkv.base.errors import CommandError
 from respkv.data.commands.common.blocking import BlockedReply, caller
 from respkv.data.keyspace.blocked import BlockedCallId
 from respkv.data.keyspace.context import IN_FORWARDED_SPECULATION, IN_SPECULATION, READING, WRITING
+from respkv.data.keyspace.cross_slot import ScriptFinding
 from respkv.data.keyspace.keyspace import Keyspace
 from respkv.data.keyspace.local import Change
 from respkv.data.scripts.preemption import Task
 from respkv.data.wire.reply import EncodedReply, Reply, encode, frozen, is_error
 from respkv.replication.replica.batch import COMPOSED, LOCAL, LOGGED, READ, Batch
 from respkv.replication.replica.client import Item
-from respkv.replication.replica.execution.call import count_script_calls, execute
+from respkv.replication.replica.execution.call import (
+    count_cross_slot_scripts,
+    count_script_calls,
+    execute,
+)
 from respkv.replication.replica.execution.effects_log import EntryEffects
 from respkv.replication.replica.execution.transaction import Transaction, checked
 from respkv.replication.replica.execution.unblock import finish_write
@@ -43,6 +48,7 @@ class Outcome:
         # Of a forwarded item: when it ran, and when each call ended if they are timed one by one.
         self.began = self.ended = 0.0
         self.ends: list[float] | None = None
+        self.cross_slot: list[ScriptFinding] | None = None  # only its own node knows the client
 
 
 class Speculation:
@@ -147,6 +153,7 @@ class Speculation:
             keyspace.end_entry()
         finally:
             keyspace.context.effects = keyspace.context.publish = None
+            keyspace.context.cross_slot.clear()  # of a script that is undone
             keyspace.context.leave(outer)
 
     def _entry_bytes(self) -> int:
@@ -261,6 +268,8 @@ class Speculation:
             )
         if keyspace.context.script_calls:
             count_script_calls(keyspace, client)
+        if keyspace.context.cross_slot:
+            outcome.cross_slot = count_cross_slot_scripts(keyspace, principal.name, client)
         if keyspace.local.changed:
             outcome.changed, keyspace.local.changed = keyspace.local.changed, []
 

@@ -25,7 +25,7 @@ from respkv.data.commands.arguments import parse_int64
 from respkv.data.commands.generic.dump_restore import dumped_value
 from respkv.data.commands.generic.keys import del_
 from respkv.data.commands.key_specs import KeySpec
-from respkv.data.commands.routing import spans_slots
+from respkv.data.commands.routing import spanning_keys
 from respkv.data.commands.table import AFTER_REPLIES, CONNECTION, TABLE, VARIES, WRITE, command
 from respkv.data.keyspace.keyspace import Keyspace, Watched
 from respkv.data.keyspace.slots import slot_of
@@ -327,7 +327,7 @@ class MigrationTask:
         node, slot = self._session.node, slot_of(self._options.keys[0])
         deadline_ms = node.runtime.monotonic_ms() + node.config["cluster-hold-ms"]
         while isinstance(router := node.router, ClusterRouter):
-            if self._db or spans_slots(self._options.keys):  # it began before `cluster shard`
+            if self._db or spanning_keys(self._options.keys):  # it began before `cluster shard`
                 raise CrossSlot
             replica = router.replica_of(slot)
             if replica is not None and replica.takes_commands:

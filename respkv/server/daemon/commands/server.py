@@ -217,7 +217,8 @@ def sentinel(session: ClientSession, argv: Argv) -> Reply:
     def check_failover() -> None:
         node.users.check(session, resolve([b"FAILOVER"]), [b"FAILOVER"])
 
-    return answer_sentinel(node, argv, session.endpoint, check_failover)
+    user, client = session.login.user_name, session.describe()
+    return answer_sentinel(node, argv, session.endpoint, check_failover, user, client)
 
 
 @command(name="COMMAND|INFO", arity=-2, flags=_ALWAYS, group="server", categories=_CATEGORIES,

@@ -4,6 +4,7 @@ import json
 from typing import Any, Final
 
 from respkv.base.errors import CommandError
+from respkv.data.acl.user import User
 from respkv.data.keyspace.slots import Layout
 from respkv.data.keyspace.snapshots.split import split_obstacle
 from respkv.data.wire.reply import OK
@@ -56,7 +57,7 @@ class Sharding:
                 TIMEOUT_MS / 1000 + 1,
             )
 
-    def check(self, topology: Topology, answered: Answered) -> None:
+    def check(self, topology: Topology, reader: User | None, answered: Answered) -> None:
         """Answer with the JSON report of `--dry-run`: the outcome, and what would break."""
         node, after = self._node, topology.copy()
         if after.on_every_node:
@@ -85,7 +86,9 @@ class Sharding:
             answered(json.dumps(fields | counts).encode())
 
         # The read brings a follower's keyspace up to date.
-        node.confirm_users(lambda read: self.counts.collect(lambda counts: report(counts, read)))
+        node.confirm_users(
+            lambda read: self.counts.collect(reader, lambda counts: report(counts, read))
+        )
 
     def _other_databases(self) -> dict[str, int]:
         databases = self._node.replica.keyspace.databases.items()

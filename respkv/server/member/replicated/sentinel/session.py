@@ -17,6 +17,7 @@ from respkv.base.errors import (
 from respkv.data.acl.user import DEFAULT
 from respkv.data.commands.arguments import parse_int64
 from respkv.data.commands.table import unknown_command
+from respkv.data.keyspace.cross_slot import client_text
 from respkv.data.wire.reply import OK, Reply, encode, one_line
 from respkv.data.wire.request import RequestParser
 from respkv.data.wire.run import Argv
@@ -207,7 +208,10 @@ class SentinelSession:
             case b"SENTINEL":
                 if subcommand_of(argv) in DISCOVERY:
                     self._node.library_warnings.record_sentinel_request(self.host)
-                return answer_sentinel(self._node, argv, self._endpoint, self._check_failover)
+                caller = b"", client_text(self._name, self.host)  # this port needs no user
+                return answer_sentinel(
+                    self._node, argv, self._endpoint, self._check_failover, *caller
+                )
             case b"AUTH" if len(argv) > 3:
                 raise BadSyntax()
             case b"AUTH":

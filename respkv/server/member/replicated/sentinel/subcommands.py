@@ -70,12 +70,17 @@ def subcommand_of(argv: Argv) -> bytes:
 
 
 def answer_sentinel(
-    node: Node, argv: Argv, endpoint: ClientEndpoint, check_failover: Callable[[], None]
+    node: Node,
+    argv: Argv,
+    endpoint: ClientEndpoint,
+    check_failover: Callable[[], None],
+    user: bytes,
+    client: str,
 ) -> Reply:
     """Answer a SENTINEL command, with the addresses that suit `endpoint`.
 
     `check_failover` raises if the client may not start a failover. No other subcommand has an
-    effect.
+    effect. `user` and `client` describe the caller, for `respkv cluster shard --dry-run`.
 
     Raises:
         CommandError: the reply is an error.
@@ -84,7 +89,7 @@ def answer_sentinel(
     if name in _UNSUPPORTED:
         raise CommandError(_NOT_CONFIGURABLE % name)
     if name in DISCOVERY:
-        node.environment.count_cross_slot("sentinel")
+        node.environment.count_cross_slot(("sentinel", b"", user), client, [])
     group = MonitoredGroup(node, endpoint)
     master = group.master
     if name == b"GET-MASTER-ADDR-BY-NAME":
