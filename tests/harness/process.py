@@ -168,7 +168,8 @@ class ServerProcess(Process):
         reply = self.ask(b"PING", seconds=2)
         if reply.startswith(b"-NOAUTH"):  # also sent while loading, so check the log
             logged = self.log.read_bytes()[self._log_from :]
-            return b"ready on" in logged or not {"--logfile", "--loglevel"}.isdisjoint(self.options)
+            is_silent = not {"--logfile", "--loglevel"}.isdisjoint(self.options)
+            return b"ready on" in logged or b"in no cluster yet" in logged or is_silent
         return reply == b"+PONG\r\n"
 
     def ask(self, line: bytes, seconds: float = WAIT_TIMEOUT_SECONDS) -> bytes:

@@ -123,7 +123,7 @@ class _Network(Machines[_Machine]):
 
     def connect(self, port: int, seconds: float | None) -> VirtualSocket:
         machine = self.nodes[port - PORT_BASE]
-        if not machine.booted:
+        if not (machine.booted or (machine.alive and machine.node.readiness.starts_empty)):
             raise ConnectionRefusedError(errno.ECONNREFUSED, "Connection refused")
         self._sockets.append(
             VirtualSocket(machine, FIRST_CLIENT_PORT + len(self._sockets), seconds)

@@ -5,8 +5,30 @@ from tests.planted_bugs.bug import GROWTH, PlantedBug
 _SPLITS = "tests.simulation --splits --seconds 36"
 _REPAIRS = "tests.simulation --repairs --seconds 45"
 _FINISH = "tests/replication/cluster/split/test_finish.py::"
+_MEETING = "tests/simulation/test_meeting.py::"
+_TWO_CLUSTERS = (
+    _MEETING + "test_two_clusters_arise_only_if_two_groups_got_all_slots_before_they_met"
+)
 
 BUGS = [
+    PlantedBug(
+        "meeting: a node with all slots ignores those it has met",
+        "replication/cluster/meeting.py",
+        [("self.state.slots == ALL_SLOTS and not self.state.met", "self.state.slots == ALL_SLOTS")],
+        test=_TWO_CLUSTERS,
+    ),
+    PlantedBug(
+        "meeting: every holder of slot 0 proposes",
+        "replication/cluster/meeting.py",
+        [("proposer == store.node_id and", "self.state.slots & 1 and")],
+        test=_TWO_CLUSTERS,
+    ),
+    PlantedBug(
+        "meeting: a group founds without its silent nodes",
+        "replication/cluster/meeting.py",
+        [("is_whole = not problems and ", "is_whole = ")],
+        test=_MEETING + "test_two_nodes_with_all_slots_wait_for_the_silent_node_that_connects_them",
+    ),
     PlantedBug(
         "three replicas for five replicated nodes",
         "replication/cluster/bootstrap.py",

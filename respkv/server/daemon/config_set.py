@@ -283,7 +283,7 @@ def _cluster_for(node: Node, changes: list[_Change]) -> Coordinator | None:
         CommandError: the node is still loading.
     """
     has_shared = any([change.option.is_shared for change in changes])
-    if not has_shared or node.cluster is None:
+    if not has_shared or node.cluster is None or node.readiness.is_new:
         return None
     if node.loading or node.coordinator is None:
         raise CommandError(node.readiness.loading_error)

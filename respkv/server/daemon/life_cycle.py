@@ -17,6 +17,8 @@ from respkv.data.log.files import FileSystem, join, replace_file
 from respkv.data.log.script_mark import IN_SERVER, ScriptMark
 from respkv.data.log.spares import Result, Spares, is_disk_full
 from respkv.data.log.wal import SEGMENT_BYTES, Wal
+from respkv.replication.cluster.join import Answer
+from respkv.replication.cluster.storage import Address
 from respkv.replication.consensus.election_timer import TICK_MS
 from respkv.replication.consensus.raft import Raft
 from respkv.replication.replica.core.base import ReplicaParts
@@ -179,6 +181,11 @@ class LifeCycle:
         raise NotImplementedError
 
     def spawn(self, work: Coroutine[object, object, None]) -> None:
+        raise NotImplementedError
+
+    def call_nodes(
+        self, addresses: list[Address], command: list[bytes], done: Callable[[list[Answer]], None]
+    ) -> None:
         raise NotImplementedError
 
     def grow(self) -> None:

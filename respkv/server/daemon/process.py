@@ -8,7 +8,7 @@ import os
 import secrets
 import signal
 import time
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any
 
@@ -23,12 +23,15 @@ from respkv.data.log.files import FileSystem
 from respkv.data.modules.json.value import TREES
 from respkv.data.scripts.engine import engine
 from respkv.data.scripts.preemption import unwind_abandoned
+from respkv.replication.cluster.join import Answer
+from respkv.replication.cluster.storage import Address
 from respkv.replication.replica.snapshots.hooks import ChildExport
 from respkv.server.daemon.cache_watch import CacheWatch, memory_beside
 from respkv.server.daemon.life_cycle import TICKS_PER_SECOND, Environment, LifeCycle
 from respkv.server.daemon.rdb_file.saver import RdbSaver
 from respkv.server.daemon.search.saved_indexes import SavedIndexes
 from respkv.server.frontend.connection import Connection
+from respkv.server.member.membership.bootstrap import PeerCaller
 from respkv.server.member.replicated.sentinel.port import SentinelPort
 from respkv.server.network.acceptor import SocketAcceptor
 from respkv.server.network.listener import listen_at_path
@@ -116,6 +119,7 @@ class Process(LifeCycle):
         )
         self._exports = ExportProcesses(storage.volume, self.spawn, node.checkpoints)
         self._heap = HeapTrimmer()
+        self._caller = PeerCaller(node.certificates.links)
         self._cache_watch = CacheWatch(
             storage.budget, time.monotonic, time.thread_time, self._memory_for_cache
         )
@@ -214,6 +218,20 @@ class Process(LifeCycle):
         task = self._loop.create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._task_done)
+
+    def call_nodes(
+        self, addresses: list[Address], command: list[bytes], done: Callable[[list[Answer]], None]
+    ) -> None:
+        """Ask other nodes at their client ports, in a background task."""
+
+        async def call() -> None:
+            answers = await self._caller.ask(addresses, command)
+            if self.discovery is not None:
+                self.discovery.bootstrapper.sources |= self._caller.sources
+            if not self.is_stopping:
+                done(answers)
+
+        self.spawn(call())
 
     def _task_done(self, task: "asyncio.Task[None]") -> None:
         self._tasks.discard(task)

@@ -1,5 +1,6 @@
 """A connection's remote and local address."""
 
+import socket
 from typing import Any, Final
 
 UNKNOWN: Final = ("?", 0)
@@ -17,6 +18,17 @@ def remote_address(transport: Any, accepted_from: object = None) -> tuple[str, i
 def local_address(transport: Any) -> tuple[str, int]:
     """Return the local host and port of a connection."""
     return _host_and_port(transport.get_extra_info("sockname"))
+
+
+def source_towards(address: str, port: int) -> str:
+    """Return the local IP address from which another is reached, or "". It sends nothing."""
+    family = socket.AF_INET6 if ":" in address else socket.AF_INET
+    try:
+        with socket.socket(family, socket.SOCK_DGRAM) as probe:
+            probe.connect((address, port))
+            return str(probe.getsockname()[0])
+    except OSError:
+        return ""
 
 
 def is_loopback_client(host: str) -> bool:

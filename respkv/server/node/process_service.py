@@ -4,6 +4,8 @@ from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from typing import Protocol
 
+from respkv.replication.cluster.join import Answer
+from respkv.replication.cluster.storage import Address
 from respkv.replication.replica.snapshots.hooks import ChildExport
 
 
@@ -60,6 +62,11 @@ class ProcessService(Protocol):
 
     def spawn(self, work: Coroutine[object, object, None]) -> None:
         """Run a background task. An exception in the task stops the node."""
+
+    def call_nodes(
+        self, addresses: list[Address], command: list[bytes], done: Callable[[list[Answer]], None]
+    ) -> None:
+        """Send RESPKV.FORM to client ports. `done` later gets the answers, in the same order."""
 
     def grow(self) -> None:
         """Turn this standalone server into the first node in replicated mode."""

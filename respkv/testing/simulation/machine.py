@@ -14,6 +14,7 @@ from respkv.data.keyspace.cache.value_records import ATTACHED_ELEMENTS
 from respkv.replication.cluster.bootstrap import BootstrapRequest
 from respkv.replication.cluster.initial_cluster import InitialCluster
 from respkv.replication.cluster.join import Answer
+from respkv.replication.cluster.storage import Address
 from respkv.replication.replica.protocol.codec import PeerMessage
 from respkv.replication.replica.replica import Replica
 from respkv.replication.replica.snapshots.manager import SnapshotManager
@@ -108,6 +109,11 @@ class SimulatedProcess(LifeCycle):
     def spawn(self, work: Coroutine[object, object, None]) -> None:
         work.close()
         raise NotImplementedError("a simulated node has no asyncio loop")
+
+    def call_nodes(
+        self, addresses: list[Address], command: list[bytes], done: Callable[[list[Answer]], None]
+    ) -> None:
+        self._host.call_nodes(addresses, command, done)
 
     def _new_gossip(self, owner: GossipOwner) -> Gossip:
         return SimulatedGossip(self._host, owner)
@@ -222,6 +228,8 @@ class Machine(Host):
         self.wal.cache_bytes = LOG_CACHE_BYTES
         if self.is_standalone:
             self._join()
+        elif self.discovery.formation.meeting.is_new:
+            self.discovery.formation.start(self._join)
         else:
             self._bootstrap()
 
@@ -328,8 +336,14 @@ class Machine(Host):
 
     def _ask(self, questions: Any, question: BootstrapRequest) -> None:
         bootstrapper = self.discovery.bootstrapper
-        argv = bootstrapper.command(question)
-        answers: list[Answer] = [None] * len(bootstrapper.peers)
+        answered = partial(self._round_answered, questions)
+        self.call_nodes(bootstrapper.peers, bootstrapper.command(question), answered)
+
+    def call_nodes(
+        self, addresses: list[Address], command: list[bytes], done: Callable[[list[Answer]], None]
+    ) -> None:
+        """Send a bootstrap request to several machines, as `PeerCaller` does."""
+        answers: list[Answer] = [None] * len(addresses)
         missing = set(range(len(answers)))
 
         def on_answer(position: int, answer: Answer) -> None:
@@ -337,10 +351,10 @@ class Machine(Host):
                 answers[position] = answer
                 missing.discard(position)
                 if not missing:
-                    self._round_answered(questions, answers)
+                    done(answers)
 
-        for position, (_, port) in enumerate(bootstrapper.peers):
-            self._others.ask(self, port - PORT_BASE, argv, partial(on_answer, position))
+        for position, (_, port) in enumerate(addresses):
+            self._others.ask(self, port - PORT_BASE, command, partial(on_answer, position))
             self.later(ANSWER_TIMEOUT, partial(on_answer, position, None))
 
     def _round_answered(self, questions: Any, answers: list[Answer]) -> None:

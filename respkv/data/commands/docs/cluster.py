@@ -26,12 +26,12 @@ TEXTS: Final = {
         complexity=BY_SUBCOMMAND,
     ),
     "CLUSTER|ADDSLOTS": Text(
-        _SLOTS,
+        "Give slots to a node that is in no cluster yet; they decide only when the cluster forms",
         since="3.0.0",
         syntax="slot:integer...",
     ),
     "CLUSTER|ADDSLOTSRANGE": Text(
-        _SLOTS,
+        "Give ranges of slots to a node that is in no cluster yet, like CLUSTER ADDSLOTS",
         since="7.0.0",
         syntax="start-slot_end-slot(start-slot:integer end-slot:integer)...",
     ),
@@ -104,7 +104,7 @@ TEXTS: Final = {
         complexity="O(N) for N connections",
     ),
     "CLUSTER|MEET": Text(
-        "Add the node that is waiting to join at an address, like `respkv cluster add`",
+        "Connect two nodes, of which at most one is in a cluster, or add a waiting or drained node",
         since="3.0.0",
         complexity=_MEMBERSHIP,
         syntax="ip port:integer [cluster_bus_port:integer@4.0.0]",
@@ -129,12 +129,12 @@ TEXTS: Final = {
         syntax="node-id",
     ),
     "CLUSTER|REPLICATE": Text(
-        "Refused: replicas are placed per partition, according to cluster-replication-factor",
+        "Has no effect: replicas are placed per partition, according to cluster-replication-factor",
         since="3.0.0",
         syntax="node-id",
     ),
     "CLUSTER|RESET": Text(
-        "Refused: use FLUSHALL to delete the data, or `respkv cluster replace` to replace a node",
+        "Make a node that is in no cluster yet forget its slots, the other nodes and its ID",
         since="3.0.0",
         syntax="[hard_soft(HARD | SOFT)]",
     ),
@@ -143,7 +143,7 @@ TEXTS: Final = {
         since="3.0.0",
     ),
     "CLUSTER|SET-CONFIG-EPOCH": Text(
-        _EPOCHS,
+        "Has no effect: epochs follow the Raft terms, which elections advance",
         since="3.0.0",
         syntax="config-epoch:integer",
     ),

@@ -94,9 +94,10 @@ SETINFO <option> <value>
 """,
     "CLUSTER": """
 ADDSLOTS <slot> [<slot> ...]
-    Refused: slots move only with their partition. See 'respkv cluster move'.
+    Give slots to a node that is in no cluster yet. A cluster forms once the nodes that
+    have met hold all slots, and then divides the slots by itself.
 ADDSLOTSRANGE <start slot> <end slot> [<start slot> <end slot> ...]
-    Refused, like ADDSLOTS.
+    Like ADDSLOTS, for ranges of slots.
 BUMPEPOCH
     Refused: epochs follow the Raft terms, which elections advance.
 COUNT-FAILURE-REPORTS <node-id>
@@ -104,9 +105,9 @@ COUNT-FAILURE-REPORTS <node-id>
 COUNTKEYSINSLOT <slot>
     Count the keys of <slot> in this node's replica. Scans the slot's whole partition.
 DELSLOTS <slot> [<slot> ...]
-    Refused, like ADDSLOTS.
+    Refused: slots move only with their partition. See 'respkv cluster move'.
 DELSLOTSRANGE <start slot> <end slot> [<start slot> <end slot> ...]
-    Refused, like ADDSLOTS.
+    Refused, like DELSLOTS.
 FAILOVER [FORCE|TAKEOVER]
     Transfer leadership to this node for every partition in which it is a voting
     follower. FORCE starts elections without the leaders' help. TAKEOVER is refused.
@@ -115,14 +116,14 @@ FORGET <node-id>
 GETKEYSINSLOT <slot> <count>
     List up to <count> keys of <slot> from this node's replica.
 FLUSHSLOTS
-    Refused, like ADDSLOTS.
+    Refused, like DELSLOTS.
 INFO
     Report whether every slot has a leader, with node, epoch and message counts.
 KEYSLOT <key>
     Compute the slot that <key>, or its hash tag, maps to.
 MEET <ip> <port> [<bus-port>]
-    Add the node that is waiting to join at this address, like 'respkv cluster add'.
-    <bus-port> is ignored.
+    Connect two nodes, of which at most one is in a cluster, or add a waiting or drained
+    node like 'respkv cluster add'. <bus-port> is ignored.
 MYID
     Return this node's permanent ID.
 MYSHARDID
@@ -133,14 +134,14 @@ SLOT-STATS
 NODES
     Describe each node on one line, as the master of the slots that it leads.
 REPLICATE <node-id>
-    Refused: replicas are placed per partition. See cluster-replication-factor.
+    Has no effect: replicas are placed per partition. See cluster-replication-factor.
 RESET [HARD|SOFT]
-    Refused: use FLUSHALL to delete the data, or 'respkv cluster replace' to replace a
-    node.
+    Make a node that is in no cluster yet forget its slots, the other nodes and its ID.
+    A member refuses it.
 SET-CONFIG-EPOCH <epoch>
-    Refused, like BUMPEPOCH.
+    Has no effect: epochs follow the Raft terms.
 SETSLOT <slot> (IMPORTING <node-id>|MIGRATING <node-id>|STABLE|NODE <node-id>)
-    Refused, like ADDSLOTS.
+    Refused, like DELSLOTS.
 REPLICAS <node-id>
     Return an empty list, because every node is reported as a master.
 SAVECONFIG

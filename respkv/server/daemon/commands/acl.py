@@ -51,6 +51,10 @@ _NO_FILE: Final = (
     b"the ACL SETUSER command and then issue a CONFIG REWRITE (assuming you have a Redis "
     b"configuration file set) in order to store users in the Redis configuration."
 )
+_NO_CLUSTER: Final = (
+    b"CLUSTERDOWN users belong to the cluster, and this node is in none yet: create the cluster "
+    b"first, or start the nodes with aclfile"
+)
 _NOT_LOADED: Final = b"ERR %bWARNING: ACL errors detected, no change to the previously active ACL rules was performed"
 _NOT_SAVED: Final = (
     b"ERR There was an error trying to save the ACLs. Please check the server logs for more "
@@ -80,7 +84,7 @@ def _change(session: ClientSession, argv: Argv, finish: Callable[[], Reply]) -> 
     """Commit an ACL change; reply with the result of `finish` once reachable nodes enforce it."""
     node = session.node
     if node.loading:
-        raise CommandError(node.readiness.loading_error)
+        raise CommandError(_NO_CLUSTER if node.readiness.is_new else node.readiness.loading_error)
     change = node.runtime.rng.below(1 << 30)
 
     def refresh_peers(has_ended: bool, then: Callable[[], None]) -> None:

@@ -4,6 +4,9 @@ A member whose options name none of the addresses that it knows has either moved
 cluster, or runs on a copied directory. It cannot tell which, so it never calls the old addresses:
 it waits for a majority of the members at the new ones, and then forgets the old. Copies of a
 majority thus form a separate deployment, and a single copy never starts.
+
+A member without such options asks the addresses that it has stored instead. If its machine no longer
+has its own, as in a new container, it also asks the machine's current one.
 """
 
 import asyncio
@@ -12,13 +15,20 @@ import logging
 from collections.abc import Callable, Container
 from typing import Final
 
+from respkv.base.config import Config
 from respkv.base.config.parsers import shown_address
 from respkv.data.log.damage import ForeignDirectory
+from respkv.replication.cluster.addresses import bound_hosts, is_host_name, listening_host
 from respkv.replication.cluster.initial_cluster import InitialCluster, Member
 from respkv.replication.cluster.locator import Locator
 from respkv.server.member.membership.bootstrap import PeerCaller, WaitReport, unreachable_self
-from respkv.server.member.membership.member_options import address_refusal, configured_addresses
+from respkv.server.member.membership.member_options import (
+    address_refusal,
+    configured_addresses,
+    is_found_by_meet,
+)
 from respkv.server.member.multiraft.cluster_file import Membership
+from respkv.server.network.addresses import source_towards
 from respkv.server.node.node import Node
 from respkv.server.node.stats.readiness import WAITING_FOR_PEERS
 
@@ -95,6 +105,8 @@ class Relocation:
         """
         own_id, delay = self._membership.node_id, SEARCH_SECONDS_MIN
         own_rounds = OWN_SEARCH_ROUNDS if self._has_new_list else 0
+        if is_found_by_meet(self._node.config) and len(self._members) > 1:
+            self._locator.unanswered = self._unlisted_addresses()
         while self._locator.unanswered:
             found = await self._ask()
             topology = self._membership.stored_topology()
@@ -123,6 +135,14 @@ class Relocation:
             if all(each in introduced for each in absent) and (own or own_rounds < 0):
                 return
 
+    def _unlisted_addresses(self) -> list[tuple[str, int]]:
+        membership = self._membership
+        addresses = [_address(membership.at_current_address(each)) for each in self._members]
+        recorded, local = _own_hosts(self._node.config, membership)
+        if membership.had_local_host and local != recorded:
+            addresses.append((local, _own_member(membership).port))
+        return sorted({(host, port) for host, port in addresses if host})
+
     async def _ask(self) -> list[Member]:
         locator = self._locator
         return locator.handle_answers(await self._caller.ask(locator.unanswered, locator.command()))
@@ -135,6 +155,30 @@ class Relocation:
         known = self._membership.at_current_address(member)
         bus_port = self._membership.peers.get(member.node_id, {}).get("bus_port") or known.bus_port
         return (_address(found), found.bus_port) != (_address(known), bus_port)
+
+
+def note_local_host(config: Config, membership: Membership) -> None:
+    """Record that a member's IP address is its machine's. One behind NAT never is, nor changes."""
+    if is_found_by_meet(config) and membership.stored_topology().number_of(membership.node_id):
+        recorded, local = _own_hosts(config, membership)
+        if recorded and recorded == local:
+            with contextlib.suppress(OSError):  # a full disk: the next start tries again
+                membership.persist_local_host()
+
+
+def _own_hosts(config: Config, membership: Membership) -> tuple[str, str]:
+    """Return this node's recorded IP address, and its machine's in that network; empty if none."""
+    host, port = _address(_own_member(membership))
+    if not host or is_host_name(host):
+        return "", ""
+    bound = bound_hosts(config)
+    return host, host if host in bound else listening_host(source_towards(host, port), bound)
+
+
+def _own_member(membership: Membership) -> Member:
+    topology = membership.stored_topology()
+    member = topology.members[topology.number_of(membership.node_id)].member
+    return membership.at_current_address(member)
 
 
 def _address(member: Member) -> tuple[str, int]:

@@ -121,16 +121,11 @@ def test_takeover_is_refused_since_it_could_lose_acknowledged_writes(start: Star
 
 
 REFUSED = {
-    "RESET HARD": "FLUSHALL",
-    "REPLICATE x": "cluster-replication-factor",
-    "ADDSLOTS 1 2": "respkv cluster rebalance",
-    "ADDSLOTSRANGE 1 2": "respkv cluster rebalance",
     "DELSLOTS 1": "respkv cluster rebalance",
     "DELSLOTSRANGE 1 2": "respkv cluster rebalance",
     "FLUSHSLOTS": "respkv cluster rebalance",
     "SETSLOT 1 STABLE": "respkv cluster rebalance",
     "BUMPEPOCH": "CLUSTER FAILOVER",
-    "SET-CONFIG-EPOCH 5": "CLUSTER FAILOVER",
     "SAVECONFIG": "always saved",
 }
 

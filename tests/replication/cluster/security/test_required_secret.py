@@ -149,6 +149,8 @@ def test_grow_says_what_to_do(tmp_path: Path, cure):
 def test_a_single_node_in_cluster_mode_needs_no_secret(tmp_path: Path):
     options = ("--cluster-enabled", "yes", "--requirepass", "word")
     with ServerProcess(tmp_path / "data", *options) as server:
+        server.ask(b"AUTH word\r\nCLUSTER ADDSLOTSRANGE 0 16383")
+        server.wait(lambda: "ready on" in server.log_text())
         joining = (*options, *OPTIONAL, "--cluster-join", address(server))
         stranger = ServerProcess(tmp_path / "stranger", *joining)
         try:
