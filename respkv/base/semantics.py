@@ -86,3 +86,4 @@ NACK_COUNT_SEMANTICS: Final = 11  # XNACK refuses a count of IDs above 31 bits i
 # instead of their replies, and its records drop long replies before the others.
 SEAL_SEMANTICS: Final = 11
 ONE_RANGE_SEMANTICS: Final = 11  # a new cluster gives each leader one range of slots
+CLUSTER_RDB_SEMANTICS: Final = 11  # by default, a save in cluster mode writes an RDB file

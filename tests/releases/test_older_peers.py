@@ -9,6 +9,7 @@ from respkv.base.semantics import SEMANTICS
 from tests.harness.dev_cluster import respkv
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.releases import unpack
+from tests.harness.wait import wait_until
 from tests.replication.cluster.membership.admin import wait_for_log
 
 pytestmark = pytest.mark.system
@@ -60,7 +61,7 @@ def test_a_new_node_founds_no_cluster_with_older_peers(tmp_path):
 
 def test_nodes_of_the_last_release_and_this_one_answer_each_other(tmp_path):
     with LocalReplicated(tmp_path, source=unpack("0.9.0", tmp_path / "last")) as cluster:
-        new, old, _ = cluster.nodes
+        new, old, third = cluster.nodes
         shas = [old.call("SCRIPT", "LOAD", f"return {number}") for number in range(2)]
         new.stop()
         new.source = None
@@ -73,3 +74,13 @@ def test_nodes_of_the_last_release_and_this_one_answer_each_other(tmp_path):
             report = json.loads(result.stdout)
             assert (report["cross_slot"], report["nodes_not_counted"]) == ({}, 0)
             assert report["watched_seconds"] < 300
+        third.stop()
+        third.source = None
+        cluster.start(third)
+        if old.leads():
+            assert old.call("SENTINEL", "FAILOVER", "mymaster") == b"OK"
+        wait_until(lambda: new.leads() or third.leads())
+        # The results of such a script end with a part that the last release does not know.
+        assert old.call("EVAL", "return redis.call('INCR', 'undeclared')", "0") == 1
+        (request,) = json.loads(new.call("RESPKV.MEMBERS", "SHARD", "CHECK"))["requests"]
+        assert request["examples"] == [{"client": "", "keys": ["undeclared"]}]

@@ -1,7 +1,7 @@
-"""The child process that reads one checkpoint, for a snapshot file or for an RDB file.
+"""The child process that reads checkpoints, for a snapshot file or for an RDB file.
 
 python -m respkv.server.node.export_child SERVER_PID DIR snapshot SNAPSHOT_NAME TARGET
-python -m respkv.server.node.export_child SERVER_PID DIR rdb SNAPSHOT_NAME keys|keys-for-DIALECT|functions > FILE
+python -m respkv.server.node.export_child SERVER_PID DIR rdb SNAPSHOT_NAME,... keys|keys-for-DIALECT|functions > FILE
 
 The first mode prints the checkpoint's digest, or else what went wrong. The second serves saves
 and `redis-cli --rdb`: its FILE must be readable too, and it reports errors on standard error.
@@ -40,7 +40,8 @@ def main(server: str, directory: str, mode: str, name: str, argument: str) -> No
     gc.disable()
     system.volunteer_for_oom_kill()  # the server survives the loss of this process
     if mode == "rdb":
-        _write_rdb(int(server), directory, SnapshotName(name), argument)
+        states = [SnapshotName(each) for each in name.split(",") if each]
+        _write_rdb(int(server), directory, states, argument)
     else:
         _write_snapshot(int(server), directory, SnapshotName(name), argument)
 
@@ -68,38 +69,46 @@ def _write_snapshot(server_pid: int, directory: str, state: SnapshotName, target
     os._exit(1)
 
 
-def _write_rdb(server_pid: int, directory: str, state: SnapshotName, content: str) -> NoReturn:
+def _write_rdb(
+    server_pid: int, directory: str, states: list[SnapshotName], content: str
+) -> NoReturn:
     # These imports would nearly double the start of the other mode, which runs far more often.
     from respkv.data.commands.deliveries import return_all  # its package registers the value types
+    from respkv.data.keyspace.keyspace import Keyspace
     from respkv.data.keyspace.rdb.versions import is_valkey
     from respkv.data.keyspace.snapshots.rdb_writer import REDIS, NeedsDialect, RdbWriter
     from respkv.replication.replica.snapshots.saved_states import loading_state
 
-    wanted = content.partition("-for-")[2] or REDIS
-    try:
-        backing = Backing(FileSet(Volume(RealFileSystem(), directory), 0))
+    def loaded(state: SnapshotName) -> Keyspace:
+        backing = Backing(FileSet(volume, state.partition))
         keyspace = complete(loading_state(backing, state, 1))
         # Pages can change only in a cache with a limit. This one evicts nothing, which would write
         # to the server's directory.
         backing.budget.limit_bytes = UNLIMITED - 1
         return_all(keyspace, keyspace.now_ms)
         backing.budget.limit_bytes = UNLIMITED
+        return keyspace
+
+    wanted = content.partition("-for-")[2] or REDIS
+    try:
+        volume = Volume(RealFileSystem(), directory)
+        keyspaces = list(map(loaded, states))
         with open(sys.stdout.fileno(), "r+b", closefd=False) as file:
             for dialect in dict.fromkeys([wanted, wanted.partition("-")[0], REDIS]):
                 file.seek(0)
                 file.truncate()
                 writer = RdbWriter(file, dialect)
-                writer.add_libraries(keyspace)
+                for keyspace in keyspaces:
+                    writer.add_libraries(keyspace)
                 if not writer.holds_libraries():
                     continue
-                if content != "functions":
-                    now_ms, offset_ms = keyspace.now_ms, keyspace.clock_offset_ms
-                    try:
-                        for _ in writer.adding_keys(keyspace, now_ms, offset_ms):
+                try:
+                    for each in keyspaces if content != "functions" else ():
+                        for _ in writer.adding_keys(each, each.now_ms, each.clock_offset_ms):
                             if not system.has_parent(server_pid):
                                 os._exit(1)
-                    except NeedsDialect:
-                        continue
+                except NeedsDialect:
+                    continue
                 if not writer.reduced_streams:  # or only a later format holds all of the data
                     break
             writer.finish()

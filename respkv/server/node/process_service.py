@@ -33,9 +33,6 @@ class SavedFile(Protocol):
 
         `then` receives whether the file is in place. With `is_last`, the node takes no more writes
         unless the save fails.
-
-        Raises:
-            CommandError: this node cannot write the file.
         """
 
 

@@ -82,8 +82,8 @@ def _breakage(report: dict[str, Any]) -> list[str]:
         )
     if report.get("saves_rdb_file"):  # likewise
         found.append(
-            "saves will fail, and the RDB file will be stale: back up with respkv backup, and set "
-            "save-rdb-file no"
+            "each node's RDB file will have only the keys of its own slots, and a stop will not "
+            "write it: save every master, or back up with respkv backup"
         )
     return found
 

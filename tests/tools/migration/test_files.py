@@ -56,15 +56,12 @@ def test_a_cluster_takes_large_values_and_exports_for_all_servers(source, start,
         assert content(back.data, REDIS_7) == content(source.data, REDIS_7)
 
 
-def test_redis_cli_fetches_an_rdb_file(start, target, cluster, tmp_path):
+def test_redis_cli_fetches_an_rdb_file(start, target, tmp_path):
     fill(target, REDIS_7)
     target.run(("SET", "large", Random(1).randbytes(3 << 20)))
     command = ["redis-cli", "--rdb", tmp_path / "dump.rdb", "-p"]
     subprocess.run([*command, str(target.port)], check=True, capture_output=True)
     assert content(start(REDIS_7, "--dir", tmp_path).data, REDIS_7) == content(target, REDIS_7)
-    done = subprocess.run([*command, str(cluster.port)], capture_output=True, text=True)
-    assert done.returncode
-    assert "respkv export" in done.stderr
 
 
 @pytest.mark.parametrize(

@@ -35,12 +35,13 @@ from respkv.data.wire.reply import OK, Reply
 from respkv.replication.replica.execution.transaction import DeferredReply
 from respkv.replication.replica.replica import Replica
 from respkv.server.daemon.commands.cluster_replies import nodes_text
-from respkv.server.daemon.rdb_transfer import USE_EXPORT, send_rdb
+from respkv.server.daemon.rdb_transfer import send_rdb
 from respkv.server.frontend.client_session import ClientSession
 from respkv.server.frontend.dispatch import NO_REPLY
 from respkv.server.node.backup.key_export import KeyExport
 from respkv.server.node.backup.service import REPLY_BYTES
 from respkv.server.node.clients.internal_client import InternalClient
+from respkv.server.node.routing.router import ClusterRouter
 from respkv.server.node.waiting import reasons
 
 CONFIRM_SECONDS: Final = 0.5  # how long STATUS waits for the quorums
@@ -81,10 +82,10 @@ def replconf(session: ClientSession, argv: Argv) -> Reply:
 def sync(session: ClientSession, argv: Argv) -> Any:
     """Send an RDB file to a client that has asked for no replication stream."""
     node = session.node
-    if not session.rdb_content:
+    # `redis-cli --cluster backup` announces nothing. Unlike a replica, it has sent CLUSTER NODES.
+    is_cluster_tool = isinstance(node.router, ClusterRouter) and node.router.has_sent_map(session)
+    if not (session.rdb_content or is_cluster_tool):
         raise CommandError(_NO_REPLICAS)
-    if node.in_cluster_mode:
-        raise CommandError(USE_EXPORT)
     _check_reads_all_keys(session)
     if node.backups.is_sending_rdb:
         raise CommandError(b"TRYAGAIN another client is receiving an RDB file")

@@ -358,12 +358,7 @@ def shutdown(session: ClientSession, argv: Argv) -> Reply:
     if file is None or b"SAVE" not in options:
         saved(True)
     else:
-        try:
-            file.start(saved, is_last=True)
-        except CommandError:
-            if not is_forced:
-                raise
-            saved(False)
+        file.start(saved, is_last=True)
     wait = session.inbox.begin_wait(reasons.COMMAND)
     return wait
 

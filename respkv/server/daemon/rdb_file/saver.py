@@ -6,9 +6,11 @@ import os
 import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from functools import partial
 from typing import IO, Final, TypeVar
 
 from respkv.base.errors import CommandError
+from respkv.base.semantics import CLUSTER_RDB_SEMANTICS
 from respkv.server.daemon.rdb_file.record import has_record
 from respkv.server.daemon.rdb_file.replacement import UNFINISHED, NotReplaceable, Replacement
 from respkv.server.daemon.rdb_transfer import (
@@ -16,6 +18,7 @@ from respkv.server.daemon.rdb_transfer import (
     catches_up,
     write_applied_rdb,
     write_current_rdb,
+    write_own_slots,
 )
 from respkv.server.node.node import Node
 from respkv.server.node.process_service import SaveStatus
@@ -28,10 +31,6 @@ SAVE_FAILED: Final = "save_failed"
 LAST_WRITES_MS: Final = 60_000  # for the writes in flight at SHUTDOWN SAVE
 LEADER_SECONDS: Final = 2  # that a stopping node waits for one; all nodes may be stopping
 PAUSE_MS: Final = 7 * 24 * 3600 * 1000  # longer than any save
-_IN_CLUSTER_MODE: Final = (
-    "in cluster mode a save cannot write an RDB file, because no node has all keys: use respkv "
-    "export or respkv backup, and set save-rdb-file no"
-)
 
 
 class RdbSaver:
@@ -53,7 +52,10 @@ class RdbSaver:
     def is_enabled(self) -> bool:
         """Whether requested saves write the file, or one is still doing that."""
         choice = self._config["save-rdb-file"]
-        return choice == "yes" or (choice == "auto" and self._has_record) or self.status.running
+        # After a rollback, the record of a save would make 0.9.0 refuse saves in cluster mode.
+        is_upgraded = self._node.environment.semantics >= CLUSTER_RDB_SEMANTICS
+        is_expected = self._has_record or (self._node.in_cluster_mode and is_upgraded)
+        return choice == "yes" or (choice == "auto" and is_expected) or self.status.running
 
     @property
     def _path(self) -> str:
@@ -79,7 +81,7 @@ class RdbSaver:
                     "%s is stale, and no save updates it, because save-rdb-file is no", self._path
                 )
         elif self._node.in_cluster_mode:
-            logger.warning("SAVE and BGSAVE will fail: %s", _IN_CLUSTER_MODE)
+            logger.info("SAVE and BGSAVE write the keys of this master to %s", self._path)
         else:
             logger.warning(
                 "only SAVE, BGSAVE and a clean stop write %s: a copy without such a requested save "
@@ -90,10 +92,6 @@ class RdbSaver:
 
     def start(self, then: Callable[[bool], None] | None = None, is_last: bool = False) -> None:
         """See `SavedFile`."""
-        if self._node.in_cluster_mode:
-            self.status.last_ok = False
-            logger.error("the save failed: %s", _IN_CLUSTER_MODE)
-            raise CommandError(f"ERR {_IN_CLUSTER_MODE}".encode())
         if not self._requests:
             self.status.began = time.time()
             # From the reply on, a start after a kill must find that a save was interrupted.
@@ -104,7 +102,10 @@ class RdbSaver:
         self._node.process.spawn(self._serve(then, is_last))
 
     async def save_at_stop(self) -> None:
-        """Write the file once more, where SAVE would. The node must take no more commands."""
+        """Write the file once more, where SAVE would. The node must take no more commands.
+
+        A node in cluster mode has handed over its slots by now, so it keeps its last file.
+        """
         if not (self.saves_at_stop and self.is_enabled) or self._node.in_cluster_mode:
             return
         await self.close()  # a running save lacks the last writes
@@ -139,7 +140,12 @@ class RdbSaver:
             task.add_done_callback(self._tasks.discard)
         async with self._turn:
             is_ready = not is_last or await self._pause_writes()
-            status.last_ok = is_ready and await self._save(write_current_rdb)
+            # The last nodes of a cluster have no quorum, and must still be able to stop.
+            is_leaving = is_last and self._node.in_cluster_mode
+            write = (
+                partial(write_own_slots, needs_quorum=False) if is_leaving else write_current_rdb
+            )
+            status.last_ok = is_ready and await self._save(write)
         now = time.time()
         status.last_seconds, status.began = max(int(now - status.began), 0), now
         self._requests -= 1

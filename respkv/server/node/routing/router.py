@@ -658,6 +658,16 @@ class ClusterRouter:
         losses = reply_order.losses_known = self.shares.losses
         self._slot_maps.record(_client_key(connection), subcommand, reply_order.masters, losses)
 
+    def has_sent_map(self, connection: Session) -> bool:
+        """Return whether the client has fetched a slot map on this connection."""
+        return self._reply_order(connection).has_map
+
+    def has_lost_slots_since_map(self, connection: Session) -> bool:
+        """Return whether that map may name this node for keys that it no longer reports."""
+        self.shares.note_losses()
+        reply_order = self._reply_order(connection)
+        return reply_order.has_map and reply_order.losses_known != self.shares.losses
+
     def has_omitted(self, asked: Argv, partition: int) -> Reply:
         """Answer a peer's HAS_OMITTED."""
         if asked[0] == b"SCAN":

@@ -398,16 +398,6 @@ def test_each_node_saves_when_the_whole_deployment_stops(nodes, is_together):
         assert strings_in(node.directory / "dump.rdb") == {"a": "3"}
 
 
-def test_in_cluster_mode_a_save_fails_rather_than_write_a_part(volume):
-    with ServerProcess(volume, "--cluster-enabled", "yes", "--save-rdb-file", "yes") as server:
-        server.ask(b"CLUSTER ADDSLOTSRANGE 0 16383")
-        for command in (b"SAVE", b"BGSAVE", b"SHUTDOWN SAVE"):
-            assert b"use respkv export" in server.ask(command)
-        assert "the save failed: in cluster mode" in server.log_text()
-        server.ask(b"CONFIG SET save-rdb-file auto")
-        assert server.ask(b"SAVE") == b"+OK\r\n"
-
-
 def test_a_file_that_another_server_wrote_meanwhile_is_not_replaced(server, dump):
     server.ask(b"SAVE")
     dump.write_bytes(OF_REDIS)
