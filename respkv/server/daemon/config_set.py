@@ -122,7 +122,7 @@ def reset_options(session: ClientSession, words: Argv) -> Reply:
         if option is None or not option.is_shared:
             raise CommandError(b"ERR '%b' is not an option that the nodes share" % quoted(word))
         names.append(option.name)
-    if node.cluster is None:
+    if not node.has_peers:
         raise CommandError(_NOTHING_SHARED)
     if node.loading or cluster is None:
         raise CommandError(node.readiness.loading_error)
@@ -188,8 +188,7 @@ def _check(node: Node, changes: list[_Change]) -> dict[str, str]:
     try:
         values = node.config.parse([(change.option, change.text) for change in changes])
         if any([name.startswith("min-replicas-") for name in names]):
-            is_replicated = node.cluster is not None and not node.in_cluster_mode
-            voters = len(node.replica.raft.voters) if is_replicated else 0
+            voters = len(node.replica.raft.voters) if node.in_replicated_mode else 0
             node.config.check_replicas({each.name: value for each, value in values.items()}, voters)
     except InvalidArgument as error:
         raise _not_set(names.get(error.name, error.name), str(error)) from None
@@ -233,7 +232,7 @@ def _set_here(session: ClientSession, changes: list[_Change]) -> Reply:
         logger.warning("CONFIG SET: %s", warning)
     if "appendfsync" in names:
         warn_of_appendfsync(config)
-    if "bind" in names and node.cluster is not None:  # the peer port has moved too
+    if "bind" in names and node.has_peers:  # the peer port has moved too
         warn_of_empty_secret(config, node.users.requires_password)
     node.config_changed()
     if (
@@ -283,7 +282,7 @@ def _cluster_for(node: Node, changes: list[_Change]) -> Coordinator | None:
         CommandError: the node is still loading.
     """
     has_shared = any([change.option.is_shared for change in changes])
-    if not has_shared or node.cluster is None or node.readiness.is_new:
+    if not has_shared or not node.has_peers or node.readiness.is_new:
         return None
     if node.loading or node.coordinator is None:
         raise CommandError(node.readiness.loading_error)

@@ -32,7 +32,7 @@ class DiskWatch:
         writer, wal = self._node.runtime.log_writer, self._node.runtime.wal
         is_idle = writer.idle and wal.next_lsn == self._next_lsn
         self._next_lsn, self._idle_ms = wal.next_lsn, self._idle_ms + TICK_MS if is_idle else 0
-        if self._idle_ms >= IDLE_SYNC_MS and writer.wait_for_sync and self._node.cluster:
+        if self._idle_ms >= IDLE_SYNC_MS and writer.wait_for_sync and self._node.has_peers:
             self._idle_ms = 0
             writer.sync_as_batch()
 

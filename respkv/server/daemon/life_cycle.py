@@ -48,15 +48,15 @@ from respkv.server.member.coordination.coordinator import ClusterCoordinator
 from respkv.server.member.membership.discovery import Discovery
 from respkv.server.member.membership.gossip import Gossip, GossipOwner
 from respkv.server.member.membership.member import ClusterMember
-from respkv.server.member.membership.modes import MemberMode
+from respkv.server.member.membership.modes import MemberMode, running_mode
 from respkv.server.member.multiraft.cluster_file import runs_with_peers
 from respkv.server.member.multiraft.leadership_transfer import redirect_clients_before_stop
 from respkv.server.member.replicated.write_hold import DRAIN_MS
 from respkv.server.node.acl.files import UsersFile
 from respkv.server.node.checkpoint_hooks import NodeCheckpointHooks
-from respkv.server.node.cluster_service import Mode
 from respkv.server.node.delivery_hold import confirming_before_stop, holding_before_stop
 from respkv.server.node.host.memory_limit import MemoryLimit
+from respkv.server.node.mode import StandaloneMode
 from respkv.server.node.node import Node
 from respkv.server.node.process_service import SavedFile
 from respkv.server.node.shared_settings import FILE as SETTINGS_FILE
@@ -152,9 +152,7 @@ class LifeCycle:
     def _install_replica(self, replica: Replica) -> None:
         self._adopt(replica)
         node = self.node
-        manager = SnapshotManager(replica, NodeCheckpointHooks(node))
-        node.replica = node.router = replica
-        node.mode = Mode([replica], [manager])
+        node.enter(StandaloneMode(SnapshotManager(replica, NodeCheckpointHooks(node))))
         node.tracking.update_watching()
 
     def _adopt(self, replica: Replica) -> None:
@@ -229,7 +227,7 @@ class LifeCycle:
         """Lock the directory, and read the small files that clients and peers may need at once."""
         fs, directory = self._fs, self._directory
         next(self._opening)
-        if runs_with_peers(self._config, fs, directory) and self.node.cluster is None:
+        if runs_with_peers(self._config, fs, directory) and not self.node.has_peers:
             self._make_room_for(self._begin_cluster)
         warn_at_start(fs, directory)
         self._apply_marks = ApplyMarks(fs, directory)
@@ -248,13 +246,13 @@ class LifeCycle:
         return spares.make_room_for(call)
 
     def _begin_cluster(self) -> Discovery:
-        self.node.cluster = self.discovery = Discovery(self.node, self._fs, self._directory)
+        self.discovery = Discovery(self.node, self._fs, self._directory)
         return self.discovery
 
     def become_member(self, discovery: Discovery) -> ClusterMember:
         """Load the topology, once the bootstrap has finished."""
-        self.node.cluster = self.member = ClusterMember(discovery, self._adopt, self._new_gossip)
-        self.node.mode = MemberMode(self.member)
+        self.member = ClusterMember(discovery, self._adopt, self._new_gossip)
+        self.node.enter(MemberMode(self.member, self.node.replica))
         return self.member
 
     def _new_gossip(self, owner: GossipOwner) -> Gossip:
@@ -262,7 +260,8 @@ class LifeCycle:
 
     def _start_member(self, member: ClusterMember) -> None:
         member.join()
-        self.node.coordinator = self.coordinator = ClusterCoordinator(member)
+        self.coordinator = coordinator = ClusterCoordinator(member)
+        self.node.enter(running_mode(member, coordinator, coordinator.sharding.counts))
 
     def opening_log(self) -> Steps[None]:
         """Recover the WAL."""
@@ -299,10 +298,6 @@ class LifeCycle:
         node = self.node
         yield from member.recover()
         self._start_member(member)
-        if member.partitions.router is None:
-            node.router = node.replica = member.partitions.replicas[0]
-        else:
-            node.router = member.partitions.router
         node.tracking.update_watching()
         node.recovered_index = max([each.raft.last_index for each in node.replicas()], default=0)
 

@@ -83,7 +83,7 @@ def needs_acl(session: Session, node: Node, command: Command, argv: Argv) -> boo
 
 def _is_privileged(node: Node, command: Command, argv: Argv) -> bool:
     """Return whether a command would give an outdated login of `default` the data or a secret."""
-    if node.cluster is None:  # it misses no change
+    if not node.has_peers:  # it misses no change
         return False
     if command.name == b"CONFIG|GET":
         secrets = [name.encode() for name in node.config.visible_secrets()]

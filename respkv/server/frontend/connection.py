@@ -91,7 +91,7 @@ class Connection:
         node.stats.socket_reads += 1
         session.activity.input_bytes += len(data)
         session.activity.last_input = node.turn_time
-        arrived_ms = UNDATED if node.cluster is None else self._date_input(len(data))
+        arrived_ms = self._date_input(len(data)) if node.has_peers else UNDATED
         if inbox.state == IDLE and (len(data) <= CHUNK_BYTES or inbox.parser.in_long_argument):
             node.runtime.begin_input(session)
             try:

@@ -47,7 +47,7 @@ def hold(node: Node, session: Session, command: Command, argv: Argv, run: Publis
         command.flags |= HOST_DEPENDENT
         router.submit_write(session, command, [argv], encode_command(argv))
     else:
-        session.has_held_message = node.cluster is not None
+        session.has_held_message = node.has_peers
         if precedes_write(session):
             router.answer_with_batch(session)
         if session.batch_serial > router.proposals.done_serial:  # its writes may outlive this node
@@ -67,7 +67,7 @@ def goes_with_scripts(node: Node, session: Session) -> bool:
     return (
         pipeline is not None
         and pipeline.scripts_may_publish
-        and node.cluster is not None
+        and node.has_peers
         and not isinstance(node.router, ClusterRouter)
     )
 
@@ -88,7 +88,7 @@ def publish_with_scripts(node: Node, session: Session, transaction: Transaction)
         if position < end:
             transaction.commands[position] = _publication(node, command), argv, False
         elif not isinstance(node.router, ClusterRouter):
-            session.has_held_message = node.cluster is not None
+            session.has_held_message = node.has_peers
 
 
 def _may_publish(node: Node, argv: Argv) -> bool:

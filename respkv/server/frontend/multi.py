@@ -419,7 +419,7 @@ class Multi:
             held_messages.publish_with_scripts(node, session, transaction)
             transaction.is_speculative = True
         elif not isinstance(router, ClusterRouter):
-            session.has_held_message = node.cluster is not None
+            session.has_held_message = node.has_peers
         if isinstance(router, ClusterRouter):
             return held_messages.hold_queued(node, router, session, transaction)
         return None

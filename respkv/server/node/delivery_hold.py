@@ -119,7 +119,7 @@ def _has_new_delivery(replica: Replica) -> bool:
 
 
 def _peers(node: Node) -> list[int]:
-    return [] if node.cluster is None else node.cluster.view.reachable_peers()
+    return node.mode.view.reachable_peers()
 
 
 def _waiting(node: Node, limit_ms: int, is_over: Callable[[], bool]) -> Waits:

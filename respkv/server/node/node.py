@@ -10,7 +10,6 @@ from typing import Final
 from respkv.base.config import BufferLimit, Config
 from respkv.base.config.tokenizer import to_bytes
 from respkv.base.errors import CommandError, RelayedError
-from respkv.base.semantics import SEMANTICS
 from respkv.data.acl.commands import upgrade_error
 from respkv.data.commands.table import (
     Command,
@@ -58,10 +57,11 @@ from respkv.server.node.clients.tracking import TrackingTable
 from respkv.server.node.clients.undo_pause import UndoPause
 from respkv.server.node.clients.wait import ReplicationWaits
 from respkv.server.node.clients.wait_aof import FsyncChecks
-from respkv.server.node.cluster_service import ClusterService, Coordinator, Mode
+from respkv.server.node.cluster_service import ClusterService, Coordinator
 from respkv.server.node.host.certificates import Certificates
 from respkv.server.node.host.loading_progress import LoadingProgress
 from respkv.server.node.host.memory_limit import MemoryLimit
+from respkv.server.node.mode import Mode
 from respkv.server.node.process_service import ProcessService
 from respkv.server.node.routing.keyless_scripts import KeylessScripts
 from respkv.server.node.routing.reply_order import PartitionClient
@@ -109,10 +109,13 @@ class Node:
     whether the node has peers.
     """
 
-    # Set by `LifeCycle`: they need the node, or change while it loads.
+    # Set by `LifeCycle`, because they need the node.
     search: SearchService
-    replica: Replica  # the only replica, except in cluster mode
+    mode: Mode
+    # `enter` copies these from the mode: compiled code would look them up there by name.
+    replica: Replica
     router: "Replica | ClusterRouter"
+    has_peers: bool  # False only in standalone mode; a member may be the only one
 
     def __init__(
         self,
@@ -145,11 +148,8 @@ class Node:
         self.loaded_keys = 0  # at startup
         self.cache_advice_bytes = 0  # a `cache-memory` to try; see `cache_watch.py`
         self.write_refusal = b""  # the error for writes while the disk or the WAL is full
-        self.cluster: ClusterService | None = None  # None in standalone mode
-        self.coordinator: Coordinator | None = None  # also None until the replicas have started
         self.progress: LoadingProgress | None = None
         self.recovered_index = 0
-        self.mode: Mode = Mode([], [])
         self._browser_warning_ms = 0
         self._limits_logged_ms: dict[str, int] = {}  # see `log_limit`
         self.client_ids: Iterator[int] = count(1)
@@ -252,10 +252,30 @@ class Node:
         )
         runtime.send_messages, runtime.on_end_of_turn = self._send_messages, self._end_turn
 
+    def enter(self, mode: Mode) -> None:
+        """Change the mode. Nothing else assigns it or one of its parts."""
+        self.mode, self.replica, self.router = mode, mode.replica, mode.router
+        self.has_peers = mode.cluster is not None
+
+    @property
+    def cluster(self) -> ClusterService | None:
+        """What the node knows of its peers, or None in standalone mode."""
+        return self.mode.cluster
+
+    @property
+    def coordinator(self) -> Coordinator | None:
+        """None in standalone mode, and until a member's replicas have started."""
+        return self.mode.coordinator
+
     @property
     def in_cluster_mode(self) -> bool:
-        """Whether the keyspace is sharded by slots. False in standalone and replicated mode."""
+        """Whether the node is in cluster mode, or will be once its replicas have started."""
         return bool(self.config["cluster-enabled"])
+
+    @property
+    def in_replicated_mode(self) -> bool:
+        """Whether the node is in replicated mode, or will be once its replicas have started."""
+        return self.has_peers and not self.in_cluster_mode
 
     @property
     def reads_followers_by_default(self) -> bool:
@@ -294,11 +314,11 @@ class Node:
         return self.search.startup_progress()
 
     def _send_messages(self) -> None:
-        if self.cluster is not None and not self.runtime.has_failed:
+        if self.has_peers and not self.runtime.has_failed:
             self.mode.send_messages()
 
     def _end_turn(self) -> None:
-        if self.cluster is not None:
+        if self.has_peers:
             self.mode.end_turn()
         if self.memory.limit_bytes:
             self.memory.end_turn()
@@ -315,7 +335,7 @@ class Node:
         return self.pauses.is_active
 
     def _reachable_peers(self) -> list[int]:
-        return [] if self.cluster is None else self.cluster.view.reachable_peers()
+        return self.mode.view.reachable_peers()
 
     def _call_peers(
         self, peers: list[int], argv: Argv, done: Callable[[dict[int, Reply]], None]
@@ -428,7 +448,7 @@ class Node:
 
     def check_stall(self) -> None:
         """See `Stalls.check`. While a standalone server stalls, no write overtakes another."""
-        if self.cluster is None:
+        if not self.has_peers:
             self.runtime.awake_ms = self.runtime.monotonic_ms()
         else:
             self.stalls.check(self.replicas)
@@ -507,7 +527,7 @@ class Node:
 
     def semantics_in_use(self) -> int:
         """Return the semantics that every member of the cluster is known to support."""
-        return SEMANTICS if self.cluster is None else self.cluster.view.semantics
+        return self.mode.view.semantics
 
     def _keys_changed(self, client: Client | None, changes: list[Change]) -> None:
         if not isinstance(client, PartitionClient):
@@ -593,11 +613,11 @@ class Node:
 
     def _count_acks(self, client: Session) -> tuple[int, bool]:
         """Return how many peers have all the client's writes, and whether the count can grow."""
-        if self.cluster is None:
+        if not self.has_peers:
             return 0, True
         if self.router.written_indexes(client):
             return self.router.acknowledging_replicas(client)
-        view = self.cluster.view  # it wrote nothing: count the peers that could hold a replica
+        view = self.mode.view  # it wrote nothing: count the peers that could hold a replica
         peers = sum([node.up for number, node in view.nodes.items() if number != view.own_number])
         return min(view.replication_factor - 1, peers) if self.in_cluster_mode else peers, True
 

@@ -8,14 +8,18 @@ Leaders change only by CLUSTER FAILOVER, and a single replica backs all partitio
 import json
 import logging
 import sys
+from functools import partial
 from pathlib import Path
 
 from respkv.cli.server import parse_arguments
 from respkv.data.keyspace.keyspace import Keyspace
 from respkv.replication.cluster.view import ClusterView, NodeInfo
+from respkv.replication.replica.snapshots.manager import SnapshotManager
+from respkv.server.daemon import life_cycle
 from respkv.server.daemon.serve import serve
 from respkv.server.network.peer.protocol import PeerCounters
 from respkv.server.node.cluster_service import Follower, Link, PublishCounters
+from respkv.server.node.mode import StandaloneMode
 from respkv.server.node.node import Node
 
 
@@ -68,6 +72,14 @@ class FakeCluster:
         return [Link(number, to, 1_000_000, 0) for number in others for to in (True, False)]
 
 
+class ViewedMode(StandaloneMode):
+    """A standalone server that reports the fake cluster. No real mode has both."""
+
+    def __init__(self, cluster: FakeCluster, manager: SnapshotManager) -> None:
+        super().__init__(manager)
+        self.cluster, self.view, self.links = cluster, cluster.view, cluster.links
+
+
 def main(arguments: list[str]) -> None:
     """Serve until SIGTERM."""
     view = read_view(Path(arguments[0]))
@@ -75,7 +87,9 @@ def main(arguments: list[str]) -> None:
     logging.basicConfig(level=logging.INFO)
 
     def begun(node: Node) -> None:
-        node.cluster = FakeCluster(node, view)
+        viewed = partial(ViewedMode, FakeCluster(node, view))
+        node.enter(viewed(node.snapshot_managers()[0]))
+        life_cycle.StandaloneMode = viewed  # for the replica that the node then loads
 
     serve(config, begun=begun)
 

@@ -25,7 +25,6 @@ from respkv.data.commands.table import (
     command,
 )
 from respkv.data.keyspace.keyspace import Keyspace
-from respkv.data.keyspace.slots import Layout
 from respkv.data.keyspace.types.collection import Collection
 from respkv.data.keyspace.types.filter_defaults import FILTER_OPTIONS
 from respkv.data.keyspace.types.hash import Hash
@@ -249,7 +248,7 @@ class StatusRequest:
         self._has_replied = True
         session, node = self._session, self._session.node
         cluster = node.cluster
-        layout = cluster.view.layout if cluster else Layout(1)
+        layout = node.mode.view.layout
         count = max([layout.count, *[each.keyspace.split.partitions for each in node.replicas()]])
         databases, wanted = node.config["databases"], count
         if node.coordinator is not None and node.in_cluster_mode:

@@ -289,7 +289,7 @@ def cluster_failover(session: ClientSession, argv: Argv) -> Reply:
 )
 def readonly(session: ClientSession, argv: Argv) -> Reply:
     """Allow this connection to read from followers, which may return stale data."""
-    if session.node.cluster is None:
+    if not session.node.has_peers:
         raise ClusterDisabled()
     session.reads_followers = True
     return OK
@@ -301,7 +301,7 @@ def readonly(session: ClientSession, argv: Argv) -> Reply:
 def readwrite(session: ClientSession, argv: Argv) -> Reply:
     """Restore linearizable reads for this connection."""
     session.reads_followers = False  # also in a standalone server, which may grow
-    if session.node.cluster is None:
+    if not session.node.has_peers:
         raise ClusterDisabled()
     return OK
 

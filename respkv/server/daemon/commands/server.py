@@ -87,7 +87,7 @@ def config_get(session: ClientSession, argv: Argv) -> Reply:
     """
     node = session.node
     found = node.config.matching(argv[2:], matcher)
-    is_trusted = node.cluster is None or session.login.sees_secrets
+    is_trusted = not node.has_peers or session.login.sees_secrets
     hidden = [] if is_trusted else node.config.visible_secrets()
     return {
         name.encode(): b"" if name.lower() in hidden else to_bytes(value)

@@ -70,9 +70,7 @@ def failover(session: ClientSession, argv: Argv) -> Reply:
         raise CommandError(b"ERR FAILOVER not allowed in cluster mode.")
     if len(argv) == 2 and argv[1].upper() == b"ABORT":
         raise CommandError(b"ERR No failover in progress.")
-    raise CommandError(
-        b"ERR FAILOVER requires connected replicas." if node.cluster is None else _LEADERS
-    )
+    raise CommandError(_LEADERS if node.has_peers else b"ERR FAILOVER requires connected replicas.")
 
 
 @command(arity=-1, flags=CONNECTION | READONLY | FAST, group="server")

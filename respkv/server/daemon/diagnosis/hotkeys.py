@@ -86,10 +86,10 @@ def _parse_slots(node: Node, words: list[bytes], count: int) -> set[int]:
 
 
 def _own_slots(node: Node) -> set[int]:
-    if node.cluster is None or not node.in_cluster_mode:
+    if not (node.has_peers and node.in_cluster_mode):
         return set(range(SLOTS))
     led = {replica.partition for replica in node.reported_replicas()}
-    ranges = enumerate(node.cluster.view.layout.slots)
+    ranges = enumerate(node.mode.view.layout.slots)
     return {slot for partition, slots in ranges if partition in led for slot in slots}
 
 

@@ -7,12 +7,12 @@ from respkv.server.node.node import Node
 
 def clients_fields(node: Node) -> dict[str, object]:
     """Return the clients section."""
-    cluster, totals = node.cluster, node.current_client_totals()
+    totals = node.current_client_totals()
     blocking_keys, bound_keys = _blocking_keys(node)
     paused_ms, pauses_all = node.pause.remaining()
     return {
         "connected_clients": len(node.clients),
-        "cluster_connections": len(cluster.links()) if cluster is not None else 0,
+        "cluster_connections": len(node.mode.links()),
         "maxclients": node.config["maxclients"],
         "client_recent_max_input_buffer": node.stats.samples.input_buffer.peak(),
         "client_recent_max_output_buffer": node.stats.samples.output_buffer.peak(),

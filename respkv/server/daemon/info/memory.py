@@ -18,8 +18,8 @@ def memory_fields(node: Node) -> dict[str, object]:
     startup = KEYSPACE_BYTES * len(replicas)
     overhead = min(used, startup + KEY_BYTES * node.key_count())
     log_cache = sum([replica.raft.log.cached_bytes for replica in replicas])
-    links = node.cluster.links() if node.cluster is not None else []
-    backlog = log_cache if node.cluster is not None else 0
+    links = node.mode.links()
+    backlog = log_cache if node.has_peers else 0
     return {
         "used_memory": used,
         "used_memory_human": _human(used),

@@ -42,7 +42,7 @@ class Backpressure:
                 self._set(True)
         elif not self._is_ending and (not backlog or now_ms - self._began_ms > HOLD_MS_MAX):
             self._is_ending = True
-            slack_ms = min(now_ms - self._began_ms, HOLD_MS_MAX) * SLACK if node.cluster else 0
+            slack_ms = min(now_ms - self._began_ms, HOLD_MS_MAX) * SLACK if node.has_peers else 0
             node.call_later(slack_ms / 1000, self._end)
 
     def hold(self, client: Session, command: Command, argv: Argv) -> Wait | None:

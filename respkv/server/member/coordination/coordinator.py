@@ -17,7 +17,6 @@ from respkv.server.member.coordination.sharding import Sharding
 from respkv.server.member.coordination.takeover import Takeover
 from respkv.server.member.membership.member import ClusterMember
 from respkv.server.member.membership.member_options import check_leader_zones, check_password
-from respkv.server.member.membership.modes import ReplicatedMode
 from respkv.server.member.multiraft.leadership_transfer import LeadershipTransfer
 from respkv.server.member.multiraft.read_reports import ReadReports
 from respkv.server.member.replicated.cluster_mode import configure_cluster_mode
@@ -56,8 +55,6 @@ class ClusterCoordinator:
         self.metadata = MetadataGroup(member)
         self.takeover = Takeover(member, self.health.has_caught_up_since_start)
         self._founding = Founding(member)
-        if partitions.router is None:
-            node.mode = ReplicatedMode(member, self.sharding.counts)
 
     @property
     def topology(self) -> Topology:

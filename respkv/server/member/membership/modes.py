@@ -21,8 +21,10 @@ from respkv.server.member.replicated.failover import ManualFailover
 from respkv.server.member.replicated.sentinel.promotion import PromotionNotice
 from respkv.server.member.replicated.write_hold import WriteHold
 from respkv.server.node.clients.session import Session
-from respkv.server.node.cluster_service import Mode
+from respkv.server.node.cluster_service import Coordinator, Link
 from respkv.server.node.delivery_hold import STOPPED, STOPPING, handle_stopped, handle_stopping
+from respkv.server.node.mode import Mode
+from respkv.server.node.routing.router import ClusterRouter
 from respkv.server.node.waiting.inbox import Wait
 from respkv.server.pubsub.broker import Kind, Publisher
 
@@ -30,11 +32,11 @@ logger = logging.getLogger("respkv")
 
 
 class MemberMode(Mode):
-    """Cluster mode, and the mode of any member until its replicas start."""
+    """A member whose replicas have not started yet."""
 
-    def __init__(self, member: ClusterMember) -> None:
-        super().__init__([], [])
-        self._member = member
+    def __init__(self, member: ClusterMember, replica: Replica) -> None:
+        super().__init__(replica, member.view)
+        self.cluster = self._member = member
         self._partitions = member.partitions
         self._relay = member.relay
 
@@ -61,6 +63,9 @@ class MemberMode(Mode):
 
     def snapshot_managers(self) -> list[SnapshotManager]:
         return list(self._partitions.snapshot_managers.values())
+
+    def links(self) -> list[Link]:
+        return self._member.links()
 
     def send_messages(self) -> None:
         self._partitions.flush()
@@ -93,19 +98,41 @@ class MemberMode(Mode):
         self._member.scripts.flushed()
 
 
-class ReplicatedMode(MemberMode):
+class _RunningMode(MemberMode):
+    """What the next two modes share. A node is in this one only while it changes between them."""
+
+    coordinator: Coordinator
+
+    def __init__(self, member: ClusterMember, replica: Replica, coordinator: Coordinator) -> None:
+        super().__init__(member, replica)
+        self.coordinator = coordinator
+
+
+class ClusterMode(_RunningMode):
+    """A router stands between the clients and the replicas."""
+
+    def __init__(
+        self, member: ClusterMember, coordinator: Coordinator, router: ClusterRouter
+    ) -> None:
+        super().__init__(member, member.node.replica, coordinator)
+        self.router = router
+
+
+class ReplicatedMode(_RunningMode):
     """Has the parts that only replicated mode needs. `enter_cluster_mode` discards it."""
 
     orders_messages = True
 
-    def __init__(self, member: ClusterMember, counts: CrossSlotCounts) -> None:
-        super().__init__(member)
+    def __init__(
+        self, member: ClusterMember, coordinator: Coordinator, counts: CrossSlotCounts
+    ) -> None:
+        super().__init__(member, member.partitions.replicas[0], coordinator)
         node, partitions, starts = member.node, member.partitions, member.membership.starts
         self._counts = counts
         self._broadcaster = Broadcaster(node, partitions, partitions.node_calls, starts)
         self._relay.begin_ordering()
         self._failover = ManualFailover(partitions)
-        self._write_hold = WriteHold(node, partitions.replicas[0])
+        self._write_hold = WriteHold(node, self.replica)
         self._promotion = PromotionNotice(node)
         self._keepalive_ms = 0
         member.view.reclaims_leadership = False
@@ -129,7 +156,7 @@ class ReplicatedMode(MemberMode):
         node, partitions = self._member.node, self._partitions
         now_ms = node.runtime.monotonic_ms()
         is_due = now_ms - max(node.runtime.awake_ms, self._keepalive_ms) >= TICK_MS
-        if is_due and node.replica.keyspace.context.applying:
+        if is_due and self.replica.keyspace.context.applying:
             self._keepalive_ms = now_ms
             for partition, replica in partitions.groups.items():
                 for message in replica.raft.keepalives():
@@ -137,17 +164,17 @@ class ReplicatedMode(MemberMode):
             partitions.network.flush()
 
     def enter_cluster_mode(self) -> None:
-        node = self._member.node
-        if node.replica.is_script_running():  # then `tick` tries again
+        member, node = self._member, self._member.node
+        if self.replica.is_script_running():  # then `tick` tries again
             return
-        node.mode = MemberMode(self._member)
+        node.enter(_RunningMode(member, self.replica, self.coordinator))
         configure_cluster_mode(node)
         self._write_hold.stop()
-        node.replica.end_forwarding()
+        self.replica.end_forwarding()
         self._broadcaster.stop()
         self._relay.end_ordering()
-        self._member.view.reclaims_leadership = True
-        route_clients(node, self._partitions.start_router())
+        self.view.reclaims_leadership = True
+        route_clients(node, ClusterMode(member, self.coordinator, self._partitions.start_router()))
         logger.info("this node is now in cluster mode")
 
     def subscription_changed(self, kind: Kind, name: bytes) -> None:
@@ -182,3 +209,11 @@ class ReplicatedMode(MemberMode):
     def fail_over(self) -> bool:
         self._failover.start()
         return True
+
+
+def running_mode(member: ClusterMember, coordinator: Coordinator, counts: CrossSlotCounts) -> Mode:
+    """Return the mode of a member whose replicas have just started."""
+    router = member.partitions.router
+    if router is None:
+        return ReplicatedMode(member, coordinator, counts)
+    return ClusterMode(member, coordinator, router)

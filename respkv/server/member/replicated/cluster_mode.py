@@ -2,6 +2,7 @@
 
 from respkv.server.frontend.client_session import sessions_of
 from respkv.server.frontend.multi import fits_one_slot
+from respkv.server.node.mode import Mode
 from respkv.server.node.node import Node
 from respkv.server.node.routing.router import ClusterRouter
 
@@ -14,15 +15,16 @@ def configure_cluster_mode(node: Node) -> None:
     node.environment.cross_slot = []
 
 
-def route_clients(node: Node, router: ClusterRouter) -> None:
-    """Hand the clients to the router. The replica must have answered or closed all of them."""
-    connections = sessions_of(node)
+def route_clients(node: Node, mode: Mode) -> None:
+    """Enter cluster mode with the clients. The replica must have answered or closed all of them."""
+    router, connections = mode.router, sessions_of(node)
+    assert isinstance(router, ClusterRouter)
     for each in connections:
         each.send_replies()  # a SELECT inside MULTI takes effect with its reply
         each.multi.settle(each)
         if each.db or any([db for db, _ in each.watched_keys()]):
             each.close_now()
-    node.router = router
+    node.enter(mode)
     for each in connections:
         if each.id in node.clients:
             router.adopt(each, each.multi.watches.states)

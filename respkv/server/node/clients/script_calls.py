@@ -53,7 +53,7 @@ class ScriptCalls:
             parse_waitaof(argv)
             return [0, 0]
         if name in (b"READONLY", b"READWRITE"):  # in Redis they change only the script's client
-            if node.cluster is None:
+            if not node.has_peers:
                 raise ClusterDisabled
             return OK
         if not self._is_callable(command):
