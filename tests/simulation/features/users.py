@@ -86,7 +86,7 @@ class RevokedClient(Sender):
             return [b"AUTH", self._name, b""]
         self._is_late = self._name in self._admin.deleted
         if not self._writes:
-            return [b"CONFIG", b"GET", b"port"]
+            return [b"CONFIG", b"HELP"]  # not one of those that are `allowed_without_quorum`
         key = b"bob:%b:%d" % (self._name, self.world.now)
         if self._is_late:
             self.forbidden.append(key)
