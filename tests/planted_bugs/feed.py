@@ -108,7 +108,7 @@ BUGS = [
     PlantedBug(
         "invalidations wait for a heartbeat",
         "server/member/pubsub/peer_relay.py",
-        [("awaiting.add(sender)", "pass")],
+        [("replica.raft.await_all_commits(sender) and ", "")],
         test=ORDER + "test_a_follower_does_not_wait_for_a_heartbeat",
     ),
     PlantedBug(

@@ -2,6 +2,7 @@
 
 import pytest
 
+from respkv.replication.consensus.restrictions import STATE_LOST
 from tests.harness.simulated import SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
 from tests.proxy.application import Application
@@ -47,7 +48,7 @@ def test_a_proxy_leaves_two_of_five_nodes_one_after_the_other(five) -> None:
 def test_a_script_in_which_two_leaders_were_lost_meets_no_third(five, role) -> None:
     leader, followers = five.leader(), five.followers()
     if role == "follower":
-        followers[0].machine.node.replica.raft.may_campaign = False
+        followers[0].machine.node.replica.raft.restrict(STATE_LOST)
     proxy = SimulatedProxy(five, leader if role == "leader" else followers[0])
     client = proxy.client("PING")
     client.send("EVAL", "redis.call('INCR', 'n') while true do end", "0")

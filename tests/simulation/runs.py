@@ -22,6 +22,7 @@ from respkv.data.commands.table import Argv
 from respkv.data.keyspace.keyspace import Keyspace
 from respkv.replication.replica.execution import call
 from respkv.testing.simulation.faulty_disk import SimulatedCrash
+from respkv.testing.simulation.violation import Violation
 from respkv.testing.simulation.world import World
 from tests.harness.reports import commit, write_report
 from tests.simulation.model.cluster import HEAL_SECONDS
@@ -106,7 +107,7 @@ def _result_of(simulation: Callable[[int], Simulation], seed: int, seconds: int)
             cluster.run(seconds)
         if call.internal_errors != internal_errors:
             failure = "a command handler failed with an internal error"
-    except AssertionError as error:
+    except Violation as error:
         failure = f"{type(error).__name__}: {error}"
     except (Exception, SimulatedCrash) as error:
         failure = f"{type(error).__name__}: {error}\n{traceback.format_exc()}"

@@ -107,6 +107,18 @@ class Deliveries:
         self._deadline_ms = NO_DEADLINE
         self._read_part: Callable[[], list[bytes]] | None = None
 
+    def check(self) -> None:
+        """Assert that the totals and indexes follow from `by_token`, for the simulator."""
+        deliveries = list(self.by_token.values())
+        assert self.elements == sum([each.count for each in deliveries])
+        assert self.memory_bytes == sum([each.memory_bytes() for each in deliveries])
+        assert self.resident_bytes == sum([each.resident_bytes() for each in deliveries])
+        places = [(each.db, each.key) for each in deliveries]
+        counted = {place: each.deliveries for place, each in self._destinations.items()}
+        assert counted == {place: places.count(place) for place in set(places)}
+        tickets = {(client, token) for client, each in self._sequences.items() for token in each}
+        assert tickets == {(at.client, token) for token, at in self.by_token.items() if at.client}
+
     def note_pop(
         self,
         pop: Delivery,

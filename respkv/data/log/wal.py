@@ -97,6 +97,18 @@ class Wal:
         self._failed = False
         self._spares = Spares(fs, directory, segment_bytes)
 
+    def check(self) -> None:
+        """Assert what holds between any two calls. Only the simulator calls this."""
+        assert self.durable_end.lsn <= self.durable_lsn < self.next_lsn
+        assert self._release_lsn <= self.next_lsn
+        assert FIRST_BATCH_AT <= self._offset <= self._file_bytes
+        assert self._records_bytes == sum(map(len, self._records))
+        assert self._unwritten or not self._rest
+        numbers = [segment.number for segment in self._segments]
+        assert numbers == list(range(numbers[0], numbers[-1] + 1))
+        for state in self._partitions.values():
+            assert state.snapshot_index <= state.last_index == state.entry_index.last_index
+
     # --- opening and closing -----------------------------------------------------------------
 
     @staticmethod

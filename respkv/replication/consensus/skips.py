@@ -29,6 +29,14 @@ class Skips:
         self.requests: dict[int, int] = {}  # likewise, of the last request to skip it
         self._log, self._followers, self._history = log, followers, history
 
+    def halt_before(self, index: int, is_willing: bool) -> None:
+        """Begin a halt, which no operator has approved yet, or end it with index 0."""
+        self.halted_before, self.is_willing, self.is_approved = index, is_willing, False
+
+    def approve(self, is_approved: bool) -> None:
+        """Begin or end an operator's approval of the skip."""
+        self.is_approved = is_approved
+
     def record(self, entry: Entry) -> None:
         """Remember an entry of the log if it is a VOID or a request."""
         if entry.kind == VOID:

@@ -77,7 +77,7 @@ def recovering_replica(
         _configuration(found),
         on_disk=True,
     )
-    raft.log_time_ms = max(raft.log_time_ms, keyspace.now_ms)
+    raft.advance_log_time(keyspace.now_ms)
     replica = Replica(
         ReplicaParts(partition, raft, keyspace, (index, term), log_writer, runtime, peers)
     )

@@ -48,7 +48,7 @@ from respkv.replication.replica.client import Client
 from respkv.replication.replica.core.base import ReplicaParts
 from respkv.replication.replica.core.confirmations import Confirmations
 from respkv.replication.replica.core.forwarding import Forwarder, may_forward
-from respkv.replication.replica.core.keyspace_state import SPECULATIVE, UNDOING
+from respkv.replication.replica.core.keyspace_state import PARTIAL, SPECULATIVE, UNDOING
 from respkv.replication.replica.core.late_writes import drop_late_writes
 from respkv.replication.replica.core.lost_scripts import count_lost_leader
 from respkv.replication.replica.core.message_forwarding import (
@@ -114,6 +114,27 @@ class Replica(ProposalPath):
         self.synced_index = self.applied_index
         self.on_writes_doubted: Callable[[int, int], None] | None = None  # see `doubt_writes`
         self.sweeps = True  # DEBUG SET-ACTIVE-EXPIRE
+
+    def check(self) -> None:
+        """Assert what holds between two turns, also in Raft. Only the simulator calls this."""
+        raft, state = self.raft, self.state
+        raft.check()
+        assert self.snapshot_index <= self.applied_index <= raft.commit_index
+        assert self.synced_index <= raft.commit_index  # a rebuild sets only `applied_index` back
+        assert self.applied_term <= raft.log.last_term
+        assert raft.term_at(self.applied_index) in (0, self.applied_term)
+        assert all([index > self.applied_index for index, _ in self._when_applied])
+        assert self._own_applied is None
+        assert (self._forwarder is not None) == self.routing.forwards_writes
+        assert (state.replay is not None) == (state.value == PARTIAL)
+        assert raft.is_reserved == self.is_script_running()
+        assert not self._fence_index or self.leading_term
+        assert not state.reads_without_quorum or (self.is_sole_voter and self.serving)
+        assert self.is_ahead or self._split_partitions == self.keyspace.split.partitions
+        if not self.is_touched:  # otherwise the next turn follows Raft
+            assert self.leading_term == (raft.term if raft.role == LEADER else 0)
+            assert self._known_leader == (raft.leader_id, raft.term)
+            assert self.is_sole_voter == raft.is_alone
 
     # --- events ------------------------------------------------------------------------------
 
@@ -1173,7 +1194,7 @@ class Replica(ProposalPath):
             self._was_damaged = False
             self.runtime.storage.damage_repairs += 1
             logger.info("%s is repaired", group_name(self.partition))
-        self.raft.log_time_ms = max(self.raft.log_time_ms, keyspace.now_ms)
+        self.raft.advance_log_time(keyspace.now_ms)
         if keyspace.split.partitions != self._split_partitions:
             self._slots_changed(False)
         self.log_writer.touch(self)

@@ -14,6 +14,7 @@ from respkv.replication.consensus.progress import Progress
 from respkv.replication.consensus.raft import Raft
 from respkv.replication.consensus.read_rounds import ReadRounds
 from respkv.replication.consensus.ready import Ready
+from respkv.replication.consensus.transfer import Transfer
 
 OWNERS = {
     owner.__name__: owner
@@ -27,6 +28,7 @@ OWNERS = {
         Raft,
         ReadRounds,
         Ready,
+        Transfer,
     )
 }
 DESIGN = Path(raft.__file__).parent / "DESIGN.md"

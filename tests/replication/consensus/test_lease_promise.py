@@ -10,6 +10,7 @@ from respkv.replication.consensus.messages import (
     VOTE_REPLY,
     Message,
 )
+from respkv.replication.consensus.restrictions import STOPPING
 from tests.replication.consensus.group import Group
 
 
@@ -17,11 +18,11 @@ from tests.replication.consensus.group import Group
 def test_the_promise_outlasts_a_rejection_from_a_later_term(kind):
     group = Group(3)
     group.elect(1)
-    group[1].offers_lease = True
+    group[1].offer_lease()
     group.settle_with_ticks(1, 1)
     voter, term = group[3], group[1].term
     request = Message(VOTE, 2, 3, term + 1, index=voter.last_index, log_term=term)
-    voter.may_lead = False
+    voter.restrict(STOPPING)
     voter.step(Message(kind, 2, 3, term + 1, reject=True))
     voter.step(request)
     assert (voter.term, voter.vote) == (term + 1, 0)

@@ -143,6 +143,12 @@ class CacheBudget:
         self._missed = bytearray()  # by the low bits of a key's number: its next bits
         self._bypasses = 0
 
+    def check(self) -> None:
+        """Assert what holds between two commands, also of the caches. Only the simulator calls this."""
+        for cache in self.caches:
+            cache.check()
+        assert self.used_bytes == sum([cache.charged_bytes() for cache in self.caches])
+
     def heads_exceed(self, divisor: int) -> bool:
         """Return whether the heads of paged values take more than this fraction of the limit."""
         return self.head_bytes * divisor > max(self.limit_bytes, HEAD_PAGES_MIN * self.page_bytes)
@@ -221,6 +227,25 @@ class Cache:
         self._next_pending = 0
         # See `CacheBudget.takes`: a key's is this plus its position. 0: not in the budget's list.
         self._first_number: int = 0
+
+    def check(self) -> None:
+        """Assert that the indexes and the totals follow from the cached keys."""
+        keys = [self._listed(at) for at in range(len(self.by_key))]
+        assert len(keys) == len(self.by_position) <= self.table.count
+        for cached in keys:
+            assert self.by_key[cached.key] is cached
+            assert self.by_position[cached.position] is cached
+            assert cached.is_pinned != self._evictable.holds(cached)
+        epochs = [cached.dirty_in for cached in keys if cached.dirty_in != CLEAN]
+        assert self.dirty_count == len(epochs)
+        assert self.pending_count in (0, len(epochs) - epochs.count(self.epoch))
+        assert self._evictable.size == sum([cached.size for cached in self._evictable.keys])
+        assert self._spared_bytes == sum([cached.spared for cached in keys])
+
+    def charged_bytes(self) -> int:
+        """Return this cache's part of the budget's `used_bytes`."""
+        evictable = self._evictable
+        return evictable.size - self._spared_bytes + CACHED_KEY_BYTES * len(evictable.keys)
 
     def typical_bytes(self, count: int) -> int:
         """Estimate the size of `count` keys that can be evicted."""
@@ -532,8 +557,7 @@ class Cache:
         if self._first_number:
             self._first_number = 0
             self.budget.caches.remove(self)
-        charged = self._evictable.size - self._spared_bytes
-        self.budget.used_bytes -= charged + CACHED_KEY_BYTES * len(self._evictable.keys)
+        self.budget.used_bytes -= self.charged_bytes()
         self.budget = CacheBudget(UNLIMITED)
 
     def pop_cached(self) -> CachedKey:

@@ -151,9 +151,8 @@ class Executor:
         raft = replica.raft
         self._running_since_ms = self._runtime.fast_monotonic_ms()
         time_ms = max(replica.log_clock.now_ms(), raft.log_time_ms)
-        index = raft.last_index + 1
+        index = raft.reserve_index()
         replica.keyspace.begin_entry(raft.term, index, time_ms, raft.semantics)
-        raft.is_held = True
         batch.state = RUNNING
         speculation = self._begin(replica, batch, index)
         if batch.reports_changes:
@@ -274,7 +273,7 @@ class Executor:
         return speculation.batch, undo
 
     def _end_run(self, replica: ReplicaBase, speculation: Speculation) -> None:
-        replica.raft.is_held = False
+        replica.raft.release_index()
         speculation.is_logged = True
         announce_end(replica, speculation.batch)
         if speculation.batch.reports_changes:

@@ -4,6 +4,7 @@ from typing import Final
 
 from respkv.data.log.damage import LogDamaged
 from respkv.replication.consensus.raft import UNLIMITED, Raft
+from respkv.replication.consensus.restrictions import STATE_LOST
 from respkv.replication.replica.core.wave import Wave
 from respkv.replication.replica.execution.replay import EntryReplay
 from respkv.replication.replica.execution.speculation import Speculation
@@ -128,7 +129,7 @@ class KeyspaceState:
         """Any state becomes COMMITTED, with a keyspace that was rebuilt or received."""
         self._discard_wave()
         self.damage = None
-        self._raft.may_campaign = True
+        self._raft.allow(STATE_LOST)
         self._enter(COMMITTED)
 
     def _discard_wave(self) -> None:
@@ -139,7 +140,7 @@ class KeyspaceState:
 
     def _lose(self, value: int) -> None:
         self._raft.release_notices(UNLIMITED)
-        self._raft.may_campaign = False
+        self._raft.restrict(STATE_LOST)
         self._enter(max(self.value, value))
 
     def _enter(self, value: int) -> None:

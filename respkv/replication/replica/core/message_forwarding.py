@@ -139,7 +139,7 @@ def publish_messages(replica: ReplicaBase, batch: Batch) -> None:
 
     The next leader may then have published later ones long ago.
     """
-    if batch.term not in (replica.raft.term, replica.raft.transferred_term):
+    if batch.term not in (replica.raft.term, replica.raft.leader_transfer.last_term):
         discard_messages(replica, batch)
     messages, batch.messages = batch.messages, None
     for each in messages or []:

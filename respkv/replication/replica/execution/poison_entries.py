@@ -161,10 +161,11 @@ class PoisonEntries:
 
         0 ends that halt, but not one before a poison entry.
         """
-        self.halted_before = self._skips.halted_before = index or self._stuck_on
+        self.halted_before = index or self._stuck_on
         self.is_stuck = not index and self._stuck_on != 0
-        self._skips.is_willing = self.is_stuck and self._stuck_on > self.marks[PASSED]
-        self.commands, self._approval_ticks, self._skips.is_approved = "", 0, False
+        is_willing = self.is_stuck and self._stuck_on > self.marks[PASSED]
+        self._skips.halt_before(self.halted_before, is_willing)
+        self.commands, self._approval_ticks = "", 0
 
     def _resume(self) -> None:
         self._stuck_on = 0
@@ -214,7 +215,8 @@ class PoisonEntries:
 
     def approve_skip(self) -> None:
         """Let the leader skip the entry that this replica is stuck on, whoever has answered for it."""
-        self._skips.is_approved, self._approval_ticks = True, APPROVAL_TICKS
+        self._approval_ticks = APPROVAL_TICKS
+        self._skips.approve(True)
 
     def postpone_retry(self) -> None:
         """Make no attempt soon: its crash would end the transfer of a snapshot."""
@@ -235,7 +237,7 @@ class PoisonEntries:
             raft.report_halt()
         if self._approval_ticks:
             self._approval_ticks -= 1
-            self._skips.is_approved = self._approval_ticks > 0
+            self._skips.approve(self._approval_ticks > 0)
         elif self.commands:
             self._count_down()
         return True

@@ -14,6 +14,7 @@ from respkv.data.log.snapshot import SnapshotName, read_snapshot
 from respkv.data.storage.damage import DERIVED, Unreadable, is_read_error
 from respkv.data.storage.manifest import read_manifest
 from respkv.data.storage.volume import RECORDS, Volume, owner_of
+from respkv.replication.consensus.restrictions import STATE_LOST
 from respkv.replication.replica.core.keyspace_state import DIVERGED, UNDOING
 from respkv.replication.replica.replica import Replica
 from respkv.replication.replica.snapshots.job import Job
@@ -216,7 +217,7 @@ class DamageRecovery:
             self._retry_ms = None
             replica.give_up_proposals()
             replica.poison.halt_before(0)
-            replica.raft.may_campaign = False
+            replica.raft.restrict(STATE_LOST)
             replica.state.mark_rebuildable()
 
     def _is_retry_due(self) -> bool:
@@ -281,7 +282,10 @@ class DamageRecovery:
             self._ticks, self._campaign_ticks = 0, min(self._ticks, LEADERLESS_TICKS_MAX)
             replica.give_up_proposals()
         # If log time is known only to the lost state, a new entry would turn it back.
-        raft.may_campaign = self._ticks >= self._campaign_ticks and raft.log_time_ms != 0
+        if self._ticks >= self._campaign_ticks and raft.log_time_ms != 0:
+            raft.allow(STATE_LOST)
+        else:
+            raft.restrict(STATE_LOST)
 
     def make_room(self, snapshot_bytes: int) -> bool:
         """Return whether a leader's snapshot fits on the disk, together with its records.

@@ -7,6 +7,7 @@ from typing import Final
 from respkv.base.groups import METADATA_GROUP
 from respkv.base.steps import Waits
 from respkv.replication.cluster.health import DISK_FULL, DISK_STALLED
+from respkv.replication.consensus import restrictions
 from respkv.replication.consensus.raft import LEADER
 from respkv.replication.replica.replica import Replica
 from respkv.server.member.multiraft.partitions import Partitions
@@ -27,6 +28,7 @@ ATTEMPT_TICKS: Final = 3  # ticks spent on one follower
 UNFIT_TICKS: Final = 30  # reports disagree for a moment whenever a node fails or returns
 OUTSIDE_ZONES_TICKS: Final = 10  # the nodes do not report a change of the zones all at once
 RETRY_TICKS: Final = 100  # until followers that declined are asked again
+_RESTRICTIONS: Final = {"": 0, "full": restrictions.DISK_FULL, "stalled": restrictions.DISK_STALLED}
 
 
 class LeadershipTransfer:
@@ -49,8 +51,8 @@ class LeadershipTransfer:
         """
         self._is_stopping = True
         for replica in self._partitions.groups.values():
-            replica.raft.may_lead = False
-            replica.raft.declined.clear()
+            replica.raft.restrict(restrictions.STOPPING)
+            replica.raft.leader_transfer.forget_declines()
         now_ms = self._runtime.monotonic_ms
         deadline_ms, steps = now_ms() + TRANSFER_MS, 0
         latest_ms = deadline_ms + SCRIPTS_MS
@@ -72,8 +74,8 @@ class LeadershipTransfer:
         problem = "full" if DISK_FULL in names else "stalled" if DISK_STALLED in names else ""
         if problem or self._disk_problem:
             for replica in self._partitions.groups.values():
-                replica.raft.accepts_transfer = not problem
-                replica.raft.may_lead = not (self._is_stopping or problem == "stalled")
+                replica.raft.allow(restrictions.DISK_FAILED)
+                replica.raft.restrict(_RESTRICTIONS[problem])
         if problem != self._disk_problem:
             self._disk_problem = problem
             self._problem_ticks = 0
@@ -112,7 +114,7 @@ class LeadershipTransfer:
         replicas = self._partitions.groups.values()
         if self._problem_ticks % RETRY_TICKS == 0:
             for replica in replicas:
-                replica.raft.declined.clear()
+                replica.raft.leader_transfer.forget_declines()
         is_transferring = self._transfer_leadership(self._problem_ticks // ATTEMPT_TICKS)
         self._problem_ticks += 1
         led = sum([replica.leads for replica in replicas])
@@ -137,7 +139,8 @@ class LeadershipTransfer:
         for replica in self._partitions.groups.values():
             if replica.raft.role != LEADER:
                 continue
-            candidates = self._partitions.best_leaders(health, replica, own, *replica.raft.declined)
+            declined = replica.raft.leader_transfer.declined
+            candidates = self._partitions.best_leaders(health, replica, own, *declined)
             if candidates:
                 is_transferring = True
                 replica.raft.transfer(candidates[(replica.partition + attempt) % len(candidates)])
@@ -147,7 +150,7 @@ class LeadershipTransfer:
 
 def awaits_scripts(replica: Replica) -> bool:
     """Return whether a transfer waits for scripts, none of which has run long enough for BUSY."""
-    return replica.raft.has_transfer and replica.raft.is_held and not replica.refusals.busy
+    return replica.raft.has_transfer and replica.raft.is_reserved and not replica.refusals.busy
 
 
 def redirect_clients_before_stop(node: Node, router: ClusterRouter | None) -> Waits:

@@ -4,7 +4,6 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from respkv.base.entry import NOOP
 from respkv.replication.consensus.raft import LEADER
 from respkv.replication.replica.replica import Replica
 from respkv.replication.replica.snapshots.manager import SnapshotManager
@@ -58,13 +57,13 @@ def _lacks_snapshot(manager: SnapshotManager) -> bool:
 
 def _ask_for_witnesses(manager: SnapshotManager) -> None:
     replica, raft = manager.replica, manager.replica.raft
-    if replica.log_writer.wait_for_sync or raft.is_held or raft.is_transferring:
+    if replica.log_writer.wait_for_sync or raft.is_reserved or raft.is_transferring:
         return
     if not manager.is_intact():  # its witness would get no snapshot, and elect no other leader
         return
     if raft.witnessing.request <= raft.commit_index:
-        raft.witnessing.request = raft.propose(raft.log_time_ms, b"", NOOP).index
+        index = raft.ask_for_witnesses()
         # Begin right after that entry: a later script would run ahead, and never commit.
         save = partial(manager.checkpointer.save, lambda _: None, is_urgent=True)
-        replica.call_when_applied(raft.witnessing.request, save)
+        replica.call_when_applied(index, save)
         replica.log_writer.touch(replica)

@@ -220,7 +220,7 @@ class MessageSequencer:
         leader = self._raft.leader_id, self._raft.term
         if leader != self._leader:
             self._leader = leader
-            if self._stalled_term not in (0, self._raft.term, self._raft.transferred_term):
+            if self._stalled_term not in (0, self._raft.term, self._raft.leader_transfer.last_term):
                 self._drop_late()
             if self._raft.leader_id:
                 self._waited_ticks = 0

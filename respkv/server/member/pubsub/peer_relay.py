@@ -80,8 +80,9 @@ class PeerRelay:
         """Send messages directly to all nodes from now on, as cluster mode does."""
         self._is_ordering, self._terms.has_ended = False, True
         self._partitions.before_entries = None
-        self._partitions.replicas[0].raft.awaiting_followers.clear()
-        self._partitions.replicas[0].raft.drains_before_transfer = False
+        raft = self._partitions.replicas[0].raft
+        raft.end_awaiting(list(raft.awaiting_followers))
+        raft.leader_transfer.await_commits(False)
         if self._sequencer is not None:
             self._sequencer.send_unordered()
         self.update_status()
@@ -188,7 +189,7 @@ class PeerRelay:
         if self._has_stopped:
             return
         if self._is_ordering and self._sequencer is not None:
-            self._partitions.replicas[0].raft.drains_before_transfer = bool(self._publishers)
+            self._partitions.replicas[0].raft.leader_transfer.await_commits(bool(self._publishers))
             flags = OWES_MESSAGES if self._publishers else 0
             flags |= AWAITS_CHANGES if self._node.tracking.has_listeners else 0
             flags |= IS_QUIET if self._quiet.is_quiet else 0
@@ -208,14 +209,11 @@ class PeerRelay:
         self._terms.note_status(sender)
         self._open_terms()
         replica = self._partitions.replicas[0]
-        awaiting = replica.raft.awaiting_followers
         if not self._streams.peers[sender].flags & AWAITS_CHANGES:
-            awaiting.discard(sender)
-        elif sender not in awaiting:
-            awaiting.add(sender)
-            if replica.leads:
-                replica.raft.broadcast_commit()
-                replica.log_writer.touch(replica)
+            replica.raft.end_awaiting([sender])
+        elif replica.raft.await_all_commits(sender) and replica.leads:
+            replica.raft.broadcast_commit()
+            replica.log_writer.touch(replica)
 
     def tick(self) -> None:
         """Advance the timers by one heartbeat interval."""

@@ -12,6 +12,7 @@ from functools import partial
 from typing import Final
 
 from respkv.base.steps import Waits
+from respkv.replication.consensus.restrictions import DISK_FAILED
 from respkv.replication.replica.replica import Replica
 from respkv.server.member.multiraft.leadership_transfer import awaits_scripts
 from respkv.server.node.clients.session import Session
@@ -41,11 +42,11 @@ class WriteHold:
         self._term = 0  # the term that the transfer is to end; 0: nothing is held
         self._is_drained = False
         self._closed_before: set[int] = set()
-        replica.raft.prepare_transfer = self._prepare
+        replica.raft.leader_transfer.prepare_with(self._prepare)
 
     def stop(self) -> None:
         """Release everything, as the node leaves replicated mode."""
-        self._replica.raft.prepare_transfer = None
+        self._replica.raft.leader_transfer.prepare_with(None)
         self._replica.state.wave.hold(0)
         if self._term:
             self._term = 0
@@ -55,7 +56,7 @@ class WriteHold:
     def _prepare(self) -> bool:
         """Begin to hold writes if necessary, and return whether the transfer may go ahead."""
         node, raft = self._node, self._replica.raft
-        if not raft.accepts_transfer or self._replica.poison.halted_before:
+        if raft.restrictions & DISK_FAILED or self._replica.poison.halted_before:
             return True  # this node has failed, and cannot answer its writes
         if self._term != raft.term:
             self._term, self._is_drained = raft.term, False

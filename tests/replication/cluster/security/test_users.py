@@ -6,6 +6,7 @@ import pytest
 import redis
 from redis.exceptions import NoPermissionError
 
+from respkv.replication.consensus.restrictions import STATE_LOST
 from tests.harness.client import InlineClient, call_with_retries
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
@@ -140,7 +141,7 @@ def test_a_new_leader_knows_the_last_deletion_while_it_has_uncommitted_scripts()
     with SimulatedReplicatedCluster() as nodes:
         leader, (node, other) = nodes.leader(), nodes.followers()
         assert leader.call("ACL", "SETUSER", "bob", "on", ">pw", "+@all") == b"OK"
-        other.machine.node.replica.raft.may_campaign = False
+        other.machine.node.replica.raft.restrict(STATE_LOST)
         # The node gets the entry, but crashes before it hears of the commit.
         raft = node.machine.node.replica.raft
         index = raft.last_index

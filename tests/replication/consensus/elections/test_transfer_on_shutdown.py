@@ -6,6 +6,7 @@ from respkv.base.errors import NotReady
 from respkv.replication.consensus.election_timer import ELECTION_TIMEOUT_TICKS
 from respkv.replication.consensus.messages import APPEND, TIMEOUT_NOW
 from respkv.replication.consensus.raft import CANDIDATE, LEADER
+from respkv.replication.consensus.restrictions import STOPPING
 from tests.replication.consensus.group import Group
 
 
@@ -89,9 +90,9 @@ def test_nothing_is_appended_during_a_transfer() -> None:
 
 def test_a_stopping_voter_declines_and_the_leader_resumes() -> None:
     group = group_of_three()
-    group[3].may_lead = False
+    group[3].restrict(STOPPING)
     group[1].transfer(3)
     group.settle()
     assert group.leaders() == [1]
-    assert group[1].declined == [3]
+    assert group[1].leader_transfer.declined == [3]
     group.propose(1)

@@ -2,6 +2,7 @@
 
 import pytest
 
+from respkv.replication.consensus.restrictions import STATE_LOST
 from respkv.replication.replica.core.wave import WAVE_BYTES_MAX
 from tests.harness.simulated import SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
@@ -43,7 +44,7 @@ def test_the_commands_of_other_clients_run_once(script):
 
 def check_two_lost_leaders(group, script):
     node = group.followers()[0]
-    node.machine.node.replica.raft.may_campaign = False
+    node.machine.node.replica.raft.restrict(STATE_LOST)
     before, scripted, recorder, consumer = send_together(
         group,
         node,

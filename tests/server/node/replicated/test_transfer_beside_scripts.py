@@ -3,6 +3,7 @@
 import pytest
 
 from respkv.replication.consensus.raft import BY_TRANSFER
+from respkv.replication.consensus.restrictions import STATE_LOST
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
 
@@ -121,7 +122,7 @@ def test_scripts_resume_if_no_follower_takes_over():
         client.send_all(*scripts("a", 120))
         group.advance(FIRST_PART)
         for follower in followers:
-            follower.machine.node.replica.raft.may_campaign = False
+            follower.machine.node.replica.raft.restrict(STATE_LOST)
         assert leader.call("SENTINEL", "FAILOVER", "mymaster") == b"OK"
         group.advance(20)
         assert "failover was abandoned" in leader.log_text()

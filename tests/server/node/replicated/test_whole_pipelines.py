@@ -2,6 +2,7 @@
 
 import pytest
 
+from respkv.replication.consensus.restrictions import STATE_LOST
 from tests.harness.simulated import SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
 from tests.server.node.host.test_whole_or_refused import MODES, node_of
@@ -99,7 +100,7 @@ def test_the_scripts_of_a_lost_leader_run_on_the_next(group, follower):
 def test_nothing_runs_behind_a_script_that_has_lost_two_leaders():
     with SimulatedReplicatedCluster(count=5) as group:
         node = group.followers()[0]
-        node.machine.node.replica.raft.may_campaign = False
+        node.machine.node.replica.raft.restrict(STATE_LOST)
         client = node.raw_client()
         assert client.call(*push(0)) == 1
         send_slowly(group, client, [["EVAL", ENDLESS, "0"], *map(push, range(1, 100))], 20)

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from respkv.replication.consensus.restrictions import DISK_FULL
 from tests.harness.client import InlineClient
 from tests.harness.simulated import SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
@@ -110,7 +111,7 @@ def test_the_old_leader_serves_the_clients_that_stay_and_pops_nothing_for_the_ot
 def test_writes_resume_if_no_follower_takes_over(cluster) -> None:
     leader = cluster.leader()
     for node in cluster.followers():
-        node.machine.node.replica.raft.accepts_transfer = False  # as with a full disk
+        node.machine.node.replica.raft.restrict(DISK_FULL)
     client = InlineClient(leader)
     client.socket.settimeout(0.3)
     client(FAILOVER)
