@@ -127,7 +127,7 @@ def cluster_problems(infos: dict[str, Fields], addresses: dict[str, str]) -> lis
     for node_id, fields in infos.items():
         if not _is_joining(node_id, infos):
             problems += node_problems(addresses[node_id], fields)
-    if count := int(best_informed(infos.values()).get("under_replicated_partitions", 0)):
+    if count := under_replicated(infos):
         problems.append(
             {
                 "what": f"{plural(count, 'partition')} {'is' if count == 1 else 'are'} under-replicated",
@@ -138,7 +138,7 @@ def cluster_problems(infos: dict[str, Fields], addresses: dict[str, str]) -> lis
         peers = node_ids(fields, fields.get("unreachable_nodes", ""))
         # A node that is loading has no links yet, and is reported above.
         running = [peer for peer in peers if peer in infos and infos[peer].get("loading") != "1"]
-        if running and fields.get("loading") != "1":
+        if running and fields.get("loading") != "1" and not _is_joining(node_id, infos):
             names = ", ".join(addresses[peer] for peer in running)
             description = f"{addresses[node_id]} cannot reach {names}"
             problems.append(
@@ -154,7 +154,18 @@ def _is_joining(node_id: str, infos: dict[str, Fields]) -> bool:
     if not (names and int(best.get("moving_partitions", 0))) or alarms_of(own):
         return False
     is_starting = own.get("loading") == "1" or condition_of(*names).abilities == RECEIVE
-    return is_starting and node_id not in node_ids(best, best["voter_sets"].replace(",", "/"))
+    return is_starting and node_id not in voter_ids(infos)
+
+
+def voter_ids(infos: dict[str, Fields]) -> list[str]:
+    """Return the ids of the nodes that vote in some partition; none if no node reports them."""
+    best = best_informed(infos.values(), "voter_sets")
+    return node_ids(best, best.get("voter_sets", "").replace(",", "/"))
+
+
+def under_replicated(infos: dict[str, Fields]) -> int:
+    """Return how many partitions have fewer replicas than the replication factor."""
+    return int(best_informed(infos.values()).get("under_replicated_partitions", 0))
 
 
 def client_warnings(infos: Collection[Fields]) -> list[Problem]:

@@ -91,6 +91,7 @@ def merge_reports(reports: list[dict[str, Any]]) -> dict[str, Any]:
             if node_id in waits_for:
                 waits_for[node_id] = DISK_FULL
     merged.pop("lacks_space", None)
+    merged["connecting"] = sorted({at for each in reports for at in each.get("connecting", ())})
     return merged
 
 
@@ -107,7 +108,9 @@ def delays(membership: dict[str, Any]) -> list[str]:
     found = []
     for each in membership["members"]:
         condition = member_condition(each)
-        if each["id"] in awaited:
+        if each["id"] in membership.get("connecting", ()):
+            found.append(f"waiting for {each['address']} to connect")
+        elif each["id"] in awaited:
             description = condition_of(condition.name, awaited[each["id"]]).description
             found.append(f"waiting for {each['address']}, which {description}")
         elif condition.rank < GOOD:

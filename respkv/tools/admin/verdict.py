@@ -25,6 +25,8 @@ from respkv.tools.admin.health import (
     cluster_problems,
     failures_tolerated,
     tolerance_text,
+    under_replicated,
+    voter_ids,
 )
 from respkv.tools.admin.operations import operation_lines, repairs_of
 from respkv.tools.admin.option_differences import option_differences
@@ -151,7 +153,9 @@ def _reason(survey: Survey, problems: list[Problem]) -> str:
     if survey.unreachable:
         repaired = {each.id for each in repairs_of(survey.infos.values()) if each.state == REPAIRED}
         failed = [at for at, each in survey.conditions.items() if each.has_failed]
-        level = "full" if repaired.issuperset(failed + survey.unreachable) else "reduced"
+        voters = voter_ids(survey.infos) or survey.addresses  # a drained node is none of them
+        missed = set(failed + survey.unreachable).intersection(voters) - repaired
+        level = "reduced" if missed or under_replicated(survey.infos) else "full"
         return f"{_unreachable_text(survey)}. All keys are available, with {level} redundancy"
     if problems:
         return problems[0]["what"]

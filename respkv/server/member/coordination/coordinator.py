@@ -102,7 +102,7 @@ class ClusterCoordinator:
     def readiness_fields(self) -> dict[str, object]:
         copied, keys = self.member.splits.progress()
         return {
-            **self.health.info_fields(),
+            **self.health.info_fields(self.metadata.planning.connecting()),
             **repair_fields(self.metadata.planning.statuses().values()),
             "under_replicated_partitions": self.topology.under_replicated(
                 self.view.health().replicating()

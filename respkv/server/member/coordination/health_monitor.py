@@ -275,10 +275,10 @@ class HealthMonitor:
         is_voter = any([self._view.own_number in voters for voters in sets])
         return is_voter or not self._node.in_cluster_mode
 
-    def info_fields(self) -> dict[str, object]:
+    def info_fields(self, connecting: list[int]) -> dict[str, object]:
         """Return this node's health, and by node numbers its unreachable peers and the voters."""
         view, health = self._view, self._view.health()
-        unreachable = view.nodes.keys() - {view.own_number, *view.reachable_peers()}
+        unreachable = view.nodes.keys() - {view.own_number, *view.reachable_peers(), *connecting}
         sets = {
             tuple(sorted(voters))
             for partition in range(view.partitions)

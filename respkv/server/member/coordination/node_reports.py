@@ -20,6 +20,7 @@ REPORT: Final = b"NODE-REPORT"  # the reply is a `NodeReport` as JSON
 # A node that has failed this often in this time is unstable, until it has been up for `stable_ms`.
 FAILURES_MAX: Final = 3
 FAILURES_MS: Final = 300_000
+CONNECT_MS: Final = 5_000  # for which a node that was just added does not count as failed
 
 
 class NodeReports:
@@ -54,6 +55,12 @@ class NodeReports:
     def needs_repair(self, number: int) -> bool:
         """Return whether a node was unreachable, or without its disk, at the last tick."""
         return number in self._since and self._since[number][0]
+
+    def is_new(self, number: int) -> bool:
+        """Return whether a node has just appeared, and may not have had the time to connect."""
+        is_unreached = number != self._view.own_number and not self._view.nodes[number].up
+        is_recent = self.unchanged_ms(number) < CONNECT_MS
+        return is_unreached and is_recent and number not in self._failures
 
     def unstable(self) -> list[int]:
         """Return the peers that keep failing and returning, as this node sees them."""

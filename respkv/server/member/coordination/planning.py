@@ -200,9 +200,15 @@ class Planning:
         """Return what holds moves back, and the way out; empty if nothing does."""
         return self._obstacle if self._obstacle and self._is_unsettled() else ""
 
+    def connecting(self) -> list[int]:
+        """Return the members that were just added, and that this node has yet to reach."""
+        new = filter(self.reports.is_new, self._view.nodes)
+        return [number for number in new if not self._topology.is_voter(number)]
+
     def statuses(self) -> dict[int, RepairStatus]:
         """Return the state of each node that awaits repair, or has not had its share since."""
-        topology, nodes, is_lost = self._topology, self._view.nodes, self.reports.needs_repair
+        topology, is_lost = self._topology, self.reports.needs_repair
+        nodes = self._view.nodes.keys() - self.connecting()
         return {
             number: self._status(number)
             for number, each in topology.members.items()

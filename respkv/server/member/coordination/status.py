@@ -67,6 +67,7 @@ def members_status(cluster: ClusterCoordinator, client_endpoint: ClientEndpoint)
         "copies": len(topology.members) if topology.on_every_node else topology.replication_factor,
         "members": members,
         "waiting": waiting,
+        "connecting": [view.nodes[at].node_id for at in cluster.metadata.planning.connecting()],
         "replaced": {old: new for old, new in topology.removed.items() if new},
         "wiped": list(wiped.values()),
         "quorum_lost": is_quorum_lost(topology, set(wiped)),
