@@ -9,12 +9,14 @@ from respkv.replication.cluster.info_parser import parse_info_value
 MONITORING_COMMANDS: Final = frozenset(
     """info command client|list auth hello client|setinfo client|setname slowlog|get slowlog|len
     respkv.cluster respkv.form respkv.members respkv.probe respkv.semantics cluster|slots
+    cluster|info cluster|nodes cluster|myid
     acl|getuser config|get latency|latest respkv.top respkv.largest respkv.denied
     client|no-touch""".split()
 )
 COMMAND_KINDS: Final = ("read", "write", "other")
 EVICTED: Final = "evicted keys"  # no error code has a space
 _REDIRECTS: Final = ("MOVED", "ASK")  # clients follow them, so they do not count as errors
+_NO_ROOM: Final = ("OOM", "MISCONF")  # a write that gets one is among the `calls`, but has not run
 _TIMERS: Final = {  # the INFO fields with the count and the total time
     "read_wait": ("reads_waited", "read_wait_seconds"),
     "write_wait": ("writes_waited", "write_wait_seconds"),
@@ -74,6 +76,8 @@ class Activity:
         increase = Activity()
         increase.calls, increase.usec = self.calls - before.calls, self.usec - before.usec
         increase.errors = self.errors - before.errors
+        refused = sum([increase.errors[code] for code in _NO_ROOM])
+        increase.calls -= Counter(write=refused)
         increase.evictions = max(self.evictions - before.evictions, 0)
         for name, histogram in self._histograms.items():
             increase._histograms[name] = histogram - before._histograms[name]
