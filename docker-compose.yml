@@ -97,7 +97,7 @@ services:
     image: respkv
     pull_policy: never
     depends_on: [node-1, node-2, node-3]
-    command: ["http", "--bind", "0.0.0.0", "--port", "8080", "--protected-mode", "no", "--node", "node-1:6379"]
+    command: ["http", "--bind", "0.0.0.0", "--port", "8080", "--protected-mode", "no", "--node", "node-1:6379,node-2:6379,node-3:6379"]
     healthcheck:
       test: ["CMD", "python", "-c", "from urllib.request import urlopen; urlopen('http://127.0.0.1:8080/health/live')"]
     ports:

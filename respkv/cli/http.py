@@ -39,7 +39,9 @@ def http(arguments: list[str]) -> int:
     )
     parser.add_argument("--port", type=int, default=8080, help="port to listen on (default: 8080)")
     parser.add_argument("--bind", default="127.0.0.1", help="address to listen on")
-    parser.add_argument("--node", default="127.0.0.1:6379", help="HOST:PORT of a node")
+    parser.add_argument(
+        "--node", default="127.0.0.1:6379", help="HOST:PORT of a node, or several with commas"
+    )
     parser.add_argument(
         "--password",
         default=password_from_environment(),
@@ -63,9 +65,12 @@ def http(arguments: list[str]) -> int:
         threading.Thread(target=_follow_input, args=(credentials,), daemon=True).start()
     elif (path := password_file()) and options.password == parser.get_default("password"):
         threading.Thread(target=_follow_file, args=(credentials, path), daemon=True).start()
-    host, colon, port = options.node.rpartition(":")
-    if not colon or not port.isdigit():
-        parser.error(f"invalid --node '{options.node}'; expected HOST:PORT")
+    nodes = []
+    for address in options.node.split(","):
+        host, colon, port = address.strip().rpartition(":")
+        if not colon or not port.isdecimal() or int(port) > 65535:
+            parser.error(f"invalid --node '{options.node}'; expected HOST:PORT")
+        nodes.append((host, int(port)))
     try:
         certificates = HttpCertificates(options)
     except (ValueError, OSError) as error:
@@ -84,12 +89,12 @@ def http(arguments: list[str]) -> int:
     system.allow_files(OPEN_FILES_LIMIT)
     is_protected = options.protected_mode == "yes"
     app = create_app(
-        host,
-        int(port),
+        *nodes[0],
         credentials,
         is_protected,
         options.dev_control,
         certificates.node_context,
+        nodes[1:],
     )
     scheme = "https" if certificates.https else "http"
 

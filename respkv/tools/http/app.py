@@ -1,7 +1,7 @@
 """The FastAPI application: routers, middleware, error handlers and shared state."""
 
 import ssl
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from functools import cache
 
@@ -15,7 +15,6 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 from respkv import __version__
 from respkv.tools.http.backend.client import Nodes
 from respkv.tools.http.backend.connection import DEFAULT_USER, Login
-from respkv.tools.http.backend.dev_writer import DevWriter
 from respkv.tools.http.backend.monitor import Monitor
 from respkv.tools.http.backend.sessions import Sessions
 from respkv.tools.http.backend.topology import Topology
@@ -30,6 +29,7 @@ from respkv.tools.http.middleware.security import AccessGuard
 from respkv.tools.http.middleware.semantics import HeadAndPreconditions, has_route
 from respkv.tools.http.middleware.shutdown import Shutdown
 from respkv.tools.http.overview.collector import Collector
+from respkv.tools.http.overview.dev_writer import DevWriter
 from respkv.tools.http.prefix import PrefixedLocation
 from respkv.tools.http.problems import Problem, refused, response_to
 from respkv.tools.http.routes import (
@@ -51,6 +51,7 @@ from respkv.tools.http.routes import (
     upstash,
 )
 from respkv.tools.http.routes.common import require_admin, require_info
+from respkv.tools.remote.slot_map import Address
 
 
 class _Application(FastAPI):
@@ -73,17 +74,18 @@ def create_app(
     protected: bool = True,
     dev_control: str = "",
     tls: ssl.SSLContext | None = None,
+    others: Sequence[Address] = (),
 ) -> FastAPI:
     """Return the application for the node at `host` and `port` and for that node's cluster.
 
     With `tls`, connections to the nodes use TLS. `dev_control` is the control socket of a
-    dev-cluster, and enables the `/dev` routes.
+    dev-cluster, and enables the `/dev` routes. `others` are further nodes of the cluster.
     """
     credentials = credentials or Credentials()
 
     @asynccontextmanager
     async def lifespan(app: FastAPI) -> AsyncIterator[None]:
-        monitor = app.state.monitor = Monitor(host, port, credentials, tls)
+        monitor = app.state.monitor = Monitor(host, port, credentials, tls, others=others)
         topology = Topology(monitor)
         app.state.sessions = Sessions()
         app.state.users = Users(topology, credentials, app.state.sessions)
@@ -92,7 +94,8 @@ def create_app(
         app.state.collector.start()
         app.state.views = {}  # see `routes.diagnose`
         app.state.dev_control = dev_control
-        app.state.dev_writer = DevWriter(Nodes(topology, Login(DEFAULT_USER, credentials.login)))
+        own_client = Nodes(topology, Login(DEFAULT_USER, credentials.login))
+        app.state.dev_writer = DevWriter(own_client, app.state.collector)
         yield
         await app.state.dev_writer.close()
         for view in app.state.views.values():

@@ -41,13 +41,16 @@ class Router:
         self._timeout = timeout
         self._db = 0
         self._clients: dict[Address, RespClient] = {}
-        self._slots = SlotMap(self.nodes[0])
+        self._members: list[Address] = []  # also those that are down, for they may return first
+        self._ids: set[str] = set()  # of those, unless there has been only one
+        self._slots = SlotMap()
         self._discover(self.nodes[0])
         seed.check_release()
 
     def address_of(self, key: bytes) -> Address:
         """Return the node that serves a key."""
-        return self._slots.leaders[slot_of(key)] if self.is_cluster_mode else self.nodes[0]
+        default = self.nodes[0]
+        return self._slots.leader_of(slot_of(key), default) if self.is_cluster_mode else default
 
     def client(self, address: Address) -> RespClient:
         """Return the connection to a node, with the current database selected."""
@@ -123,7 +126,10 @@ class Router:
     def _rediscover(self) -> None:
         """Ask another node for the routes: the last one may be dead or cut off."""
         seed = self._seed.host, self._seed.port
-        for address in dict.fromkeys([*self.nodes[1:], seed, self.nodes[0]]):
+        # In a circle, so that nodes which answer but cannot serve do not hide the others.
+        known = [*dict.fromkeys([*self._members, seed, self.nodes[0]])]
+        after = known.index(self.nodes[0]) + 1
+        for address in known[after:] + known[:after]:
             with suppress(Refused, Unreachable):
                 self._discover(address)
                 return
@@ -142,8 +148,15 @@ class Router:
                 listed = ""
                 with suppress(Refused):  # by a standalone server
                     listed = client.call_text("RESPKV.CLUSTER", "NODES")
-        self.nodes, self._slots = [address], SlotMap(address)
-        for member in parse_members(listed, address[0]):
+        members = parse_members(listed, address[0])
+        ids = {member.id for member in members}
+        if self._ids and self._ids.isdisjoint(ids):
+            raise Unreachable(f"{address[0]}:{address[1]} is not a member of the deployment")
+        # A node that has been down may list too few, so no address is ever dropped.
+        self._members = [*dict.fromkeys([*self._members, *[each.address for each in members]])]
+        self._ids |= ids if len(ids) > 1 else set()
+        self.nodes, self._slots = [address], SlotMap()
+        for member in members:
             at = address if member.is_asked else member.address
             if member.is_up and at != address:
                 self.nodes.append(at)

@@ -3,7 +3,6 @@
 A node that does not know its own address reports an empty host, which means the one that was asked.
 """
 
-from collections.abc import Collection
 from typing import Any, NamedTuple
 
 from respkv.data.keyspace.slots import SLOTS
@@ -49,23 +48,35 @@ def parse_slots(reply: Any, asked_host: str) -> list[SlotRange]:
 def parse_moved(reply: str, asked_host: str) -> tuple[int, Address]:
     """Return the slot and the leader that a MOVED reply names."""
     _, slot, address = reply.split()
+    return int(slot), parse_address(address, asked_host)
+
+
+def parse_address(address: str, asked_host: str) -> Address:
+    """Parse `host:port` as nodes report it, without brackets around an IPv6 address."""
     host, _, port = address.rpartition(":")
-    return int(slot), (host or asked_host, int(port))
+    return host or asked_host, int(port)
 
 
 class SlotMap:
-    """The last known leader of each slot. Any node will do as `default`, since it redirects."""
+    """The last known leader of each slot. Without one, any node will do, since it redirects."""
 
-    def __init__(self, default: Address) -> None:
-        self.leaders = [default] * SLOTS
+    def __init__(self) -> None:
+        # The slots of a leader share one list, so that `forget` need not visit them.
+        self._shared: dict[Address, list[Address]] = {}
+        self._leaders: list[list[Address]] = [[]] * SLOTS
 
-    def assign(self, first: int, last: int, leader: Address) -> None:
-        """Record the leader of a range of slots."""
-        self.leaders[first : last + 1] = [leader] * (last + 1 - first)
+    def leader_of(self, slot: int, default: Address) -> Address:
+        """Return a slot's leader, or `default` if none is known."""
+        leader = self._leaders[slot]
+        return leader[0] if leader else default
 
-    def reassign(self, failed: Collection[Address], other: Address) -> bool:
-        """Point the slots of failed nodes at another node; return whether they had any."""
-        if not failed or set(failed).isdisjoint(self.leaders):
-            return False
-        self.leaders = [other if each in failed else each for each in self.leaders]
-        return True
+    def assign(self, first: int, last: int, leader: Address | None) -> None:
+        """Record the leader of a range of slots, or that it is unknown."""
+        shared = self._shared.setdefault(leader, [leader]) if leader else []
+        self._leaders[first : last + 1] = [shared] * (last + 1 - first)
+
+    def forget(self, failed: Address) -> bool:
+        """Leave the slots of a node without a known leader; return whether it has had any."""
+        had_slots = failed in self._shared
+        self._shared.pop(failed, []).clear()
+        return had_slots

@@ -163,10 +163,11 @@ def test_writes_that_waited_for_a_frozen_node_do_not_come_back(tmp_path):
                     http.post("/command", json=["SET", key, "old"], timeout=1)
 
             assert http.post("/command", json=["SET", "ready", "1"]).status_code == 200
-            node.pause()
+            for each in group.nodes:  # or another node would serve the second write
+                each.pause()
             abandon("sent")
             abandon("unsent")  # it waits for a new connection
-            group.resume(node)
+            group.resume(*group.nodes)
             assert http.post("/command", json=["SET", "ready", "1"]).status_code == 200
             assert node.call("EXISTS", "sent", "unsent") == 0
 

@@ -255,7 +255,8 @@ class Nodes:
         for address in (
             self._links.keys() - by_address.keys() - {(self._seed.host, self._seed.port)}
         ):
-            if self._links[address] not in self._identified:
+            # Without a quorum, the replies may be from nodes that have missed a new member.
+            if poll.is_complete() and self._links[address] not in self._identified:
                 self._links.pop(address).close()
         added = [
             address

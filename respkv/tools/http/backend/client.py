@@ -39,13 +39,12 @@ from respkv.tools.http.problems import (
     unavailable,
     unknown_outcome,
 )
-from respkv.tools.remote.refusals import (
-    is_node_state,
-)
+from respkv.tools.remote.refusals import is_leaderless, is_node_state
 from respkv.tools.remote.slot_map import Address
 
 RETRY_SECONDS: Final = 5.0  # total, while a slot has no leader or no node is reachable
-PAUSE_SECONDS: Final = 0.05
+PAUSE_SECONDS_MIN: Final = 0.05
+PAUSE_SECONDS_MAX: Final = 0.5
 GROUP_COMMANDS_MAX: Final = 1_000  # of a pipeline, sent at once
 _ALL_KEYS: Final = (b"DBSIZE", b"KEYS", b"SCAN")
 _FLUSHES: Final = (b"FLUSHALL", b"FLUSHDB")
@@ -245,7 +244,7 @@ class Nodes:
                         raise last
                 return replies
             except OSError:
-                topology.avoid(address)
+                await topology.avoid(address)
                 await _pause(deadline, unavailable("No node is reachable"))
             except ResponseError as error:
                 if not may_resend(error, False):
@@ -320,7 +319,7 @@ class Nodes:
                         address, sent, is_atomic, self._is_linearizable, write_began, self.db
                     )
                 except OSError as error:
-                    topology.avoid(address)
+                    await topology.avoid(address)
                     if is_sent and isinstance(error, OutcomeUnknown) and _may_write(commands):
                         raise unknown_outcome() from None
                     await _pause(deadline, unavailable("No node is reachable"))
@@ -350,6 +349,8 @@ class Nodes:
                 if str(refusal).startswith("MOVED ") and time.monotonic() < deadline:
                     slot = topology.follow(str(refusal), address)
                 else:
+                    if slot is not None and is_leaderless(refusal):
+                        topology.forget_leader(slot)
                     await _pause(deadline, unavailable(_reason_of(refusal)))
         except Problem as problem:
             return answered + [problem] * len(commands)
@@ -403,10 +404,15 @@ def not_sent() -> Problem:
 
 
 async def _pause(deadline: float, problem: Problem) -> None:
-    """Wait before another attempt, or raise `problem` if the deadline has passed."""
-    if time.monotonic() > deadline:
+    """Wait before another attempt, or raise `problem` if the deadline has passed.
+
+    The pause is a quarter of the wait so far: short in a failover, and cheap in an outage.
+    """
+    left = deadline - time.monotonic()
+    if left < 0:
         raise problem
-    await asyncio.sleep(PAUSE_SECONDS)
+    pause = min((RETRY_SECONDS - left) / 4, PAUSE_SECONDS_MAX, left)
+    await asyncio.sleep(max(pause, PAUSE_SECONDS_MIN))
 
 
 def _words(argv: Sequence[Word]) -> Argv:

@@ -177,7 +177,7 @@ class Pool:
             lambda: asyncio.Semaphore(CONNECTIONS_MAX)
         )
         self._trimming: asyncio.TimerHandle | None = None
-        self._is_closed = False
+        self.is_closed = False
 
     @property
     def is_connected(self) -> bool:
@@ -284,7 +284,7 @@ class Pool:
 
     def close(self) -> None:
         """Close the idle connections now, and the others once their commands are answered."""
-        self._is_closed = True
+        self.is_closed = True
         self._trim(0)
 
     def _take_idle(self, kind: _Kind) -> Connection | None:
@@ -298,7 +298,7 @@ class Pool:
 
     def _put_back(self, kind: _Kind, connection: Connection) -> None:
         self._idle[kind].append(connection)
-        if self._is_closed:
+        if self.is_closed:
             self._trim(0)
         elif self._trimming is None:
             self._trimming = asyncio.get_running_loop().call_later(IDLE_SECONDS, self._trim, 1)

@@ -3,20 +3,13 @@
 import asyncio
 import ssl
 import time
+from collections.abc import Sequence
 from typing import Any, Final
 
 from redis.exceptions import ResponseError
 
-from respkv.replication.cluster.info_parser import parse_info
-from respkv.tools.admin.health import AT_MAXCLIENTS
-from respkv.tools.http.backend.connection import (
-    DEFAULT_USER,
-    REPLY_TIMEOUT_SECONDS,
-    Login,
-    OutcomeUnknown,
-    Pool,
-    Word,
-)
+from respkv.tools.http.backend.connection import DEFAULT_USER, Login, Pool, Word
+from respkv.tools.http.backend.node_finder import NodeFinder
 from respkv.tools.http.credentials import Credentials
 from respkv.tools.http.problems import Unauthorized, is_denial
 from respkv.tools.remote.slot_map import Address
@@ -24,10 +17,6 @@ from respkv.tools.remote.slot_map import Address
 LOGIN_SECONDS: Final = 0.3  # half the time that a load balancer gives a readiness check
 BORROWED_MAX: Final = 8
 DENIED_SECONDS: Final = 10.0  # for which a denied command is not tried again with the same login
-
-
-class AtMaxclients(ConnectionError):
-    """The node runs, but refuses further connections."""
 
 
 class Monitor:
@@ -44,36 +33,43 @@ class Monitor:
         credentials: Credentials,
         tls: ssl.SSLContext | None,
         own: Pool | None = None,
+        others: Sequence[Address] = (),
     ) -> None:
-        """`own` replaces the connections as `default`, whose password is in `credentials`."""
+        """`own` replaces the connections as `default`, whose password is in `credentials`.
+
+        `others` are further nodes at which to look for the deployment.
+        """
         self.host = host
         self.port = port
         self.tls = tls  # None: plain TCP
-        self.reachable: list[Address] = []  # the members that answered the collector's last poll
+        self.finder = NodeFinder([(host, port), *others], tls)
         self.has_used_other_user = False  # so it may know more than `default` may see
         self._was_rejected = False
         self._credentials = credentials
-        self._without_login = Pool(None, tls)
-        self._probing = asyncio.Lock()  # one connection suffices, and maxclients may allow no other
         self._own, self._is_default = own or Pool(None, tls), own is None
+        self._rejected: Pool | None = None  # the own pool, once a node has rejected its login
         self._borrowed: list[Pool] = []  # newest first
         self._denied: dict[tuple[Pool, Address, Word], tuple[float, str]] = {}  # until, and why
 
     def borrow(self, pool: Pool) -> None:
-        """Use a caller's connections from now on, where the process's own login is refused."""
+        """Use a caller's connections until they are closed, where the own login is refused."""
         others = [each for each in self._borrowed if each is not pool]
         self._borrowed = [pool, *others][:BORROWED_MAX]
         self._denied = {key: value for key, value in self._denied.items() if key[0] is not pool}
 
     async def ask(self, address: Address, *argv: Word, also: Pool | None = None) -> Any:
-        """Run a read-only command with the first login that may, trying `also` last.
+        """Run a read-only command with the first login that may. `also` is one more to try.
 
         Raises:
             OSError, ResponseError: the node is unreachable, or refuses.
         """
         now = time.monotonic()
         self._denied = {key: value for key, value in self._denied.items() if value[0] > now}
-        for pool in (self._own_pool(), *self._borrowed, *([also] if also else [])):
+        self._borrowed = [each for each in self._borrowed if not each.is_closed]
+        own = self._own_pool()
+        pools = [own, *self._borrowed, *([also] if also else [])]
+        # Each attempt with a rejected login would show among the node's errors.
+        for pool in sorted(pools, key=lambda each: each is self._rejected):
             key = (pool, address, argv[0])
             if key in self._denied:
                 reason = self._denied[key][1]
@@ -81,6 +77,7 @@ class Monitor:
             try:
                 reply = await pool.call(address, *argv)
             except Unauthorized:
+                self._rejected = own if pool is own else self._rejected
                 reason = "NOPERM the node rejected the password that `respkv http` uses"
                 self._borrowed = [each for each in self._borrowed if each is not pool]
             except ResponseError as error:
@@ -102,23 +99,8 @@ class Monitor:
         except OSError, ResponseError:
             return None
 
-    async def probe(self) -> dict[str, str]:
-        """Return the own node's readiness and mode as fields of INFO; raises as `ask` does."""
-        address = (self.host, self.port)
-        try:
-            async with asyncio.timeout(REPLY_TIMEOUT_SECONDS), self._probing:
-                try:
-                    reply = await self._without_login.call(address, "RESPKV.PROBE")
-                except OutcomeUnknown:  # the node had just closed the pooled connection
-                    reply = await self._without_login.call(address, "RESPKV.PROBE")
-        except ResponseError as error:
-            if str(error) == AT_MAXCLIENTS:
-                raise AtMaxclients(AT_MAXCLIENTS) from None
-            raise
-        return parse_info(reply.decode(errors="replace"))
-
-    async def has_wrong_password(self) -> bool:
-        """Return whether the process was given a password that its node rejects.
+    async def has_wrong_password(self, address: Address) -> bool:
+        """Return whether the process was given a password that a node rejects.
 
         A pause or a connection limit can hold up the login. The previous answer then stands.
         """
@@ -126,7 +108,7 @@ class Monitor:
             return False
         try:
             async with asyncio.timeout(LOGIN_SECONDS):
-                await self._own_pool().exchange((self.host, self.port), [])
+                await self._own_pool().exchange(address, [])
             self._was_rejected = False
         except Unauthorized:
             self._was_rejected = True
@@ -137,7 +119,7 @@ class Monitor:
     def close(self) -> None:
         """Close the process's own connections."""
         self._own.close()
-        self._without_login.close()
+        self.finder.close()
 
     def _own_pool(self) -> Pool:
         login = Login(DEFAULT_USER, self._credentials.login)

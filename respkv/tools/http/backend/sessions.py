@@ -16,6 +16,7 @@ class Sessions:
 
     def __init__(self) -> None:
         self._logins: dict[str, tuple[Login, float]] = {}  # with their end; oldest first
+        self._ended: set[Login] = set()
 
     def begin(self, login: Login) -> str:
         """Return the token of a new session."""
@@ -34,7 +35,15 @@ class Sessions:
 
     def end(self, token: str) -> None:
         """End a session, if it exists."""
-        self._logins.pop(token, None)
+        if session := self._logins.pop(token, None):
+            self._ended.add(session[0])
+
+    def pop_ended(self) -> set[Login]:
+        """Return the logins whose last session has ended or expired since the previous call."""
+        while self._logins and self.find(oldest := next(iter(self._logins))) is None:
+            self.end(oldest)
+        ended, self._ended = self._ended, set()
+        return ended and ended - {login for login, _ in self._logins.values()}
 
     def end_all(self, login: Login) -> None:
         """End the sessions of a login."""

@@ -33,7 +33,7 @@ class Subscription:
                 checked(received[0])
                 on_failure.pop_all()
         except OSError:
-            nodes.topology.avoid(address)
+            await nodes.topology.avoid(address)
             raise unavailable("The node is unreachable") from None
         return cls(connection, received)
 

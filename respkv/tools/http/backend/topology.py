@@ -19,14 +19,14 @@ CHECK_TIMEOUT_SECONDS: Final = 0.5
 class Topology:
     """In cluster mode, the last known leader of each slot.
 
-    Any node redirects to the current leader, so the slots of an unreachable node can be pointed at
-    any other node, and MOVED repairs the map. A `pool` is used if the monitor lacks a permission.
+    Any node redirects to the current leader, so the slots of an unreachable node go to the
+    default node, and MOVED repairs the map. A `pool` is used if the monitor lacks a permission.
     """
 
     def __init__(self, monitor: Monitor) -> None:
         self.monitor = monitor
         self.own_node: Address = (monitor.host, monitor.port)
-        self.default_node = self.own_node  # receives commands without keys
+        self._finder = monitor.finder
         self.partitions = 0  # 0 until the node has reported it
         self.layout = Layout(1)
         self._partition_of_slot = self.layout.partition_of_slot()
@@ -34,15 +34,21 @@ class Topology:
         self.has_peers = False  # so a client may repeat a write at another node
         self.refresh_due = 0.0  # by the monotonic clock
         self.reload_due = 0.0  # until then, the map is exact enough for a command without MOVED
-        self._slots = SlotMap(self.own_node)
+        self._slots = SlotMap()
+        self._members: set[Address] = set()  # at the last refresh
         self._routes_by_slot = False
         self._discovering = asyncio.Lock()
+
+    @property
+    def default_node(self) -> Address:
+        """The node that receives commands without keys, or without a known leader."""
+        return self._finder.current
 
     def node_for(self, slot: int | None) -> Address:
         """Return where to send a command."""
         if slot is None or not self._routes_by_slot:
             return self.default_node
-        return self._slots.leaders[slot]
+        return self._slots.leader_of(slot, self.default_node)
 
     def partition_of(self, slot: int) -> int:
         """Return the partition that has a slot."""
@@ -52,20 +58,20 @@ class Topology:
         """Record the leader that a MOVED reply names, and return the slot."""
         slot, leader = parse_moved(moved, sender[0])
         if not self._routes_by_slot:  # the node has changed to cluster mode
-            self._slots, self._routes_by_slot = SlotMap(sender), True
+            self._routes_by_slot = True
             self.partitions, self.refresh_due = 0, 0.0
         self._slots.assign(slot, slot, leader)
         return slot
 
-    def avoid(self, address: Address) -> None:
+    def forget_leader(self, slot: int) -> None:
+        """Ask the default node next: the one that knew no leader may be cut off, or wiped."""
+        self._slots.assign(slot, slot, None)
+
+    async def avoid(self, address: Address) -> None:
         """Route a failed node's requests to another node, which serves or redirects them."""
         self.reload_due = 0.0
-        others = self._slots.leaders if self._routes_by_slot else self.monitor.reachable
-        known = [*dict.fromkeys([self.own_node, *others])]
-        other = known[known.index(address) - 1] if address in known else known[0]
-        if self.default_node == address:
-            self.default_node = other
-        self._slots.reassign([address], other)
+        self._slots.forget(address)
+        await self._finder.avoid(address)
 
     async def refresh(self, pool: Pool) -> None:
         """Discover the mode on the first call. Later calls look for splits and unreachable nodes.
@@ -79,14 +85,11 @@ class Topology:
         self.refresh_due = time.monotonic() + CHECK_SECONDS
         with contextlib.suppress(OSError, ResponseError):
             async with asyncio.timeout(CHECK_TIMEOUT_SECONDS):
-                if self.default_node == self.own_node:  # otherwise it has failed
-                    await self._discover(pool)
+                await self._discover(pool)
         if self.is_cluster:
             with contextlib.suppress(OSError, ResponseError):
                 async with asyncio.timeout(CHECK_TIMEOUT_SECONDS):
                     await self._avoid_unreachable(pool)
-        elif self.own_node in self.monitor.reachable:  # replicated mode: return after a failure
-            self.default_node = self.own_node
 
     async def load_leaders(self, pool: Pool) -> list[Address]:
         """Reload the map, and return the nodes that lead a slot; raises as `Monitor.ask` does."""
@@ -96,11 +99,14 @@ class Topology:
         for first, last, nodes in parse_slots(reply, asked[0]):
             leaders.append(nodes[0])
             self._slots.assign(first, last, nodes[0])
+        self._finder.add(leaders)
         self.reload_due = time.monotonic() + CHECK_SECONDS
         return [*dict.fromkeys(leaders)] or [asked]
 
     async def _discover(self, pool: Pool) -> None:
-        fields = await self.monitor.probe()
+        fields = await self._finder.probe(self.default_node)
+        before, self._members = self._members, set(self._finder.members)
+        self._forget(before - self._members)
         self.has_peers = fields.get("has_peers") == "1"
         async with self._discovering:
             is_cluster = fields.get("cluster_enabled") == "1"
@@ -123,5 +129,8 @@ class Topology:
         asked = self.default_node
         listed = await self.monitor.ask(asked, "RESPKV.CLUSTER", "NODES", also=pool)
         down = {each.address for each in parse_members(listed.decode(), asked[0]) if not each.is_up}
-        if self._slots.reassign(down, asked):  # `asked` redirects to the new leaders
+        self._forget(down)
+
+    def _forget(self, nodes: set[Address]) -> None:
+        if any([self._slots.forget(each) for each in nodes]):
             self.reload_due = 0.0

@@ -111,6 +111,12 @@ class Users:
         elif int(parse_info(info.decode(errors="replace")).get("nodes", 1)) > 1:
             await self.require(nodes, rule, "RESPKV.CLUSTER", "NODES")
 
+    def drop_logged_out(self) -> None:
+        """Stop using the logins whose last session has ended or expired."""
+        for login in self._sessions.pop_ended():
+            if nodes := self._clients.pop(login, None):
+                nodes.pool.close()
+
     def close(self) -> None:
         """Close all connections."""
         self._sweeping.cancel()
@@ -121,9 +127,10 @@ class Users:
         """Recheck logins whose connections have closed, or an outage would revive ended ones."""
         while True:
             await asyncio.sleep(SWEEP_SECONDS)
+            self.drop_logged_out()
             with contextlib.suppress(OSError):
                 for nodes in list(self._clients.values()):
-                    if not nodes.pool.is_connected:
+                    if not (nodes.pool.is_connected or nodes.pool.is_closed):
                         with contextlib.suppress(Unauthorized):
                             await self._ask(nodes, [], has_verdict=True)
 
@@ -208,6 +215,8 @@ class Users:
             except OSError:
                 if not has_verdict:
                     raise unavailable("No node is reachable to check the password") from None
+            if nodes.pool.is_closed:  # it was dropped meanwhile, so this request is its last
+                return nodes
             kept = self._clients.setdefault(login, nodes)
             if kept is not nodes:  # a concurrent request was faster
                 nodes.pool.close()
@@ -230,7 +239,7 @@ class Users:
                 self._forget(nodes)
                 raise
             except OSError:
-                self._topology.avoid(address)
+                await self._topology.avoid(address)
         raise ConnectionError("no node is reachable")
 
 

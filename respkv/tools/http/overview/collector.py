@@ -180,17 +180,20 @@ class Collector:
                 self._kinds = _kinds_of(await self._ask(*address, "COMMAND") or [])
                 if self._kinds:
                     self._counters = {}  # they counted every command as "other"
-            if info.number("nodes") < 2:  # a standalone node would count the query as an error
-                return
+            is_last = self._known and members_in(info.fields) and info.number("ready")
+            is_own = address == self._nodes.finder.own_node
+            if info.number("nodes") < 2 and not is_last and (is_own or self._known):
+                return  # a standalone node would count the query as an error
             text = await self._ask(*address, "RESPKV.CLUSTER", "NODES")
             if text is not None:
                 self._known = parse_cluster_nodes(text)
                 for node in self._known:
                     node["host"] = node["host"] or address[0]
+                self._nodes.finder.add(map(_address, self._known))
                 return
 
     async def _collect(self) -> Overview:
-        host, port = self._nodes.host, self._nodes.port
+        host, port = self._nodes.finder.current
         # The fallback member list: a standalone node, or one that was never reachable.
         alone: list[dict[str, Any]] = [
             {"id": f"{host}:{port}", "host": host, "port": port, "up": False}
@@ -207,7 +210,6 @@ class Collector:
         answers: dict[str, NodeInfo] = {
             node["id"]: info for node in members if (info := infos[_address(node)]) is not None
         }
-        self._nodes.reachable = [_address(node) for node in members if node["id"] in answers]
         self._is_denied &= not answers
         return self._build_overview(members, answers, asked)
 

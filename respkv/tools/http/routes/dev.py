@@ -6,9 +6,9 @@ from typing import Any
 from fastapi import APIRouter, Request
 
 from respkv.tools.admin.dev_state import DevError, send_request
-from respkv.tools.http.backend.dev_writer import DevWriter
+from respkv.tools.http.overview.dev_writer import DevWriter
 from respkv.tools.http.problems import Problem, unavailable
-from respkv.tools.http.routes.common import problems
+from respkv.tools.http.routes.common import nodes_of, problems
 
 router = APIRouter(prefix="/dev", tags=["dev-cluster"])
 
@@ -53,4 +53,4 @@ async def writer(request: Request) -> dict[str, int]:
     The writer starts with the first request, and stops 10 seconds after the last one.
     """
     dev_writer: DevWriter = request.app.state.dev_writer
-    return dev_writer.poll()
+    return dev_writer.poll(nodes_of(request))

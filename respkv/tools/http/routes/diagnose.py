@@ -9,7 +9,7 @@ from fastapi import APIRouter, Request
 
 from respkv.replication.cluster.client_ids import OWN_CLIENT_NAMES, may_have_issued
 from respkv.replication.cluster.info_parser import parse_info
-from respkv.tools.http.backend.client import NODE_ERRORS
+from respkv.tools.http.backend.client import NODE_ERRORS, Nodes
 from respkv.tools.http.backend.connection import Login
 from respkv.tools.http.backend.key_details import Key, key_details
 from respkv.tools.http.codec.values import text_or_base64
@@ -26,6 +26,7 @@ SCANS: Final = 32
 SLOW_COMMANDS_MAX: Final = 128  # per node, and in total
 KEYS_MAX: Final = 50  # keys returned
 VIEW_SECONDS: Final = 60.0  # for which a user's scan and its connections are kept unused
+VIEW_CHECK_SECONDS: Final = 1.0
 
 router = APIRouter(prefix="/diagnose", tags=["diagnose"], responses=problems(503))
 
@@ -101,15 +102,16 @@ def view_of(request: Request) -> View:
     views: dict[Login, View] = request.app.state.views
     if nodes.login not in views:
         views[nodes.login] = View(request.app.state.collector, nodes.topology, nodes.login)
-        _close_when_unused(views, nodes.login)
+        _close_when_unused(views, nodes)
     return views[nodes.login]
 
 
-def _close_when_unused(views: dict[Login, View], login: Login) -> None:
-    if time.monotonic() - views[login].reported_at < VIEW_SECONDS:
-        asyncio.get_running_loop().call_later(VIEW_SECONDS, _close_when_unused, views, login)
+def _close_when_unused(views: dict[Login, View], nodes: Nodes) -> None:
+    is_recent = time.monotonic() - views[nodes.login].reported_at < VIEW_SECONDS
+    if is_recent and not nodes.pool.is_closed:  # as it is after a logout
+        asyncio.get_running_loop().call_later(VIEW_CHECK_SECONDS, _close_when_unused, views, nodes)
     else:
-        views.pop(login).close()
+        views.pop(nodes.login).close()
 
 
 @router.get("/slowlog")

@@ -9,7 +9,8 @@ from redis.exceptions import ResponseError
 
 from respkv.replication.cluster.info_parser import parse_info
 from respkv.tools.admin.health import not_ready_reason
-from respkv.tools.http.backend.monitor import AtMaxclients, Monitor
+from respkv.tools.http.backend.monitor import Monitor
+from respkv.tools.http.backend.node_finder import AtMaxclients
 from respkv.tools.http.problems import Problem
 from respkv.tools.http.routes.common import problems
 
@@ -29,7 +30,8 @@ async def ready(request: Request) -> dict[str, str]:
     """Readiness probe: 200 if the node serves clients, or 503 with the reason.
 
     A node that can reach a majority stays ready while any slot is served, because clients still
-    need it for those slots. No password is required.
+    need it for those slots. A process that was given several nodes is ready while any member is.
+    No password is required.
     """
     try:
         async with asyncio.timeout(READY_SECONDS):
@@ -46,11 +48,14 @@ async def ready(request: Request) -> dict[str, str]:
 
 
 async def _why_not_ready(monitor: Monitor) -> str:
+    finder = monitor.finder
+    address = finder.current if len(finder.seeds) > 1 else finder.own_node
+
     async def fields_of(*argv: str) -> dict[str, str]:
-        reply = await monitor.ask((monitor.host, monitor.port), *argv)
+        reply = await monitor.ask(address, *argv)
         return parse_info(reply.decode(errors="replace"))
 
-    fields = await monitor.probe()
+    fields = await finder.probe(address)
     is_paused = fields.get("paused") == "1"  # then no other command is answered
     if reason := not_ready_reason(fields):
         with contextlib.suppress(ResponseError, OSError):  # the details need a login
@@ -59,6 +64,6 @@ async def _why_not_ready(monitor: Monitor) -> str:
         return f"The node is not ready: {reason}"
     if is_paused:
         return ""
-    if fields.get("default_user_enabled") == "1" and await monitor.has_wrong_password():
+    if fields.get("default_user_enabled") == "1" and await monitor.has_wrong_password(address):
         return "The node rejected the password that `respkv http` uses"
     return ""

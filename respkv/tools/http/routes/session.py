@@ -64,6 +64,7 @@ def _with_session(request: Request, response: Response, token: str) -> Response:
     """End the request's session, and replace its cookie with `token`, or delete the cookie."""
     name = session_cookie(request)
     request.app.state.sessions.end(request.cookies.get(name, ""))
+    request.app.state.users.drop_logged_out()
     response.set_cookie(
         name,
         token,

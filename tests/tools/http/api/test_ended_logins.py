@@ -1,13 +1,18 @@
 """A logout, an outage or another user's login gives nobody more access."""
 
+import asyncio
+import time
+
+import httpx
 import pytest
 import redis
 
+from respkv.tools.http.app import create_app
 from respkv.tools.http.backend.connection import Login
 from respkv.tools.http.backend.sessions import SESSIONS_MAX, Sessions
 from tests.harness.http_server import HttpServer
 from tests.harness.process import ServerProcess
-from tests.harness.wait import wait_until
+from tests.harness.wait import until, wait_until
 from tests.tools.http.api.conftest import ADMIN, run
 
 pytestmark = pytest.mark.system
@@ -75,3 +80,46 @@ def test_many_sessions_of_one_user_do_not_end_those_of_another():
     token = sessions.begin(admin)
     others = [sessions.begin(Login(b"script", b"pw")) for _ in range(SESSIONS_MAX)]
     assert (sessions.find(token), sessions.find(others[0])) == (admin, None)
+
+
+@pytest.mark.parametrize("ending", ["logout", "expiry"])
+def test_the_process_stops_using_a_login_with_its_last_session(tmp_path, monkeypatch, ending):
+    async def visit(server, node):
+        def is_in_use():
+            return any(each["user"] == "viewer" for each in node.client_list())
+
+        app = create_app("127.0.0.1", server.port)
+        client = httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://localhost")
+        async with app.router.lifespan_context(app), client as http:
+            await http.post("/session", json={"user": "viewer", "password": "pw"})
+            assert (await http.get("/diagnose/top")).json()["state"] != "down"
+            assert is_in_use()
+            cookies = httpx.Cookies(http.cookies)
+            if ending == "logout":
+                await http.delete("/session")
+            else:
+                await http.get("/events")  # the stream ends with the session
+            http.cookies = cookies
+            assert (await http.get("/overview")).status_code == 401
+            await until(lambda: not is_in_use())
+            collector = app.state.collector
+            await until(lambda: time.monotonic() > collector.due)
+            assert "deny INFO" in (await collector.latest())["reason"]
+
+    if ending == "expiry":
+        monkeypatch.setattr("respkv.tools.http.backend.sessions.SESSION_SECONDS", 3)
+    with (
+        ServerProcess(tmp_path / "data", "--requirepass", "secret") as server,
+        redis.Redis(port=server.port, password="secret") as node,
+    ):
+        node.execute_command("ACL SETUSER", "viewer", "on", ">pw", "~*", "+@all")
+        asyncio.run(visit(server, node))
+
+
+def test_a_login_outlasts_all_but_its_last_session():
+    sessions, admin = Sessions(), Login(b"admin", b"secret")
+    first, second = sessions.begin(admin), sessions.begin(admin)
+    sessions.end(first)
+    assert sessions.pop_ended() == set()
+    sessions.end(second)
+    assert sessions.pop_ended() == {admin}

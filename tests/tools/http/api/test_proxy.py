@@ -58,3 +58,13 @@ def test_swagger_sends_requests_through_the_proxy(proxy):
             with page.expect_response(f"{address}/command?db=0") as sent:
                 page.locator(".execute").click()
             assert sent.value.status == 200
+
+
+def test_a_session_stays_under_the_prefix_and_ends_with_the_logout(proxy):
+    with httpx.Client(base_url=proxy.bare_address, timeout=WAIT_TIMEOUT_SECONDS) as http:
+        http.post("/session", json={"user": ADMIN[0], "password": ADMIN[1]})
+        assert [each.path for each in http.cookies.jar] == ["/redis"]
+        with http.stream("GET", "/events") as stream:
+            assert next(stream.iter_lines()).startswith("data: {")
+        assert http.delete("/session").status_code == 204
+        assert (list(http.cookies), http.get("/overview").status_code) == ([], 401)

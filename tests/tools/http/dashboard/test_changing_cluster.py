@@ -9,8 +9,6 @@ import redis
 from playwright.sync_api import expect
 
 from respkv.tools.admin.dev_state import control_path, send_request
-from respkv.tools.http.backend.client import RETRY_SECONDS
-from respkv.tools.http.backend.dev_writer import KEYS
 from tests.harness.certificates import Authority
 from tests.harness.dev_cluster import DevCluster
 from tests.harness.local_cluster import LocalNode
@@ -173,13 +171,11 @@ def test_the_test_writer_loses_nothing_to_eviction_and_leaves_nothing_after_an_o
             cluster.control("kill", number)
         open_page(page, "Data")
 
-        def refusals():
-            return client.info("errorstats").get("errorstat_MASTERDOWN", {"count": 0})["count"]
+        def has_given_up():  # the writer has stopped, and does not repeat its DELs in the outage
+            sent = [each for each in client.client_list() if each["cmd"] in ("get", "incr", "del")]
+            return all(int(each["idle"]) > 2 for each in sent)
 
-        wait_until(lambda: any(each["cmd"] == "del" for each in client.client_list()))
-        # The node refuses each key once a second, so this many outlast the first attempt.
-        enough = refusals() + KEYS * (RETRY_SECONDS + 3)
-        wait_until(lambda: refusals() > enough)
+        wait_until(has_given_up)
         cluster.control("start", "2")
 
         def is_empty():
