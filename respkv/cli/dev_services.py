@@ -10,7 +10,7 @@ from typing import ClassVar
 from respkv.base.own_modules import run_module
 from respkv.base.system import system
 from respkv.tools.admin.dev_state import HOST
-from respkv.tools.remote.client import Refused, RespClient, Unreachable
+from respkv.tools.remote.client import ErrorReply, RespClient, Unreachable
 
 STOP_SECONDS = 10.0
 
@@ -108,7 +108,7 @@ class DevProxy(DevService):
     def _served_address(self) -> str:
         # An open port proves nothing: the proxy exits once it has found the nodes unsuitable.
         with (
-            contextlib.suppress(Refused, Unreachable),
+            contextlib.suppress(ErrorReply, Unreachable),
             RespClient(HOST, self._port, "", 1) as client,
         ):
             client.call("RESPKV.PROBE")

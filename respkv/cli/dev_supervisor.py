@@ -31,7 +31,7 @@ from respkv.tools.admin.dev_state import (
     write_state,
 )
 from respkv.tools.admin.formatting import plural
-from respkv.tools.remote.client import Refused, Unreachable
+from respkv.tools.remote.client import ErrorReply, Unreachable
 
 _HINT_SECONDS = 10.0
 _REQUEST_SECONDS = 2.0
@@ -113,7 +113,7 @@ class DevNode:
         try:
             with connect(self.describe()) as client:
                 return nodes_up_if_ready(client) == nodes > 0
-        except Refused, Unreachable:
+        except ErrorReply, Unreachable:
             return False
 
     def describe(self) -> dict[str, Any]:

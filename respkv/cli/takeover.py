@@ -11,7 +11,7 @@ from respkv.replication.cluster.addresses import is_loopback_host
 from respkv.replication.cluster.join import rejoin_steps
 from respkv.tools.admin.takeover import plan_takeover, take_over
 from respkv.tools.backup.times import format_duration, format_time, now_ms
-from respkv.tools.remote.client import Refused
+from respkv.tools.remote.client import ErrorReply
 from respkv.tools.remote.target import Target
 
 NOTHING_LOST: Final = "no acknowledged write is lost, unless the other site has taken over"
@@ -40,7 +40,7 @@ def run_takeover(
         show(f"nothing was changed. After a takeover, {verdict}")
         return {**plan, "verdict": verdict, "done": False}
     if plan["doubts"] and not options.accept_loss:
-        raise Refused(
+        raise ErrorReply(
             f"nothing was changed, because writes may be lost: {'; '.join(plan['doubts'])}. Start "
             "the other site if you can, or else add --accept-loss"
         )

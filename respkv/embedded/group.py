@@ -27,7 +27,7 @@ class Error(Exception):
     """An embedded server or cluster operation failed; the message gives the cause."""
 
 
-class Group:
+class NodeProcesses:
     """The node processes of one `Service`. Fill `children` before calling `start`."""
 
     def __init__(self, is_temporary: bool, shift: TimeShift, ports: Sequence[int] = ()) -> None:

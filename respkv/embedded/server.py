@@ -4,7 +4,7 @@ import os
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from respkv.embedded.child import Child
-from respkv.embedded.group import Error, Group
+from respkv.embedded.group import Error, NodeProcesses
 from respkv.embedded.service import Nodes, Service
 
 if TYPE_CHECKING:
@@ -55,7 +55,7 @@ class Server(Service):
                 "call its stop(), or end its program, such as the notebook's kernel."
             ) from None
 
-    def _children(self, group: Group) -> list[Child]:
+    def _children(self, group: NodeProcesses) -> list[Child]:
         resources = group.resources
         place = {
             "port": self._options.get("port") or resources.free_port(),

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Protocol, Self, cast
 from weakref import WeakSet
 
 from respkv.embedded.child import Address, Child
-from respkv.embedded.group import LOG_LINES, Error, Group
+from respkv.embedded.group import LOG_LINES, Error, NodeProcesses
 from respkv.embedded.time_shift import TimeShift, duration_ms
 
 if TYPE_CHECKING:
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 class Nodes(Protocol):
-    """The nodes of a started service: a `Group`, which documents the methods, or a shared server."""
+    """The nodes of a started service: a `NodeProcesses`, which documents the methods, or a shared server."""
 
     def addresses(self) -> list[Address]: ...
     def log(self, lines: int) -> str: ...
@@ -47,7 +47,7 @@ class Service(ABC):
         if "daemonize" in self._options:
             raise ValueError("daemonize is not supported for an embedded server; leave it out")
         self._running: Nodes | None = None
-        self._previous: Group | None = None  # the next start reuses its ports and its time
+        self._previous: NodeProcesses | None = None  # the next start reuses its ports and its time
         self._ran_before: list[bool] = []  # one item per open `with` block
         self._clients: WeakSet[Any] = WeakSet()
         self._locks: dict[int, threading.RLock] = {}
@@ -57,13 +57,13 @@ class Service(ABC):
         return self._locks.setdefault(os.getpid(), threading.RLock())
 
     @abstractmethod
-    def _children(self, group: Group) -> list[Child]:
+    def _children(self, group: NodeProcesses) -> list[Child]:
         """Create the nodes, without starting them."""
 
     @property
-    def _group(self) -> Group:
+    def _group(self) -> NodeProcesses:
         """The nodes of a service that is not shared."""
-        return cast(Group, self._nodes)
+        return cast(NodeProcesses, self._nodes)
 
     @property
     def _nodes(self) -> Nodes:
@@ -149,7 +149,7 @@ class Service(ABC):
     def _start_nodes(self) -> Nodes:
         previous, is_temporary = self._previous, self._directory is None
         shift = TimeShift() if previous is None or is_temporary else previous.shift
-        group = Group(is_temporary, shift, previous.resources.ports if previous else ())
+        group = NodeProcesses(is_temporary, shift, previous.resources.ports if previous else ())
         try:
             group.children = self._children(group)
             group.start(group.children)

@@ -4,7 +4,7 @@ import socket
 
 from respkv.base.system import system
 from respkv.proxy.link_queue import LinkQueue
-from respkv.server.network.acceptor import AcceptLimit, Group
+from respkv.server.network.acceptor import AcceptLimit, AcceptQuota
 
 
 class Admission(AcceptLimit):
@@ -13,9 +13,9 @@ class Admission(AcceptLimit):
     def __init__(self, links: LinkQueue) -> None:
         self._links = links
 
-    def current_group(self) -> Group:
+    def current_group(self) -> AcceptQuota:
         """Return the group of this turn."""
-        return Group(self._links.room) if self._links.is_storm else super().current_group()
+        return AcceptQuota(self._links.room) if self._links.is_storm else super().current_group()
 
     def takes_place(self, connected: socket.socket) -> bool:
         """A client that gave up in the listen queue takes none."""

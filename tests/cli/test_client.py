@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from respkv.tools.remote.client import REPLY_BYTES_MAX, Refused, RespClient, Unreachable
+from respkv.tools.remote.client import REPLY_BYTES_MAX, ErrorReply, RespClient, Unreachable
 
 
 def serve_once(server: socket.socket, payload: bytes, keeps_open: bool) -> None:
@@ -43,7 +43,7 @@ def test_replies(payload: bytes, reply: object) -> None:
 
 
 def test_an_error_reply_keeps_the_servers_message() -> None:
-    with pytest.raises(Refused, match=r"^NOAUTH Authentication required\.$"):
+    with pytest.raises(ErrorReply, match=r"^NOAUTH Authentication required\.$"):
         ping(b"-NOAUTH Authentication required.\r\n")
 
 

@@ -7,7 +7,7 @@ import pytest
 
 from respkv.cli.shell.input import PipeInput
 from respkv.data.wire.run import encode_command
-from respkv.tools.remote.client import Refused
+from respkv.tools.remote.client import ErrorReply
 
 SET = encode_command([b"SET", b"city", "Zürich".encode()])
 INLINE = "SET city Zürich\n".encode()
@@ -20,7 +20,7 @@ def read(text):
     sent = b"".join(commands)
     try:
         commands.check_complete(0)
-    except Refused as refusal:
+    except ErrorReply as refusal:
         return sent, str(refusal)
     return sent, ""
 

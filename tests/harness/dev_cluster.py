@@ -9,7 +9,7 @@ from pathlib import Path
 from respkv.cli.cluster import fetch_nodes
 from respkv.cli.dev_cluster import HTTP_PORT_OFFSET, PROXY_PORT_OFFSET
 from respkv.tools.admin import dev_state
-from respkv.tools.remote.client import Refused, Unreachable
+from respkv.tools.remote.client import ErrorReply, Unreachable
 from tests.harness.cluster import preferred_leaders
 from tests.harness.ports import listening_port
 from tests.harness.process import Process
@@ -95,7 +95,7 @@ class DevCluster(Process):
                 with dev_state.connect(node) as client:
                     client.call("PING")  # refused while it loads
                     led = {each["id"]: each["ranges"] for each in fetch_nodes(client) if each["up"]}
-            except Refused, Unreachable:
+            except ErrorReply, Unreachable:
                 return False
             return all(
                 any(first <= slot <= last for first, last in led.get(leader, []))

@@ -70,7 +70,7 @@ BUGS = [
         test=GAPS + "test_a_follower_that_fails_between_a_write_and_its_message_is_a_gap",
     ),
     PlantedBug(
-        "quiet: a follower ignores the witnesses",
+        "quiet: a follower ignores the survivors",
         "server/member/pubsub/quiet.py",
         [("if not all(check.answers.values()):", "if False:")],
         test=QUIET + "test_a_message_that_only_the_other_follower_has_is_a_gap",

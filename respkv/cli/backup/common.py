@@ -18,7 +18,7 @@ from respkv.cli.environment import drop_service_variables
 from respkv.cli.suggestions import parse_options
 from respkv.data.commands.common.glob import Matcher, matcher
 from respkv.tools.backup.times import parse_time
-from respkv.tools.remote.client import Refused, TlsFailure, Unreachable
+from respkv.tools.remote.client import ErrorReply, TlsFailure, Unreachable
 from respkv.tools.remote.errors import ToolError
 from respkv.tools.remote.target import Target
 
@@ -187,7 +187,7 @@ def run_reporting_errors(
     """Run a tool. If it fails, print why, also as JSON under --json, and return that status."""
     try:
         return run(options)
-    except (ToolError, Refused, Unreachable) as error:
+    except (ToolError, ErrorReply, Unreachable) as error:
         message = " ".join([_explain(error), *getattr(error, "__notes__", [])])
     except BrokenPipeError:  # the output pipe was closed
         raise

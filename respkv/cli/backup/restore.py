@@ -18,7 +18,7 @@ from respkv.tools.backup.history.cut import Cut, exactness
 from respkv.tools.backup.history.source import History
 from respkv.tools.backup.restore import Outcome, Restore, RestoreOptions, unfinished_restore
 from respkv.tools.backup.times import format_duration, format_time
-from respkv.tools.remote.client import Refused
+from respkv.tools.remote.client import ErrorReply
 from respkv.tools.remote.errors import FLUSHALL_ADVICE
 from respkv.tools.remote.refusals import code_of
 from respkv.tools.remote.router import Router
@@ -108,7 +108,7 @@ def _parser() -> argparse.ArgumentParser:
 def _run(options: argparse.Namespace) -> int:
     try:
         return undo.run(options) if options.undo_user else _restore(options)
-    except Refused as refusal:
+    except ErrorReply as refusal:
         if code_of(refusal) != "FENCED":
             raise
         raise BackupError(

@@ -9,7 +9,7 @@ from typing import Final
 from respkv.base.groups import group_name
 from respkv.cli.backup import common
 from respkv.tools.admin.waiting import POLL_SECONDS
-from respkv.tools.remote.client import Refused, Unreachable
+from respkv.tools.remote.client import ErrorReply, Unreachable
 from respkv.tools.remote.errors import ToolError
 
 _NEXT_STEP: Final = (
@@ -57,8 +57,8 @@ def _skipped_commands(options: argparse.Namespace) -> str:
                 argv = "RESPKV.SKIP", str(options.partition), str(options.index)
                 commands: str = client.call_text(*argv)
                 return commands
-        except (Refused, Unreachable) as error:
-            if isinstance(error, Refused) and "TRYAGAIN" not in str(error):
+        except (ErrorReply, Unreachable) as error:
+            if isinstance(error, ErrorReply) and "TRYAGAIN" not in str(error):
                 raise
             if time.monotonic() > deadline:
                 raise ToolError(f"{error}. {outcome}{_NEXT_STEP}") from None

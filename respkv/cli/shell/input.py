@@ -14,27 +14,29 @@ from respkv.data.wire.request import INVALID_CRLF, RequestParser
 from respkv.data.wire.run import Argv
 from respkv.server.network.reply_reader import CHUNK_BYTES
 from respkv.tools.admin.formatting import plural
-from respkv.tools.remote.client import Refused
+from respkv.tools.remote.client import ErrorReply
 
 NO_EXEC: Final = "the input ends without EXEC for this MULTI"
 _CARRIAGE_RETURN: Final = "the input has a carriage return within a line; save it with line feeds"
 
 
 def split_line(line: bytes) -> Argv:
-    """Return the words of a line, or raise `Refused` if it may not mean what they say."""
+    """Return the words of a line, or raise `ErrorReply` if it may not mean what they say."""
     if b"\0" in line:
-        raise Refused('the input has a NUL byte; save it as UTF-8, and write that byte as "\\x00"')
+        raise ErrorReply(
+            'the input has a NUL byte; save it as UTF-8, and write that byte as "\\x00"'
+        )
     line = line.removeprefix(codecs.BOM_UTF8).strip(b" \t\r\n")
     if re.fullmatch(rb"\*\d+", line):  # its values would run as commands
-        raise Refused("RESP needs --pipe, and can have a byte order mark only at its start")
+        raise ErrorReply("RESP needs --pipe, and can have a byte order mark only at its start")
     argv = split_words(line)
     # Outside quotes, it would make the next command into arguments, as of a DEL.
     if b"\r" in line and (
         argv is None or len(split_words(line.replace(b"\r", b" x ")) or ()) != len(argv)
     ):
-        raise Refused(_CARRIAGE_RETURN)
+        raise ErrorReply(_CARRIAGE_RETURN)
     if argv is None:
-        raise Refused(
+        raise ErrorReply(
             "Invalid argument(s): unbalanced quotes; put a value with quotes into double quotes, "
             'and write \\" inside them'
         )
@@ -99,7 +101,7 @@ class PipeInput:
             self._malformed = _Place(bytes(self._text), self._line, 0, self._commands)
 
     def check_complete(self, errors: int) -> None:
-        """Raise `Refused` unless all input has run. Call it once all replies have arrived."""
+        """Raise `ErrorReply` unless all input has run. Call it once all replies have arrived."""
         stop = self._multi or self._malformed
         if stop is None:
             return
@@ -107,7 +109,7 @@ class PipeInput:
         problem = f"line {line}: {NO_EXEC}"
         if self._malformed is not None:
             problem = _describe(self._malformed, self._parser.error)
-        raise Refused(f"{problem}. {progress(stop.commands, line, errors)}")
+        raise ErrorReply(f"{problem}. {progress(stop.commands, line, errors)}")
 
     def _feed(self, data: bytes) -> bytes:
         text, runs = self._text, self._parser.feed(data)
@@ -140,7 +142,7 @@ def _parser() -> RequestParser:
 def _split_inline(line: bytes) -> Argv:
     try:
         return split_line(line)
-    except Refused as refusal:
+    except ErrorReply as refusal:
         raise ProtocolError(str(refusal).encode()) from None
 
 

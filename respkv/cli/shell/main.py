@@ -15,7 +15,7 @@ from respkv.cli.environment import drop_service_variables
 from respkv.cli.shell.input import NO_EXEC, progress, split_line
 from respkv.cli.shell.replies import Reply, format_raw, format_typed
 from respkv.cli.shell.session import STREAMING, Argv, Session
-from respkv.tools.remote.client import Refused, Unreachable
+from respkv.tools.remote.client import ErrorReply, Unreachable
 from respkv.tools.remote.refusals import is_login_refused
 from respkv.tools.remote.target import Target
 
@@ -90,7 +90,7 @@ def _command(options: argparse.Namespace) -> Argv:
         try:
             script = utf8_text(options.eval)
         except ConfigError as error:
-            raise Refused(f"cannot read {error}") from None
+            raise ErrorReply(f"cannot read {error}") from None
         keys = argv.index(b",") if b"," in argv else len(argv)
         return [b"EVAL", script, b"%d" % keys, *argv[:keys], *argv[keys + 1 :]]
     return [*argv, sys.stdin.buffer.read()] if argv and options.appends_input else argv
@@ -104,7 +104,7 @@ def _open(target: Target, db: int, options: argparse.Namespace, finds_peers: boo
         with_password.password = password
         try:
             return Session(with_password, db, options.is_resp3, finds_peers)
-        except Refused as refusal:
+        except ErrorReply as refusal:
             if not is_login_refused(refusal):
                 raise
             print(f"respkv cli: warning: REDISCLI_AUTH is refused: {refusal}", file=sys.stderr)
@@ -139,7 +139,7 @@ def cli(arguments: list[str]) -> int:
             if sys.stdin.isatty() and sys.stdout.isatty():
                 return _interact(session, is_raw)
             return _run_input(session, is_raw)
-    except (Refused, Unreachable) as error:
+    except (ErrorReply, Unreachable) as error:
         print(f"respkv cli: {with_next_step(str(error))}", file=sys.stderr)
         return 1
 
@@ -157,15 +157,15 @@ def _run_input(session: Session, is_raw: bool) -> int:
                 break
             has_failed = _run(session, argv, is_raw)
             if has_failed and argv[0].upper() in (b"SELECT", b"MULTI"):
-                raise Refused("the command has failed, and the rest of the input depends on it")
+                raise ErrorReply("the command has failed, and the rest of the input depends on it")
             commands, errors = commands + 1, errors + has_failed
-    except Refused as error:
-        raise Refused(f"line {number}: {error}. {progress(*done)}") from None
+    except ErrorReply as error:
+        raise ErrorReply(f"line {number}: {error}. {progress(*done)}") from None
     except Unreachable as error:
         rest = f"none after line {number}"
         raise Unreachable(f"line {number}: {error}. {progress(*done, rest)}") from None
     if session.queued is not None:
-        raise Refused(f"line {done[1]}: {NO_EXEC}. {progress(*done)}")
+        raise ErrorReply(f"line {done[1]}: {NO_EXEC}. {progress(*done)}")
     return int(errors > 0)
 
 
@@ -177,7 +177,7 @@ def _scan(session: Session, pattern: bytes, count: int, is_raw: bool) -> int:
         argv = [name, cursor or b"0", b"MATCH", pattern, b"COUNT", b"%d" % count]
         reply = session.run(argv, lambda _: None)
         if reply.error:
-            raise Refused(reply.error)
+            raise ErrorReply(reply.error)
         cursor = reply.items[0].text
         sys.stdout.buffer.write(b"".join([format_key(key) + b"\n" for key in reply.items[1].items]))
         sys.stdout.buffer.flush()
@@ -228,5 +228,5 @@ def _interact(session: Session, is_raw: bool) -> int:
         except KeyboardInterrupt:
             if name:
                 print("" if name in STREAMING else "\nthe command may or may not have run")
-        except (Refused, Unreachable) as error:
+        except (ErrorReply, Unreachable) as error:
             print(f"(error) {error}")

@@ -36,7 +36,7 @@ class Pipe:
         """Return 1 if a command has failed.
 
         Raises:
-            Refused: the input is malformed. The commands before that place have run.
+            ErrorReply: the input is malformed. The commands before that place have run.
             Unreachable: not all replies have arrived.
         """
         self._connection.setblocking(False)

@@ -14,7 +14,7 @@ from itertools import filterfalse
 from typing import Final
 
 from respkv.cli.shell.replies import Reply, read_reply
-from respkv.tools.remote.client import Refused, Unreachable, pack_command
+from respkv.tools.remote.client import ErrorReply, Unreachable, pack_command
 from respkv.tools.remote.router import RETRY_SECONDS
 from respkv.tools.remote.slot_map import Address, Member, parse_members, parse_moved
 from respkv.tools.remote.target import Target
@@ -45,7 +45,7 @@ def _is_confirmation(reply: Reply) -> bool:
 
 
 class Session:
-    """Runs commands. Its methods raise `Unreachable` or `Refused` if they get no reply."""
+    """Runs commands. Its methods raise `Unreachable` or `ErrorReply` if they get no reply."""
 
     def __init__(self, target: Target, db: int, is_resp3: bool, finds_peers: bool) -> None:
         self.address: Address = target.host, target.port
@@ -76,7 +76,7 @@ class Session:
         """Run a command, show all that the server sends, and return the last reply."""
         name, mode = argv[0].upper(), _reply_mode(argv)
         if name in _REPLICATING:
-            raise Refused(
+            raise ErrorReply(
                 "not sent: that command is for replicas; respkv export writes an RDB file"
             )
         is_hidden = (mode if mode and self.queued is None else self._reply_mode) != b"ON"
@@ -259,7 +259,7 @@ class Session:
         with (target if preferred else target.with_timeout(FAILOVER_SECONDS)).connect() as client:
             try:
                 client.call("PING")
-            except Refused as refusal:
+            except ErrorReply as refusal:
                 if str(refusal).startswith(("DENIED", "ERR max number")):
                     raise
                 if preferred and str(refusal).startswith("LOADING"):
@@ -269,7 +269,7 @@ class Session:
         try:
             for argv in self._settings:
                 if error := self._exchange(*argv).error:
-                    raise Refused(error)
+                    raise ErrorReply(error)
             # Behind a tunnel, another server may be at the address that a member advertises.
             self._find_peers(must_be_known=address not in (preferred, self._seed))
         except BaseException:

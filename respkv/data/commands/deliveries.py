@@ -57,7 +57,7 @@ def _push_back(keyspace: Keyspace, delivery: Delivery) -> bool:
     keyspace.select(delivery.db)
     key, deadline_ms = delivery.key, keyspace.deliveries.deadline_of(delivery)
     try:
-        needs_deadline = deadline_ms != NO_DEADLINE and not keyspace.holds(key)
+        needs_deadline = deadline_ms != NO_DEADLINE and not keyspace.exists_or_lost(key)
         if needs_deadline and deadline_ms < keyspace.now_ms:
             return False
         push_to(keyspace, key, delivery.elements()[::-1], delivery.is_left)

@@ -62,7 +62,7 @@ def failed_condition(keyspace: Keyspace, argv: Argv) -> Reply:
         return Discarded(b"invalid check condition syntax")
     for at in positions:
         name, key = argv[at - 1].upper(), argv[at]
-        compares, exists = name.startswith(b"IF"), keyspace.holds(key)
+        compares, exists = name.startswith(b"IF"), keyspace.exists_or_lost(key)
         loss = keyspace.database.loss_of(key) if exists else None
         if loss is not None and (compares or loss.damage.why == DERIVED):
             raise loss

@@ -26,7 +26,7 @@ def sample_key(keyspace: Keyspace) -> bytes | None:
         position = rng.below(database.size())
         if not _is_passed_over(keyspace, position):
             key = database.key_at(position)
-            if key is not None and keyspace.holds(key):
+            if key is not None and keyspace.exists_or_lost(key):
                 return key
     return None
 
@@ -40,7 +40,7 @@ def _first_key(keyspace: Keyspace) -> bytes | None:
             keys.append(key)
             if not database.has_expired(key, keyspace.now_ms):
                 break
-    return next((key for key in keys if keyspace.holds(key)), None)
+    return next((key for key in keys if keyspace.exists_or_lost(key)), None)
 
 
 def _is_passed_over(keyspace: Keyspace, position: int) -> bool:
@@ -102,7 +102,9 @@ def _unexpired(
         for at, key in enumerate(keys)
         # A lookup of any other key would only load it.
         if key is not None
-        and ((not is_due[at] and database.expiring_hash(key) is None) or keyspace.holds(key))
+        and (
+            (not is_due[at] and database.expiring_hash(key) is None) or keyspace.exists_or_lost(key)
+        )
     ]
 
 

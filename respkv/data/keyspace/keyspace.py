@@ -359,7 +359,7 @@ class Keyspace:
         """Return whether `key` exists; raises like `lookup`, but updates no LRU/LFU data."""
         return self.glance(key, False) is not None
 
-    def holds(self, key: bytes) -> bool:
+    def exists_or_lost(self, key: bytes) -> bool:
         """Like `contains`, for deleting, listing and WATCH: every lost key exists.
 
         As in Redis, this is neither a hit nor a miss.
@@ -1058,7 +1058,7 @@ class Keyspace:
         db, key, _, deadline_ms = watched
         if db != self.db_index:
             self.select(db)
-        self.holds(key)  # under semantics 3 this may count the change of an expired key
+        self.exists_or_lost(key)  # under semantics 3 this may count the change of an expired key
         return 0 <= deadline_ms < self.now_ms or self._search(watched, CHANGES_KEPT) != UNCHANGED
 
     def is_doubtful(self, watched: Watched) -> bool:

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from respkv.base.system import system
 from respkv.embedded.child import Address, Child
-from respkv.embedded.group import Error, Group
+from respkv.embedded.group import Error, NodeProcesses
 from respkv.embedded.resources import STARTED
 from respkv.embedded.shared.files import (
     ADDRESS,
@@ -32,7 +32,7 @@ LOGIN_OPTIONS: Final = {"requirepass", "requirepass-file", "aclfile", "user"}
 
 
 class Supervisor:
-    """Runs the `Group` of a shared server on behalf of its users."""
+    """Runs the `NodeProcesses` of a shared server on behalf of its users."""
 
     def __init__(self, directory: Path, files: SharedFiles, lock: int) -> None:
         self._directory = directory
@@ -41,7 +41,7 @@ class Supervisor:
         self._lock = lock
         shift = files.read(SHIFT)  # of a supervisor that was killed
         self._has_clients = shift is not None
-        self._group = Group(False, TimeShift(*shift or ()))
+        self._group = NodeProcesses(False, TimeShift(*shift or ()))
 
     def run(self) -> None:
         """Answer requests while there are users, and then stop the server."""

@@ -21,7 +21,7 @@ ACCEPTED_PER_TURN: Final = 512
 PAUSE_SECONDS: Final = 0.01
 
 
-class Group:
+class AcceptQuota:
     """So many connections may each listener accept, until the next group begins."""
 
     def __init__(self, size: int) -> None:
@@ -33,9 +33,9 @@ class AcceptLimit:
 
     is_serving = False  # the server has loaded its data
 
-    def current_group(self) -> Group:
+    def current_group(self) -> AcceptQuota:
         """Return the group of this turn."""
-        return Group(ACCEPTED_PER_TURN)
+        return AcceptQuota(ACCEPTED_PER_TURN)
 
     def takes_place(self, connected: socket.socket) -> bool:
         """Return whether a connection that has just been accepted counts towards its group."""
@@ -58,7 +58,7 @@ class SocketAcceptor:
         budget: DescriptorBudget | None = None,
     ) -> None:
         self._backlog = self._queue_length = backlog
-        self._group, self._room = Group(0), 0
+        self._group, self._room = AcceptQuota(0), 0
         self._budget = budget
         self._limit = limit or AcceptLimit()
         self._listener = listener

@@ -16,7 +16,7 @@ OWES_MESSAGES: Final = 1  # if the sender fails, messages that clients rely on m
 AWAITS_CHANGES: Final = 2  # clients of the sender wait for invalidations or keyspace events
 HAS_STOPPED: Final = 4  # the sender has stopped gracefully, and this is the last that it sends
 IS_QUIET: Final = 8  # the sender has nothing to publish; see `member/pubsub/quiet.py`
-IS_WITNESS: Final = 16  # the sender answers questions about that flag, as in replicated mode
+IS_SURVIVOR: Final = 16  # the sender answers questions about that flag, as in replicated mode
 
 MESSAGE_MARK: Final = b"\x00\xffnm"
 STATUS_MARK: Final = b"\x00\xffns"

@@ -6,7 +6,7 @@ from respkv.tools.admin.formatting import plural
 from respkv.tools.admin.health import Problem, member_condition
 from respkv.tools.admin.membership import is_settled
 from respkv.tools.admin.quorum import QUORUM_PAGE, has_all_quorums
-from respkv.tools.remote.client import Refused
+from respkv.tools.remote.client import ErrorReply
 from respkv.tools.remote.target import Target
 
 _IF_RUNNING = "If it runs, check the network, and its log for a wrong cluster secret or a TLS error"
@@ -111,6 +111,6 @@ def unreachable_advice(node_id: str, membership: dict[str, Any] | None) -> str:
 def _is_misplaced(target: Target) -> bool:
     try:
         plan = target.call_json("RESPKV.MEMBERS", "PLAN")
-    except Refused:
+    except ErrorReply:
         return False
     return bool(plan["needed"])

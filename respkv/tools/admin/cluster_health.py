@@ -7,7 +7,7 @@ from respkv.replication.cluster.info_parser import parse_cluster_nodes, parse_in
 from respkv.tools.admin.health import SECTIONS, Fields
 from respkv.tools.admin.option_differences import read_options
 from respkv.tools.admin.survey import Survey
-from respkv.tools.remote.client import Refused, Unreachable
+from respkv.tools.remote.client import ErrorReply, Unreachable
 from respkv.tools.remote.target import Target
 
 
@@ -15,7 +15,7 @@ def survey_cluster(target: Target, with_options: bool = False) -> Survey:
     """Query `target` and every node that it reports as up.
 
     Raises:
-        Refused, Unreachable: `target` did not return the node list.
+        ErrorReply, Unreachable: `target` did not return the node list.
     """
     with target.connect() as client:
         members = parse_cluster_nodes(str(client.cluster("NODES")))
@@ -28,7 +28,7 @@ def survey_cluster(target: Target, with_options: bool = False) -> Survey:
         if node["up"]
     }
     survey = survey_nodes(addresses, targets, with_options)
-    with suppress(Refused):  # a node that is loading
+    with suppress(ErrorReply):  # a node that is loading
         survey.membership = target.call_json("RESPKV.MEMBERS")
     return survey
 
@@ -43,7 +43,7 @@ def survey_nodes(
             with node.connect() as client:
                 fields = parse_info(client.call_text("INFO", *SECTIONS))
                 return fields, read_options(client) if with_options else {}
-        except (Refused, Unreachable) as error:
+        except (ErrorReply, Unreachable) as error:
             return str(error)
 
     survey = Survey(addresses, {})

@@ -89,7 +89,7 @@ def connect(node: dict[str, Any], timeout: float = 2.0) -> RespClient:
     """Connect to a node, given its entry in the state file.
 
     Raises:
-        Refused, Unreachable: the connection or the authentication failed.
+        ErrorReply, Unreachable: the connection or the authentication failed.
     """
     tls = _tls_context(node["cacert"]) if "cacert" in node else None
     password = os.environ.get("RESPKV_REQUIREPASS", "")

@@ -8,7 +8,7 @@ from respkv.replication.cluster.topology import ACTIVE, DRAINED, LEAVING
 from respkv.tools.admin.formatting import plural
 from respkv.tools.admin.health import member_condition
 from respkv.tools.admin.membership import is_settled
-from respkv.tools.remote.client import Refused
+from respkv.tools.remote.client import ErrorReply
 
 _REMOVED: Final = ""  # in `changing`: a voter that is no longer a member
 _CAUSES: Final = "the move was cancelled, or its destination has failed or has no room"
@@ -31,7 +31,7 @@ class Goal:
         self._state: dict[str, Any] = {}
 
     def is_reached(self, membership: dict[str, Any]) -> bool:
-        """Raise `Refused` if the cluster no longer works towards the goal."""
+        """Raise `ErrorReply` if the cluster no longer works towards the goal."""
         self._state = membership
         if membership["version"] < self._plan.get("version", 0):
             return False
@@ -60,7 +60,7 @@ class Goal:
         row = next((each for each in rows if each["id"] == self._node), {})
         if row and duties and row["duty"] not in duties:
             now = "active again" if row["duty"] == ACTIVE else row["duty"]
-            raise Refused(f"cancelled by another command: {row['address']} is {now}")
+            raise ErrorReply(f"cancelled by another command: {row['address']} is {now}")
         return row
 
     def _is_changing(self, node_id: str) -> bool:
@@ -80,7 +80,7 @@ class Goal:
         # A replacement inherits the duty of the lost node.
         row = self._member(ACTIVE, first.get("duty", "") if self._kind == "REPLACE" else ACTIVE)
         if not row:
-            raise Refused(f"node {self._node} was removed meanwhile")
+            raise ErrorReply(f"node {self._node} was removed meanwhile")
         if self._is_changing(self._node) or (state["split"] and self._splits):
             return False
         planned = sum(self._node in ids for ids in self._moves.values())
@@ -91,7 +91,7 @@ class Goal:
             return member_condition(row).rank == GOOD
         if state["split"] or state.get("rebalance_due"):
             return False
-        raise Refused(
+        raise ErrorReply(
             f"{row['address']} is a member, but has only {plural(row['copies'], 'replica')}: "
             f"{left_out or _CAUSES}. To give it its share, run respkv cluster rebalance"
         )
@@ -120,27 +120,29 @@ class Goal:
         if self._moves.keys() & self._state["changing"]:
             return False
         if reason := self._plan.get("left_out"):
-            raise Refused(f"the cluster is not fully balanced: {reason}")
+            raise ErrorReply(f"the cluster is not fully balanced: {reason}")
         self._require_replicas(self._moves)
         return True
 
     def _require_replicas(self, moves: dict[str, list[str]]) -> None:
         for partition, ids in moves.items():
             if missing := set(ids).difference(self._state["replicas"][int(partition)]):
-                raise Refused(f"partition {partition} is not on node {min(missing)}: {_CAUSES}")
+                raise ErrorReply(f"partition {partition} is not on node {min(missing)}: {_CAUSES}")
 
     def _has_factor(self, factor: int) -> bool:
         if self._kind == "COPIES" and self._state["copies"] != factor:
-            raise Refused(f"another command set the replication factor to {self._state['copies']}")
+            raise ErrorReply(
+                f"another command set the replication factor to {self._state['copies']}"
+            )
         if self._active_nodes() < factor:
-            raise Refused("too few nodes remain for the replication factor; add a node")
+            raise ErrorReply("too few nodes remain for the replication factor; add a node")
         return all(len(ids) == factor for ids in self._state["replicas"])
 
     def _is_split(self) -> bool:
         count: int = self._state["partitions"]
         wanted = int(self._args[0])
         if count < wanted and not self._state["split"]:
-            raise Refused(
+            raise ErrorReply(
                 f"cancelled at {plural(count, 'partition')}; "
                 f"run respkv cluster partitions {wanted} to continue"
             )

@@ -10,7 +10,7 @@ from respkv.tools.admin.membership import MembershipReader, delays
 from respkv.tools.admin.operations import split_line
 from respkv.tools.admin.quorum import QuorumWatch
 from respkv.tools.admin.waiting import REQUEST_TIMEOUT_SECONDS, sleep_before_retry, wait
-from respkv.tools.remote.client import Refused, Unreachable
+from respkv.tools.remote.client import ErrorReply, Unreachable
 from respkv.tools.remote.refusals import code_of, is_brief
 from respkv.tools.remote.slot_map import parse_moved
 from respkv.tools.remote.target import Target
@@ -25,7 +25,7 @@ def submit_change(
     """Submit a membership change, and return the planned moves once it is committed.
 
     Raises:
-        Refused, Unreachable: the cluster refused the request, or `target` does not respond.
+        ErrorReply, Unreachable: the cluster refused the request, or `target` does not respond.
         OperationTimeout: the request was not committed by `deadline`, a `time.monotonic` value.
     """
     recipient = target = target.with_timeout(REQUEST_TIMEOUT_SECONDS)
@@ -40,7 +40,7 @@ def submit_change(
             if not is_replace or reply["state"] == "decided":
                 return reply
             argv[-1], reason = reply["new"], "the request is still pending"
-        except Refused as error:
+        except ErrorReply as error:
             if not (is_brief(error) if is_replace else code_of(error) == "TRYAGAIN"):
                 raise
             recipient, reason = target, str(error)
@@ -65,7 +65,7 @@ def wait_for_goal(
     """Show progress until the newest membership fulfils a goal, and return that membership.
 
     Raises:
-        Refused: the goal will not be reached.
+        ErrorReply: the goal will not be reached.
         OperationTimeout: `deadline` has passed; the moves continue in the background.
         Unreachable: no node responds.
     """

@@ -7,7 +7,7 @@ from respkv.replication.cluster.health import DISK_FULL, GOOD, condition_of
 from respkv.replication.cluster.topology import LEAVING
 from respkv.tools.admin.health import member_condition
 from respkv.tools.admin.quorum import has_all_quorums
-from respkv.tools.remote.client import Refused, Unreachable
+from respkv.tools.remote.client import ErrorReply, Unreachable
 from respkv.tools.remote.slot_map import parse_members
 from respkv.tools.remote.target import Target
 
@@ -23,7 +23,7 @@ class MembershipReader:
         self._responding: list[Target] = []  # the best-informed first
 
     def read(self) -> dict[str, Any]:
-        """Return the merged reports; raise `Refused` or `Unreachable` if no node gives one."""
+        """Return the merged reports; raise `ErrorReply` or `Unreachable` if no node gives one."""
         reports: dict[Target, dict[str, Any]] = {}
         errors: dict[Target, Exception] = {}
         untried = [self.best]
@@ -31,7 +31,7 @@ class MembershipReader:
             node = untried[0]
             try:
                 reports[node] = self._report_of(node)
-            except (Refused, Unreachable) as error:
+            except (ErrorReply, Unreachable) as error:
                 errors[node] = error
             best = max(reports.values(), key=_authority, default=None)
             ids = set(self.nodes)
@@ -49,7 +49,7 @@ class MembershipReader:
 
     def best_informed(self) -> Target:
         """Return a node with the newest topology, or else the target, which explains its refusal."""
-        with suppress(Refused):
+        with suppress(ErrorReply):
             self.read()
         return self.best
 
@@ -62,7 +62,7 @@ class MembershipReader:
     def _report_of(self, node: Target) -> dict[str, Any]:
         report = node.call_json("RESPKV.MEMBERS")
         if self.nodes and not any(each["id"] in self.nodes for each in report["members"]):
-            raise Refused(f"{node.host}:{node.port} now belongs to another cluster")
+            raise ErrorReply(f"{node.host}:{node.port} now belongs to another cluster")
         if node is self.best:
             with node.connect() as client:
                 listed = parse_members(str(client.cluster("NODES")), node.host)

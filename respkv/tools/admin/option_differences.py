@@ -7,7 +7,7 @@ from respkv.base.config.options import OPTIONS, UNIFORM
 from respkv.base.config.secrets import HIDDEN
 from respkv.tools.admin.health import Problem
 from respkv.tools.admin.survey import Survey
-from respkv.tools.remote.client import Refused, RespClient
+from respkv.tools.remote.client import ErrorReply, RespClient
 
 # INFO has these, with underscores, so they are compared without the permission for CONFIG GET.
 _IN_INFO: Final = ("appendfsync", "maxclients", "maxmemory", "maxmemory-policy", "read-consistency")
@@ -21,7 +21,7 @@ def read_options(client: RespClient) -> dict[str, str]:
     """
     try:
         return pairs_of(client.call("CONFIG", "GET", *UNIFORM))
-    except Refused:
+    except ErrorReply:
         return {}
 
 

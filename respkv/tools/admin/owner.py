@@ -3,7 +3,7 @@
 from typing import Any, Final
 
 from respkv.replication.cluster.info_parser import parse_cluster_nodes
-from respkv.tools.remote.client import Refused, RespClient, Unreachable
+from respkv.tools.remote.client import ErrorReply, RespClient, Unreachable
 from respkv.tools.remote.refusals import (
     is_leaderless,
 )
@@ -19,7 +19,7 @@ def fetch_owner(client: RespClient, key: str) -> dict[str, Any]:
     During an election, and on a node that is cut off, this is the last leader that it knew.
 
     Raises:
-        Refused, Unreachable: the query failed.
+        ErrorReply, Unreachable: the query failed.
     """
     slot = client.cluster("KEYSLOT", key)
     if not isinstance(slot, int):
@@ -38,7 +38,7 @@ def confirmed_owner(target: Target, key: str) -> dict[str, Any]:
     reach the leader, it is the node that `target` redirects to.
 
     Raises:
-        Refused, Unreachable: the query to `target` failed.
+        ErrorReply, Unreachable: the query to `target` failed.
     """
     report = _owner_after_read(target, key)
     for _ in range(HOPS_MAX):
@@ -47,7 +47,7 @@ def confirmed_owner(target: Target, key: str) -> dict[str, Any]:
             return report
         try:
             confirmed = _owner_after_read(target.peer(owner["host"], owner["port"]), key)
-        except Refused, Unreachable:
+        except ErrorReply, Unreachable:
             return _owner_after_read(target, key)  # it may have noticed a failure meanwhile
         if confirmed["owner"] is None:  # deposed, and cut off from its successor
             report = _owner_after_read(target, key)
@@ -65,7 +65,7 @@ def _owner_after_read(target: Target, key: str) -> dict[str, Any]:
     with target.with_timeout(READ_TIMEOUT_SECONDS).connect_linearizable() as client:
         try:
             client.call("TYPE", key)
-        except Refused as refusal:  # otherwise MOVED, or a user who may not read the key
+        except ErrorReply as refusal:  # otherwise MOVED, or a user who may not read the key
             if is_leaderless(refusal):
                 return leaderless
         except Unreachable:  # the node still holds the read

@@ -22,7 +22,7 @@ def show_partitions(target: Target, show: Callable[[str], None]) -> dict[str, An
     """Show and return the number of partitions, and the progress of splits.
 
     Raises:
-        Refused, Unreachable: the query failed.
+        ErrorReply, Unreachable: the query failed.
     """
     count, split = _count(target), MembershipReader(target).read().get("split")
     show(split_line(split) if split else plural(count, "partition"))
@@ -33,7 +33,7 @@ def list_partitions(target: Target) -> list[dict[str, Any]]:
     """Return each partition's slots, size, request rate, leader and replicas; None where unknown.
 
     Raises:
-        Refused, Unreachable: the query failed.
+        ErrorReply, Unreachable: the query failed.
     """
     before, began = survey_cluster(target).infos, time.monotonic()
     time.sleep(RATE_SECONDS)
@@ -87,7 +87,7 @@ def plan_split(target: Target, wanted: int) -> dict[str, Any]:
     """Have the cluster check a request, and return the plan.
 
     Raises:
-        Refused, Unreachable: the cluster would refuse it, or `target` does not respond.
+        ErrorReply, Unreachable: the cluster would refuse it, or `target` does not respond.
     """
     count, membership = _count(target), target.call_json("RESPKV.MEMBERS")
     is_needed = wanted != count or bool(membership["split"])

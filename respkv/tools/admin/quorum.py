@@ -11,7 +11,7 @@ from respkv.base.errors import LOST_QUORUM_ADVICE, RESTORE_ADVICE
 from respkv.replication.cluster.health import DOWN
 from respkv.tools.admin.formatting import plural
 from respkv.tools.admin.health import Problem, member_condition
-from respkv.tools.remote.client import Refused
+from respkv.tools.remote.client import ErrorReply
 from respkv.tools.remote.target import Target
 
 QUORUM_PAGE: Final = "docs/maintenance.md#loss-of-quorum"
@@ -66,12 +66,12 @@ class QuorumWatch:
         """Show the reason, once, while the group that commits changes has no quorum.
 
         Raises:
-            Refused: that group can never regain its quorum.
+            ErrorReply: that group can never regain its quorum.
             Unreachable: the target does not respond.
         """
         try:
             membership = self._target.call_json("RESPKV.MEMBERS")
-        except Refused:
+        except ErrorReply:
             return  # the change itself is refused with the reason
         if membership["version"]:
             is_blocked = not _has_metadata_quorum(membership, _down(membership))
@@ -83,7 +83,7 @@ class QuorumWatch:
         if is_blocked:
             self.obstacle = f"the cluster has no quorum: {quorum_problems(membership)[0]['do']}"
             if is_final:
-                raise Refused(self.obstacle)
+                raise ErrorReply(self.obstacle)
             if self._show is not None and self.obstacle != before:
                 self._show(f"waiting, because {self.obstacle}")
 

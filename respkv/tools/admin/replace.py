@@ -6,7 +6,7 @@ from typing import Any
 from respkv.tools.admin.goals import Goal
 from respkv.tools.admin.members import submit_change
 from respkv.tools.admin.membership import MembershipReader
-from respkv.tools.remote.client import Refused
+from respkv.tools.remote.client import ErrorReply
 
 
 class NodeReplacement:
@@ -22,7 +22,7 @@ class NodeReplacement:
     ) -> None:
         plan = submit_change(reader.target, deadline, "REPLACE", old_id, new_id, show=show)
         if not plan["new"]:
-            raise Refused(f"node {old_id} was removed; add a new node with respkv cluster add")
+            raise ErrorReply(f"node {old_id} was removed; add a new node with respkv cluster add")
         self.summary = {"old": old_id, "new": plan["new"], "partitions": 0, "done": 0}
         self._goal = Goal(["REPLACE"], plan)
 

@@ -7,7 +7,7 @@ from respkv.tools.admin.formatting import plural, shown
 from respkv.tools.admin.members import submit_change
 from respkv.tools.admin.membership import MembershipReader
 from respkv.tools.admin.waiting import REQUEST_TIMEOUT_SECONDS, wait
-from respkv.tools.remote.client import Refused
+from respkv.tools.remote.client import ErrorReply
 from respkv.tools.remote.target import Target
 
 IRREVERSIBLE = "every application will need a Redis Cluster client, and this cannot be undone"
@@ -20,7 +20,7 @@ def plan_sharding(target: Target, is_dry_run: bool, show: Callable[[str], None])
     """Return what the conversion would give, and what would break.
 
     Raises:
-        Refused, Unreachable: the query failed, or this is no dry run and it would be refused.
+        ErrorReply, Unreachable: the query failed, or this is no dry run and it would be refused.
     """
     report = _check(target)
     report["ok"] = not report["obstacle"]
@@ -28,7 +28,7 @@ def plan_sharding(target: Target, is_dry_run: bool, show: Callable[[str], None])
         show("the nodes are already in cluster mode")
         return report
     if not (report["ok"] or is_dry_run):
-        raise Refused(report["obstacle"])
+        raise ErrorReply(report["obstacle"])
     report["warnings"] += _breakage(report) + _blind_spots(report)
     show(
         f"the cluster will have {report['partitions']} partitions, with replication factor "

@@ -13,7 +13,7 @@ from respkv.tools.admin.waiting import (
     sleep_before_retry,
     wait,
 )
-from respkv.tools.remote.client import Refused, Unreachable
+from respkv.tools.remote.client import ErrorReply, Unreachable
 from respkv.tools.remote.refusals import is_brief, is_outcome_unknown
 from respkv.tools.remote.target import Target
 
@@ -22,13 +22,13 @@ def plan_takeover(target: Target, deadline: float) -> dict[str, Any]:
     """Return the plan, and change nothing.
 
     Raises:
-        Refused, Unreachable: no takeover is possible, or `target` does not respond.
+        ErrorReply, Unreachable: no takeover is possible, or `target` does not respond.
         OperationTimeout: the nodes have not agreed on a plan by `deadline`.
     """
     while True:
         try:
             return target.with_timeout(REQUEST_TIMEOUT_SECONDS).call_json("RESPKV.TAKEOVER")
-        except Refused as error:
+        except ErrorReply as error:
             if not is_brief(error):
                 raise
             sleep_before_retry(deadline, str(error).removeprefix("TRYAGAIN "))
@@ -40,7 +40,7 @@ def take_over(
     """Carry out a plan, and return the membership once every group has committed its new voters.
 
     Raises:
-        Refused: nothing was changed.
+        ErrorReply: nothing was changed.
         OperationTimeout: the message says whether the takeover has taken effect, or still may.
     """
     target = target.with_timeout(REQUEST_TIMEOUT_SECONDS)
@@ -51,7 +51,7 @@ def take_over(
         nonlocal membership
         try:
             membership = target.call_json("RESPKV.MEMBERS")
-        except (Refused, Unreachable) as error:
+        except (ErrorReply, Unreachable) as error:
             return f"the takeover is decided, but the node does not report on it: {error}"
         if membership["version"] < plan["version"]:
             return "the takeover is decided, but the node has yet to store it: check its disk"
@@ -70,13 +70,13 @@ def _submit(target: Target, plan: dict[str, Any], deadline: float) -> None:
         try:
             target.call_json("RESPKV.TAKEOVER", consent, *[each["id"] for each in plan["lost"]])
             return
-        except (Refused, Unreachable) as error:
+        except (ErrorReply, Unreachable) as error:
             failure = error
         # A node that has applied the takeover refuses the next, so only its version tells.
         is_open = isinstance(failure, Unreachable) or is_outcome_unknown(failure)
         if may_take_effect or is_open:
             may_take_effect = True
-            with suppress(Refused, Unreachable):
+            with suppress(ErrorReply, Unreachable):
                 if target.call_json("RESPKV.MEMBERS")["version"] >= plan["version"]:
                     return
                 may_take_effect = is_open or str(failure).startswith("LOADING")

@@ -8,7 +8,7 @@ from respkv.tools.admin.formatting import plural
 from respkv.tools.admin.health import member_condition
 from respkv.tools.admin.membership import MembershipReader
 from respkv.tools.admin.waiting import wait
-from respkv.tools.remote.client import Refused, Unreachable
+from respkv.tools.remote.client import ErrorReply, Unreachable
 from respkv.tools.remote.target import Target
 
 COMMAND: Final = "respkv cluster upgrade"
@@ -20,15 +20,15 @@ def finalize_upgrade(
     """Enable the newest semantics version, and return a summary once every node uses it.
 
     Raises:
-        Refused: a node runs an older release, or is unreachable.
+        ErrorReply: a node runs an older release, or is unreachable.
         Unreachable: `target` does not respond.
         OperationTimeout: some nodes have not applied the change in time; they will apply it later.
     """
     try:
         before = target.call_json("RESPKV.SEMANTICS")["semantics"]
-    except Refused as error:
+    except ErrorReply as error:
         if "not part of a cluster" in str(error):
-            raise Refused(f"{error} (a standalone server does not need this step)") from None
+            raise ErrorReply(f"{error} (a standalone server does not need this step)") from None
         raise
     reply = target.call_json("RESPKV.UPGRADE")
     semantics, nodes = reply["semantics"], len(reply["nodes"])
@@ -58,5 +58,5 @@ def finalize_upgrade(
 def _uses_semantics(node: Target | None, semantics: int) -> bool:
     try:
         return bool(node and node.call_json("RESPKV.SEMANTICS")["semantics"] >= semantics)
-    except Refused, Unreachable:
+    except ErrorReply, Unreachable:
         return False

@@ -8,7 +8,7 @@ from typing import Any, Final
 from respkv.data.keyspace.slots import slot_of
 from respkv.data.keyspace.type_table.base import PIECE_BYTES, Command
 from respkv.tools.backup.errors import BackupError
-from respkv.tools.remote.client import Refused, Unreachable, pack_command
+from respkv.tools.remote.client import ErrorReply, Unreachable, pack_command
 from respkv.tools.remote.layout import (
     IS_SPLITTING,
     has_split,
@@ -98,7 +98,7 @@ class Fence:
     def abort(self) -> None:
         """End the run, which keeps partitions from splitting, if the target responds at once."""
         self._router.close()  # replies may be outstanding
-        with suppress(Refused, Unreachable):
+        with suppress(ErrorReply, Unreachable):
             for key in reversed(self._versions):
                 self._router.call_once(self._router.address_of(key), *self.aborting_command(key))
 
@@ -127,7 +127,7 @@ def open_fence(router: Router) -> Fence | None:
     """Return a fence; None if the user is restricted."""
     try:
         return Fence(router)
-    except Refused as refusal:
+    except ErrorReply as refusal:
         if code_of(refusal) == "NOPERM":
             return None
         raise

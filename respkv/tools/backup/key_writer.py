@@ -13,7 +13,7 @@ from respkv.data.keyspace.type_table.base import PIECE_BYTES
 from respkv.data.keyspace.type_table.table import TYPES, neutral_of, payload_of, shift_times
 from respkv.data.keyspace.types.values import Container, Value
 from respkv.tools.backup.fence import Fence
-from respkv.tools.remote.client import Refused, Unreachable, pack_command
+from respkv.tools.remote.client import ErrorReply, Unreachable, pack_command
 from respkv.tools.remote.large_values import building_commands, temporary_key, writing_commands
 from respkv.tools.remote.pipeline import Pipeline
 from respkv.tools.remote.router import Router
@@ -65,7 +65,7 @@ class KeyWriter:
         router.close()  # replies may be outstanding
         if names:
             command = self._fence.aborting_command(names[0]) if self._fence else (b"DEL", *names)
-            with suppress(Refused, Unreachable):
+            with suppress(ErrorReply, Unreachable):
                 router.call_once(router.address_of(names[0]), *command)
 
     def put(self, key: bytes, value: Value, deadline_ms: int, shift_ms: int) -> None:
@@ -126,7 +126,7 @@ class KeyWriter:
             try:
                 if router.call_once(address, rename, names[-1], key) != 0:
                     return True
-            except Refused as refusal:
+            except ErrorReply as refusal:
                 may_expire = deadline_ms or isinstance(value[1], ExpiringHash)
                 if may_expire and str(refusal) == "ERR no such key":
                     return True
@@ -145,7 +145,7 @@ class KeyWriter:
             client.send(b"".join(requests))
             for reply in [client.receive() for _ in requests]:
                 if isinstance(reply, ReplyError):
-                    raise Refused(str(reply))
+                    raise ErrorReply(str(reply))
             requests.clear()
 
         for command in building_commands(key, value):

@@ -38,7 +38,7 @@ from respkv.tools.remote.capacity import (
     exceeded_maxmemory,
     node_infos,
 )
-from respkv.tools.remote.client import Refused, pack_command
+from respkv.tools.remote.client import ErrorReply, pack_command
 from respkv.tools.remote.errors import FLUSHALL_ADVICE
 from respkv.tools.remote.indexes import Definitions, put_index
 from respkv.tools.remote.layout import layout_of, read_status, routing_keys
@@ -120,7 +120,7 @@ def _read_marker(router: Router) -> tuple[str, int] | None:
         return fields["request"], int(fields["time_ms"])
     except ValueError, TypeError, KeyError:  # absent, or not written by a restore
         return None
-    except Refused as refusal:
+    except ErrorReply as refusal:
         if code_of(refusal) not in ("WRONGTYPE", "NOPERM"):
             raise
         return None
@@ -166,7 +166,7 @@ class Restore:
         """Restore. `request` identifies the command; `is_repeat`: its marker is in the target.
 
         Raises:
-            ToolError, Refused: the restore failed.
+            ToolError, ErrorReply: the restore failed.
         """
         options, router, outcome = self._options, self._router, self.outcome
         is_full = options.matches is None
@@ -214,7 +214,7 @@ class Restore:
             try:
                 if not self._options.is_dry_run:
                     put_index(self._call_if_latest, name, arguments)
-            except Refused as refusal:
+            except ErrorReply as refusal:
                 refusal.add_note("To restore all but the search indexes, add --no-indexes.")
                 raise
             self.outcome.indexes.append(_text(name))
@@ -345,7 +345,7 @@ class Restore:
         if found and found[-1][0]:
             try:
                 router.call(b"SELECT", found[-1][0])
-            except Refused:
+            except ErrorReply:
                 numbers = ", ".join([str(db) for db, _ in found])
                 remedy = "" if router.is_cluster_mode else "raise the target's --databases, or "
                 raise BackupError(

@@ -34,7 +34,7 @@ from respkv.tools.migration.target.writes import (
 )
 from respkv.tools.migration.unsupported import Unsupported, refused_kind, unsupported_kind
 from respkv.tools.remote.capacity import EVICTED, EvictionWatch, count_keys, node_infos
-from respkv.tools.remote.client import Refused
+from respkv.tools.remote.client import ErrorReply
 from respkv.tools.remote.errors import FLUSHALL_ADVICE
 from respkv.tools.remote.indexes import Definitions, read_indexes
 
@@ -104,7 +104,7 @@ def import_files(
     is the directory for decompressed files, in place of TMPDIR.
 
     Raises:
-        ToolError, Refused: the import failed.
+        ToolError, ErrorReply: the import failed.
     """
     with ExitStack() as resources:
         try:
@@ -195,7 +195,7 @@ def import_by_scan(
     """Copy each key as it is when the scan reaches it; return what was copied.
 
     Raises:
-        ToolError, Refused: the import failed.
+        ToolError, ErrorReply: the import failed.
     """
     inventory = Inventory(request)
     with closing(KeyReader(server)) as reader:
@@ -278,7 +278,7 @@ def _importing(deployment: Deployment, request: Request, inventory: Inventory) -
                     "overwritten the others"
                 )
             batches.finish()
-        except Refused as refusal:
+        except ErrorReply as refusal:
             if is_position_error(refusal):
                 batches.check_open()  # names the cause
             raise

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from respkv.tools.migration.server import Server
-from respkv.tools.remote.client import Refused
+from respkv.tools.remote.client import ErrorReply
 from respkv.tools.remote.indexes import Call, Definitions
 from respkv.tools.remote.refusals import is_transient, is_unknown_command
 from respkv.tools.remote.slot_map import Address
@@ -51,7 +51,7 @@ def _ask(call: Call, name: bytes, has_text: bool) -> dict[str, Any]:
     """Return each part, which is false if the index lacks it, and None if that is unknown."""
     synonyms = _reply(call, b"FT.SYNDUMP", name)
     # Valkey's module has no synonyms, nor any of the other parts.
-    unknown = False if isinstance(synonyms, Refused) and is_unknown_command(synonyms) else None
+    unknown = False if isinstance(synonyms, ErrorReply) and is_unknown_command(synonyms) else None
     parts: dict[str, Any] = dict.fromkeys((SYNONYMS, ALIASES, TEMPORARY), unknown)
     if isinstance(synonyms, list):
         terms = zip(synonyms[::2], synonyms[1::2], strict=False)
@@ -73,7 +73,7 @@ def _reply(call: Call, *argv: bytes) -> Any:
     """Return the reply, which may be a refusal."""
     try:
         return call(*argv)
-    except Refused as refusal:
+    except ErrorReply as refusal:
         if is_transient(refusal):
             raise
         return refusal

@@ -16,7 +16,7 @@ from respkv.tools.migration.errors import MigrationError
 from respkv.tools.migration.index_parts import IndexParts, read_index_parts
 from respkv.tools.migration.server import Server, time_ms_of
 from respkv.tools.migration.unsupported import JSON_TYPE, OTHER_JSON_ENCODING, unsupported_kind
-from respkv.tools.remote.client import Refused, RespClient
+from respkv.tools.remote.client import ErrorReply, RespClient
 from respkv.tools.remote.indexes import Definitions
 from respkv.tools.remote.refusals import code_of, is_brief, is_missing_feature, is_transient
 from respkv.tools.remote.slot_map import Address
@@ -89,7 +89,7 @@ class KeyReader:
             for _ in range(DBSIZE_RETRIES):
                 try:
                     return self._client(address).call("DBSIZE")
-                except Refused as refusal:
+                except ErrorReply as refusal:
                     if not is_brief(refusal):
                         raise
             return self._client(address).call("DBSIZE")
@@ -137,7 +137,7 @@ class KeyReader:
         with self.server.explaining():
             try:
                 return self._client(self._masters[slot_of(key)]).pipeline(commands)
-            except Refused as refusal:
+            except ErrorReply as refusal:
                 if str(refusal).startswith(("WRONGTYPE", "NOGROUP", "ERR no such key")):
                     raise KeyChanged(str(refusal)) from None
                 if not (may_be_unknown and is_missing_feature(refusal)):
@@ -178,7 +178,7 @@ class KeyReader:
             with self.server.explaining():
                 try:
                     return self._client(address).pipeline(commands)
-                except Refused as refusal:
+                except ErrorReply as refusal:
                     if code_of(refusal) not in ("ERR", "NOPERM"):
                         raise
                     self._lacking.add(commands[0][0])
@@ -232,7 +232,7 @@ class KeyReader:
                 try:
                     payload: Any = self._client(shard.address).call("FUNCTION", "DUMP")
                     codes += load_libraries(payload)
-                except (Refused, CommandError) as error:
+                except (ErrorReply, CommandError) as error:
                     if is_transient(error):
                         raise
                     return None

@@ -12,7 +12,7 @@ from respkv.replication.cluster.info_parser import parse_info, parse_info_value
 from respkv.server.network.tls.client import client_context
 from respkv.tools.admin.formatting import number_ranges
 from respkv.tools.migration.errors import MigrationError, ServerUnavailable
-from respkv.tools.remote.client import Refused, RespClient, Unreachable
+from respkv.tools.remote.client import ErrorReply, RespClient, Unreachable
 from respkv.tools.remote.indexes import Definitions, read_indexes
 from respkv.tools.remote.refusals import is_login_refused, is_transient
 from respkv.tools.remote.reloading_tls import ReloadingContext
@@ -134,7 +134,7 @@ class Server:
             yield
         except Unreachable as error:
             raise ServerUnavailable(f"{_with_url_advice(str(error))}. Check the URL") from None
-        except Refused as refusal:
+        except ErrorReply as refusal:
             text = str(refusal).rstrip(".")
             if is_transient(refusal):
                 raise ServerUnavailable(f"{self.name} is not ready ({text}): try again") from None

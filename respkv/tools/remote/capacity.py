@@ -6,7 +6,7 @@ from typing import Any, Final
 from respkv.data.keyspace.slots import Layout
 from respkv.data.keyspace.type_table.table import TYPES
 from respkv.replication.cluster.info_parser import parse_info
-from respkv.tools.remote.client import Refused, Unreachable
+from respkv.tools.remote.client import ErrorReply, Unreachable
 from respkv.tools.remote.layout import routing_keys
 from respkv.tools.remote.refusals import is_missing_feature
 from respkv.tools.remote.router import Router
@@ -22,7 +22,7 @@ def missing_types(call: Callable[..., Any]) -> set[str]:
     for declared in [each for each in TYPES.values() if each.since and each.read_command]:
         try:
             call(declared.read_command[0], PROBED_KEY, *declared.read_command[1:])
-        except Refused as refusal:
+        except ErrorReply as refusal:
             if is_missing_feature(refusal):
                 missing.add(declared.name)
     return missing
@@ -64,7 +64,7 @@ def node_infos(router: Router) -> dict[Address, dict[str, str]]:
     for address in router.nodes:
         try:
             infos[address] = parse_info(router.call_once(address, b"INFO").decode(errors="replace"))
-        except Refused, Unreachable:
+        except ErrorReply, Unreachable:
             router.close()  # a late reply would be taken for that of the next request
     return infos
 

@@ -29,8 +29,8 @@ def pack_command(words: Iterable[object]) -> bytes:
     return _pack(tuple([repr(word) if type(word) in (int, float) else word for word in words]))
 
 
-class Refused(Exception):
-    """The server replied with an error; the message is the server's."""
+class ErrorReply(Exception):
+    """The server replied with this error. After some, such as TRYAGAIN, the outcome is unknown."""
 
 
 class Unreachable(Exception):
@@ -52,7 +52,7 @@ class RespClient:
 
     Raises:
         Unreachable: the server does not respond within `timeout` seconds.
-        Refused: authentication failed.
+        ErrorReply: authentication failed.
     """
 
     def __init__(
@@ -86,7 +86,7 @@ class RespClient:
         """Have later reads see every acknowledged write, or fail; raises like `call`."""
         try:
             self.call(READWRITE)
-        except Refused as refusal:
+        except ErrorReply as refusal:
             if not is_harmless(refusal):
                 raise
 
@@ -94,13 +94,13 @@ class RespClient:
         """Send one command and return its reply, with strings decoded.
 
         Raises:
-            Refused: the reply is an error.
+            ErrorReply: the reply is an error.
             Unreachable: the connection failed, or the reply is not valid RESP.
         """
         self.send(pack_command([word.encode(errors="surrogateescape") for word in argv]))
         reply = self.receive()
         if isinstance(reply, ReplyError):
-            raise Refused(str(reply))
+            raise ErrorReply(str(reply))
         decoded: Reply = reply
         return decoded
 
@@ -110,7 +110,7 @@ class RespClient:
         replies = [self.receive() for _ in commands]
         for reply in replies:
             if type(reply) is ReplyError:
-                raise Refused(str(reply))
+                raise ErrorReply(str(reply))
         return replies
 
     def send(self, requests: bytes) -> None:
@@ -168,11 +168,11 @@ class RespClient:
         """Run a CLUSTER subcommand; in replicated mode, fall back to RESPKV.CLUSTER.
 
         Raises:
-            Refused: the server is standalone.
+            ErrorReply: the server is standalone.
         """
         try:
             return self.call("CLUSTER", *argv)
-        except Refused as refusal:
+        except ErrorReply as refusal:
             if not is_cluster_disabled(refusal):
                 raise
         return self.call("RESPKV.CLUSTER", *argv)

@@ -7,12 +7,12 @@ from typing import Any, Final, TypeAlias
 
 from respkv.base.errors import CommandError
 from respkv.data.search.schema import parse_schema
-from respkv.tools.remote.client import Refused
+from respkv.tools.remote.client import ErrorReply
 from respkv.tools.remote.index_info import definition_from_info
 from respkv.tools.remote.refusals import is_missing_feature, is_transient
 
 Definitions: TypeAlias = dict[bytes, list[bytes]]  # by name: the other arguments of FT.CREATE
-Call: TypeAlias = Callable[..., Any]  # runs a command in database 0, or raises Refused
+Call: TypeAlias = Callable[..., Any]  # runs a command in database 0, or raises ErrorReply
 
 NO_SEARCH_IN_CLUSTER: Final = "search needs a standalone or replicated target"
 _NO_SUCH_INDEX: Final = ("unknown index", "no such index", "not found")
@@ -21,11 +21,11 @@ _TUNING_FLAGS: Final = frozenset(("SORTABLE", "UNF", "WITHSUFFIXTRIE"))
 
 def read_indexes(call: Call) -> Definitions | None:
     """Return a server's definitions; None if it does not reveal them."""
-    with suppress(Refused):
+    with suppress(ErrorReply):
         return {name: arguments for name, *arguments in call(b"RESPKV.INDEXES")}
     try:
         infos = {name: _if_exists(call, b"FT.INFO", name) for name in call(b"FT._LIST")}
-    except Refused as refusal:
+    except ErrorReply as refusal:
         if is_transient(refusal):
             raise
         return {} if is_missing_feature(refusal) else None
@@ -39,7 +39,7 @@ def put_index(call: Call, name: bytes, arguments: list[bytes]) -> bool:
         try:
             call(b"FT.CREATE", name, *arguments)
             return has_replaced
-        except Refused as refusal:
+        except ErrorReply as refusal:
             if "already exists" not in str(refusal):
                 raise
             if is_same_index(arguments, (read_indexes(call) or {}).get(name, [])):
@@ -82,7 +82,7 @@ def _comparable(arguments: list[bytes]) -> object:
 def _if_exists(call: Call, *argv: bytes) -> Any:
     try:
         return call(*argv)
-    except Refused as refusal:
+    except ErrorReply as refusal:
         if not any([phrase in str(refusal).lower() for phrase in _NO_SUCH_INDEX]):
             raise
         return None

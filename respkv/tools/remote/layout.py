@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from respkv.base.semantics import LIVE_SEMANTICS_MIN
 from respkv.data.keyspace.slots import Layout, slot_of
-from respkv.tools.remote.client import Refused
+from respkv.tools.remote.client import ErrorReply
 from respkv.tools.remote.errors import ToolError
 from respkv.tools.remote.refusals import is_unknown_command
 from respkv.tools.remote.router import Router
@@ -28,7 +28,7 @@ def target_status(router: Router) -> dict[str, Any]:
     """Like `read_status`, for a tool that writes; raise ToolError if the target cannot take that."""
     try:
         status = read_status(router.call)
-    except Refused as refusal:
+    except ErrorReply as refusal:
         if not is_unknown_command(refusal):
             raise
         host, port = router.nodes[0]

@@ -4,7 +4,7 @@ from typing import Any, Final
 
 from hiredis import ReplyError
 
-from respkv.tools.remote.client import Refused, Unreachable
+from respkv.tools.remote.client import ErrorReply, Unreachable
 from respkv.tools.remote.refusals import (
     code_of,
 )
@@ -36,7 +36,7 @@ def replies_to(
             for number in numbers:
                 reply = replies[number] = client.receive()
                 if isinstance(reply, ReplyError) and code_of(reply) not in tolerated:
-                    raise Refused(str(reply))
+                    raise ErrorReply(str(reply))
         return replies
 
     return router.retrying(attempt)
@@ -75,7 +75,7 @@ class Pipeline:
         self._in_flight, self._batch, self._batch_bytes = self._batch, [], 0
         try:
             self._awaited = self._send()
-        except Refused, Unreachable:  # `_complete` tries again, and reports what persists
+        except ErrorReply, Unreachable:  # `_complete` tries again, and reports what persists
             self._router.close()
 
     def _send(self) -> dict[Address, int]:
@@ -98,7 +98,7 @@ class Pipeline:
                     declined += 1
                 elif isinstance(reply, ReplyError):
                     if code_of(reply) != "BUSYKEY":
-                        raise Refused(str(reply))
+                        raise ErrorReply(str(reply))
                     declined += 1
         self.declined += declined
         self._in_flight = []

@@ -8,7 +8,7 @@ from typing import Any, Final, TypeVar
 from hiredis import ReplyError
 
 from respkv.data.keyspace.slots import slot_of
-from respkv.tools.remote.client import Refused, RespClient, Unreachable, pack_command
+from respkv.tools.remote.client import ErrorReply, RespClient, Unreachable, pack_command
 from respkv.tools.remote.errors import ToolError
 from respkv.tools.remote.refusals import (
     is_cluster_disabled,
@@ -29,7 +29,7 @@ class Router:
     All reads of data are linearizable.
 
     Raises:
-        Refused, Unreachable: the node at `seed` cannot be queried, or its release is too old.
+        ErrorReply, Unreachable: the node at `seed` cannot be queried, or its release is too old.
     """
 
     def __init__(self, seed: Target, timeout: float, name: str = "the target") -> None:
@@ -86,29 +86,29 @@ class Router:
         """Run a command at a node.
 
         Raises:
-            Refused, Unreachable: it failed, or its outcome is unknown.
+            ErrorReply, Unreachable: it failed, or its outcome is unknown.
         """
         client = self.client(address)
         client.send(pack_command(argv))
         reply = client.receive()
         if isinstance(reply, ReplyError):
-            raise Refused(str(reply))
+            raise ErrorReply(str(reply))
         return reply
 
     def retrying(self, attempt: Callable[[], Result]) -> Result:
         """Call `attempt` until it succeeds, with new connections and routes after each failure.
 
         Raises:
-            Refused: a command failed for good.
+            ErrorReply: a command failed for good.
             ToolError: the deployment has been unavailable for too long.
         """
         deadline = 0.0
         while True:
             try:
                 return attempt()
-            except (Refused, Unreachable) as error:
+            except (ErrorReply, Unreachable) as error:
                 self.close()
-                if isinstance(error, Refused) and not is_transient(error):
+                if isinstance(error, ErrorReply) and not is_transient(error):
                     raise
                 deadline = deadline or time.monotonic() + self._timeout
                 if time.monotonic() > deadline:
@@ -130,7 +130,7 @@ class Router:
         known = [*dict.fromkeys([*self._members, seed, self.nodes[0]])]
         after = known.index(self.nodes[0]) + 1
         for address in known[after:] + known[:after]:
-            with suppress(Refused, Unreachable):
+            with suppress(ErrorReply, Unreachable):
                 self._discover(address)
                 return
 
@@ -139,14 +139,14 @@ class Router:
             try:
                 listed = client.call_text("CLUSTER", "NODES")
                 self.is_cluster_mode = True
-                with suppress(Refused):  # replicated mode lists its nodes too
+                with suppress(ErrorReply):  # replicated mode lists its nodes too
                     (hello,) = client.pipeline([("HELLO", "2")])
                     self.is_cluster_mode = "cluster" in hello
-            except Refused as refusal:
+            except ErrorReply as refusal:
                 if not is_cluster_disabled(refusal):
                     raise
                 listed = ""
-                with suppress(Refused):  # by a standalone server
+                with suppress(ErrorReply):  # by a standalone server
                     listed = client.call_text("RESPKV.CLUSTER", "NODES")
         members = parse_members(listed, address[0])
         ids = {member.id for member in members}

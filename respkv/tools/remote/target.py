@@ -7,9 +7,8 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
 from respkv.replication.cluster.info_parser import parse_info
-from respkv.tools.remote.client import Refused, RespClient, Unreachable
+from respkv.tools.remote.client import ErrorReply, RespClient, Unreachable
 from respkv.tools.remote.refusals import is_login_refused
-from respkv.tools.remote.slot_map import parse_members
 
 if TYPE_CHECKING:
     import ssl
@@ -41,11 +40,11 @@ class Target:
         """Open a connection, which the caller must close.
 
         Raises:
-            Refused, Unreachable: the connection or the authentication failed.
+            ErrorReply, Unreachable: the connection or the authentication failed.
         """
         try:
             return self._connect(self.password, binary)
-        except Refused as refusal:
+        except ErrorReply as refusal:
             # Only after a refusal, because the file may change before the nodes do.
             reread = self.reread_password if is_login_refused(refusal) else None
             password = reread() if reread else ""
@@ -69,15 +68,15 @@ class Target:
         return client
 
     def check_release(self) -> None:
-        """Raise Refused if the node runs a release whose replies the tools could misread.
+        """Raise ErrorReply if the node runs a release whose replies the tools could misread.
 
         Any other failure is left to the caller's own requests, which report it.
         """
         release = ""
-        with suppress(Refused, Unreachable), self.connect() as client:
+        with suppress(ErrorReply, Unreachable), self.connect() as client:
             release = parse_info(client.call_text("INFO", "server")).get("respkv_version", "")
         if _UNSUPPORTED_RELEASE.match(release):
-            raise Refused(
+            raise ErrorReply(
                 f"{self.host}:{self.port} runs respkv {release}, and this tool needs 0.9.0 or "
                 "later: upgrade the server, or use the tools of its release"
             )
@@ -98,14 +97,8 @@ class Target:
         """Send a command on a new connection, and return its reply parsed as JSON.
 
         Raises:
-            Refused, Unreachable: the command failed, or the node does not respond.
+            ErrorReply, Unreachable: the command failed, or the node does not respond.
         """
         with self.connect() as client:
             reply: dict[str, Any] = json.loads(client.call_text(*argv))
             return reply
-
-    def live_nodes(self) -> list["Target"]:
-        """Return a target for each node that this node reports as up."""
-        with self.connect() as client:
-            nodes = str(client.cluster("NODES"))
-        return [self.peer(*each.address) for each in parse_members(nodes, self.host) if each.is_up]

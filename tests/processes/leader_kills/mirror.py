@@ -13,7 +13,7 @@ from respkv.tools.migration.feed.client import FeedClient
 from respkv.tools.migration.feed.destination import Destination
 from respkv.tools.migration.feed.mirror import Mirror
 from respkv.tools.migration.server import Server
-from respkv.tools.remote.client import Refused, Unreachable
+from respkv.tools.remote.client import ErrorReply, Unreachable
 from respkv.tools.remote.router import Router
 from respkv.tools.remote.target import Target
 from tests.data.feed.calls import Calls
@@ -86,7 +86,7 @@ class Mirrored:
         router = self._writer
         try:
             router.client(router.address_of(KEY)).pipeline(list(map(tuple, commands)))
-        except Refused, Unreachable:
+        except ErrorReply, Unreachable:
             router.call(b"EXISTS", KEY, key=KEY)
 
     def _read(self, cursor: Cursor) -> list[Event]:

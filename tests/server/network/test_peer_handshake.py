@@ -11,9 +11,9 @@ from respkv.server.network.peer.handshake import (
     Acceptor,
     Dialer,
     ForeignNode,
+    HandshakeFailed,
     Identity,
     Malformed,
-    Refused,
     WrongCluster,
     WrongSecret,
     WrongVersion,
@@ -186,7 +186,7 @@ def test_random_bytes_are_refused_with_a_known_reason(noise: bytes, of_this_rele
     data = SEMANTICS.to_bytes(2, "little") + noise if of_this_release else noise
     dialer, acceptor = pair()
     for handle in (acceptor.challenge, dialer.proof):
-        with pytest.raises(Refused) as refusal:
+        with pytest.raises(HandshakeFailed) as refusal:
             handle(data)
         assert refusal.value.code in REASONS
 

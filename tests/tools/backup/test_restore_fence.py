@@ -8,7 +8,7 @@ from contextlib import closing, contextmanager
 import pytest
 
 from respkv.tools.backup.fence import MARKER, Fence
-from respkv.tools.remote.client import Refused, pack_command
+from respkv.tools.remote.client import ErrorReply, pack_command
 from respkv.tools.remote.large_values import temporary_key
 from respkv.tools.remote.router import Router
 from respkv.tools.remote.target import Target
@@ -74,10 +74,10 @@ def test_stalled_runs_cannot_undo_a_later_one_which_removes_their_temporary_key(
         name = temporary_key(b"large", 0)
         writing.build(name, [(b"APPEND", name, b"half")])
         restore_into(cluster, url, "--match", "*")
-        with pytest.raises(Refused, match="taken over"):
+        with pytest.raises(ErrorReply, match="taken over"):
             reading.begin("marker")
         writing.add(b"a", pack_command((b"SET", b"a", b"stale")))
-        with pytest.raises(Refused, match="taken over"):
+        with pytest.raises(ErrorReply, match="taken over"):
             writing.flush()
     assert cluster.all_keys() == {(0, b"a")}
     assert cluster.run("GET a") == [b"restored"]
@@ -88,7 +88,7 @@ def test_a_run_cannot_continue_one_that_has_finished_meanwhile(target):
         first.begin("marker")
         with stalled_run(target) as second:
             first.finish(has_marker=True)
-            with pytest.raises(Refused, match="taken over"):
+            with pytest.raises(ErrorReply, match="taken over"):
                 second.begin("marker")
     assert not target.all_keys()
 

@@ -21,7 +21,7 @@ from respkv.tools.migration.key_reader import KeyReader
 from respkv.tools.migration.server import Server
 from respkv.tools.remote import router
 from respkv.tools.remote.capacity import count_keys
-from respkv.tools.remote.client import Refused, RespClient, Unreachable
+from respkv.tools.remote.client import ErrorReply, RespClient, Unreachable
 from respkv.tools.remote.target import Target
 from tests.harness.http_server import HttpServer
 from tests.harness.wait import wait_until
@@ -88,12 +88,12 @@ def test_a_plain_connection_reads_stale_data_and_a_linearizable_one_does_not(sta
     with stale.node.connect() as client:
         assert client.call("GET", "old") == "1"
     node = stale.node.with_timeout(SECONDS)
-    with pytest.raises((Refused, Unreachable)), node.connect_linearizable() as client:
+    with pytest.raises((ErrorReply, Unreachable)), node.connect_linearizable() as client:
         client.call("GET", "old")
 
 
 def test_a_user_who_may_not_send_readwrite_reads_no_stale_data(stale: Stale) -> None:
-    with pytest.raises((Refused, Unreachable)):
+    with pytest.raises((ErrorReply, Unreachable)):
         stale.restricted.call("GET", "old")
 
 

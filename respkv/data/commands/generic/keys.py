@@ -41,7 +41,7 @@ CLUSTER_COPY_DATABASES: Final = 16  # Redis' default `databases`; higher indexes
 def del_(keyspace: Keyspace, argv: Argv) -> int:
     removed = 0
     for key in argv[1:]:
-        if keyspace.holds(key):
+        if keyspace.exists_or_lost(key):
             keyspace.delete(key)
             keyspace.notify(GENERIC, b"del", key)
             removed += 1

@@ -50,7 +50,9 @@ class Watch:
         """Watch the keys in argv[1:]."""
         keys = argv[1:] if len(argv) == 2 else list(dict.fromkeys(argv[1:]))
         for key in keys:
-            keyspace.holds(key)  # raises LogTimeBehind if log time must advance to decide expiry
+            keyspace.exists_or_lost(
+                key
+            )  # raises LogTimeBehind if log time must advance to decide expiry
         if self._added is None:
             known = self._watches.positions
             self._added = [key for key in keys if (self._db, key) not in known]

@@ -154,7 +154,7 @@ class RollbackGuard:
         `connected` is the introduction of a connected process with the same node id, if any.
 
         Raises:
-            Refused: the peer's directory is a copy, or the introduction is malformed.
+            HandshakeFailed: the peer's directory is a copy, or the introduction is malformed.
         """
         try:
             peer_info: dict[str, Any] = json.loads(introduction)

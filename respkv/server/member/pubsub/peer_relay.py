@@ -14,7 +14,7 @@ from respkv.server.member.pubsub.message_sequencer import (
     MessageSequencer,
     deliver_at_once,
 )
-from respkv.server.member.pubsub.quiet import WITNESS_CHANNEL, Quiet
+from respkv.server.member.pubsub.quiet import SURVIVOR_CHANNEL, Quiet
 from respkv.server.member.pubsub.term_changes import TermChanges
 from respkv.server.node.cluster_service import PublishCounters
 from respkv.server.node.node import Node
@@ -23,7 +23,7 @@ from respkv.server.pubsub.peer_streams import (
     AWAITS_CHANGES,
     HAS_STOPPED,
     IS_QUIET,
-    IS_WITNESS,
+    IS_SURVIVOR,
     OWES_MESSAGES,
     PeerStreams,
 )
@@ -127,7 +127,7 @@ class PeerRelay:
         """Handle a peer's message or status."""
         if self._shards.receive(numbered, text):
             return
-        if self._sequencer is not None and numbered == WITNESS_CHANNEL:
+        if self._sequencer is not None and numbered == SURVIVOR_CHANNEL:
             self._streams.statuses_received += 1
             self._quiet.receive(text)
             self._open_terms()
@@ -193,7 +193,7 @@ class PeerRelay:
             flags = OWES_MESSAGES if self._publishers else 0
             flags |= AWAITS_CHANGES if self._node.tracking.has_listeners else 0
             flags |= IS_QUIET if self._quiet.is_quiet else 0
-            self._streams.set_status(flags | IS_WITNESS, self._sequencer.reported_term)
+            self._streams.set_status(flags | IS_SURVIVOR, self._sequencer.reported_term)
         else:
             self._streams.set_status(0, 0)  # as in Redis Cluster, a failure disconnects nobody else
 

@@ -5,7 +5,7 @@ sends a message, or a log entry for which it will publish one. Its own publisher
 a peer has confirmed the withdrawal. So if a message was acknowledged or its write can commit, some
 other node has seen the withdrawal.
 
-Those other nodes are the *witnesses*. Nothing is lost if all of them have moved on to a later term,
+Those other nodes are the *survivors*. Nothing is lost if all of them have moved on to a later term,
 last saw the node quiet, and have no more of its messages than this node has.
 """
 
@@ -15,9 +15,9 @@ from typing import Final
 
 from respkv.replication.cluster.view import ClusterView
 from respkv.server.pubsub.broker import Publisher
-from respkv.server.pubsub.peer_streams import IS_QUIET, IS_WITNESS, PeerStreams
+from respkv.server.pubsub.peer_streams import IS_QUIET, IS_SURVIVOR, PeerStreams
 
-WITNESS_CHANNEL: Final = b"w" + bytes(33)
+SURVIVOR_CHANNEL: Final = b"w" + bytes(33)
 # Whether it is an answer, sender, serial of the question, subject, number of the subject's last
 # message; and in an answer the sender's term, and whether the subject is quiet at that number.
 _BODY: Final = struct.Struct("<?QQQQQ?")
@@ -36,7 +36,7 @@ class Question:
 
 
 class Quiet:
-    """Keeps this node's own announcement true, and checks that of a failed node with the witnesses."""
+    """Keeps this node's own announcement true, and checks that of a failed node with the survivors."""
 
     def __init__(
         self,
@@ -91,7 +91,7 @@ class Quiet:
                 self._release()
         elif not (self.is_quiet or self._was_active or owes_messages):
             peers = self._streams.peers.values()
-            self.is_quiet = any([each.flags & IS_WITNESS != 0 for each in peers])
+            self.is_quiet = any([each.flags & IS_SURVIVOR != 0 for each in peers])
         self._was_active = False
 
     def _release(self) -> None:
@@ -103,15 +103,15 @@ class Quiet:
 
     def was_quiet(self, node: int, number: int, term: int) -> bool | None:
         """Return whether `number` was a node's last message before a term; None: not known yet."""
-        witnesses = self._witnesses(node)
-        if not (self._saw_quiet(node, number) and all([self._can_ask(n) for n in witnesses])):
+        survivors = self._survivors(node)
+        if not (self._saw_quiet(node, number) and all([self._can_ask(n) for n in survivors])):
             return False
         check = self._check
         if check is None or (check.subject, check.number, check.term) != (node, number, term):
             check = self._check = self._new_question(node, number, term)
         if not all(check.answers.values()):
             return False
-        is_complete = self._term() >= term and all([each in check.answers for each in witnesses])
+        is_complete = self._term() >= term and all([each in check.answers for each in survivors])
         return True if is_complete else None
 
     def end_check(self) -> None:
@@ -120,7 +120,7 @@ class Quiet:
 
     def _can_ask(self, node: int) -> bool:
         stream = self._streams.peers.get(node)
-        return stream is not None and stream.flags & IS_WITNESS != 0 and self._view.nodes[node].up
+        return stream is not None and stream.flags & IS_SURVIVOR != 0 and self._view.nodes[node].up
 
     def _saw_quiet(self, node: int, number: int) -> bool:
         stream = self._streams.of_process(node, number)
@@ -128,7 +128,7 @@ class Quiet:
 
     # --- questions and answers ---------------------------------------------------------------
 
-    def _witnesses(self, subject: int) -> list[int]:
+    def _survivors(self, subject: int) -> list[int]:
         return [each for each in self._view.nodes if each not in (subject, self._view.own_number)]
 
     def _new_question(self, subject: int, number: int, term: int) -> Question:
@@ -140,9 +140,9 @@ class Quiet:
     def _ask(self, question: Question) -> None:
         own, subject = self._view.own_number, question.subject
         body = _BODY.pack(False, own, question.serial, subject, question.number, 0, False)
-        for node in self._witnesses(subject):
+        for node in self._survivors(subject):
             if node not in question.answers:
-                self._send(WITNESS_CHANNEL, body, node, False)
+                self._send(SURVIVOR_CHANNEL, body, node, False)
 
     def receive(self, body: bytes) -> None:
         """Handle a peer's question or answer."""
@@ -151,11 +151,11 @@ class Quiet:
         if not is_answer:
             own, is_quiet = self._view.own_number, self._saw_quiet(subject, number)
             answer = _BODY.pack(True, own, serial, subject, number, self._term(), is_quiet)
-            self._send(WITNESS_CHANNEL, answer, sender, False)
+            self._send(SURVIVOR_CHANNEL, answer, sender, False)
         elif check is not None and serial == check.serial and term >= check.term:
             check.answers[sender] = is_quiet
         elif withdrawal is not None and serial == withdrawal.serial and not is_quiet:
             withdrawal.answers[sender] = False
             # A peer in a later term may have vouched for this node already.
-            if term <= withdrawal.term or len(withdrawal.answers) >= len(self._witnesses(subject)):
+            if term <= withdrawal.term or len(withdrawal.answers) >= len(self._survivors(subject)):
                 self._release()

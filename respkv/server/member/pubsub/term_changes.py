@@ -13,7 +13,7 @@ from respkv.server.member.pubsub.quiet import Quiet
 from respkv.server.pubsub.peer_streams import HAS_STOPPED, PeerStreams
 
 WAIT_TICKS_MAX: Final = 10  # for the status of a previous leader that is reachable
-WITNESS_TICKS_MAX: Final = 20  # for that status and the answers of the witnesses together
+SURVIVOR_TICKS_MAX: Final = 20  # for that status and the answers of the survivors together
 
 
 class TermChanges:
@@ -81,7 +81,7 @@ class TermChanges:
         if self._waited_ticks < status_ticks:
             return False
         was_quiet = self._was_quiet(missing[0], term) if len(missing) == 1 else False
-        if was_quiet is None and self._waited_ticks < WITNESS_TICKS_MAX:
+        if was_quiet is None and self._waited_ticks < SURVIVOR_TICKS_MAX:
             return False
         if not was_quiet:
             self._on_gap()

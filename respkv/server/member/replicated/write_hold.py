@@ -125,7 +125,7 @@ class WriteHold:
         yield POLL_MS / 1000  # after a stall, timers run before the sockets are read
         for client in list(self._node.clients.values()):
             if (
-                self._node.pauses.transfer.holds(client)
+                self._node.pauses.transfer.is_waiting(client)
                 and client.id not in self._closed_before
                 and client.poll_closed()
             ):

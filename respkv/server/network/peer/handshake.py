@@ -38,7 +38,7 @@ _HMAC_BYTES: Final = 32
 _SEMANTICS: Final = struct.Struct("<H")
 
 
-class Refused(Exception):
+class HandshakeFailed(Exception):
     """The handshake failed. Each subclass has a `code` that is sent to the other side."""
 
     code: ClassVar[int] = 0
@@ -49,42 +49,42 @@ class Refused(Exception):
         self.signature = b""  # sent after the code
 
 
-class WrongVersion(Refused):
+class WrongVersion(HandshakeFailed):
     """One side uses semantics that the other does not support."""
 
     code = 1
     reason = "wrong protocol version"
 
 
-class WrongCluster(Refused):
+class WrongCluster(HandshakeFailed):
     """The other side belongs to another cluster."""
 
     code = 2
     reason = "wrong cluster id"
 
 
-class ForeignNode(Refused):
+class ForeignNode(HandshakeFailed):
     """The node id is not one of this cluster's, or not the one expected at that address."""
 
     code = 3
     reason = "unexpected node id"
 
 
-class WrongSecret(Refused):
+class WrongSecret(HandshakeFailed):
     """The HMAC does not match this cluster's secret and this handshake."""
 
     code = 4
     reason = "wrong cluster secret"
 
 
-class Malformed(Refused):
+class Malformed(HandshakeFailed):
     """The other side sent something that is not part of a handshake."""
 
     code = 5
     reason = "malformed handshake"
 
 
-class ReplacedNode(Refused):
+class ReplacedNode(HandshakeFailed):
     """The node was permanently replaced or removed.
 
     The node stops when it learns this, so this refusal alone is signed, together with `survivors`.
@@ -102,7 +102,7 @@ class TakenOverNode(ReplacedNode):
     reason = "node of a lost site (the other site has taken over)"
 
 
-class CopiedNode(Refused):
+class CopiedNode(HandshakeFailed):
     """Another process uses or has since used this node id: a data directory was copied."""
 
     code = 7
@@ -112,7 +112,7 @@ class CopiedNode(Refused):
     )
 
 
-class ProtectedMode(Refused):
+class ProtectedMode(HandshakeFailed):
     """The dialer has proved no secret, and comes from a host whose clients are refused too."""
 
     code = 9
@@ -225,7 +225,7 @@ class Dialer:
         """Return the PROOF message for the acceptor's CHALLENGE.
 
         Raises:
-            Refused: the acceptor has the wrong cluster id, node id or semantics.
+            HandshakeFailed: the acceptor has the wrong cluster id, node id or semantics.
         """
         me = self._identity
         self._semantics, cluster_id, ids, self._peer_nonce = _read(
@@ -295,7 +295,7 @@ class Acceptor:
         """Return the CHALLENGE message for a dialer's HELLO.
 
         Raises:
-            Refused: the dialer has the wrong cluster id or semantics, is not a member, or expects
+            HandshakeFailed: the dialer has the wrong cluster id or semantics, is not a member, or expects
                 another node.
         """
         me = self._identity

@@ -16,7 +16,13 @@ from respkv.base.errors import FrameError, PeerCodecError
 from respkv.base.semantics import LIVE_SEMANTICS_MIN, TOO_OLD
 from respkv.data.wire.frames import FrameSplitter, pack_frame
 from respkv.server.network.addresses import remote_address
-from respkv.server.network.peer.handshake import REASONS, Identity, Malformed, Refused, WrongVersion
+from respkv.server.network.peer.handshake import (
+    REASONS,
+    HandshakeFailed,
+    Identity,
+    Malformed,
+    WrongVersion,
+)
 
 logger = logging.getLogger("respkv")
 
@@ -145,7 +151,7 @@ class PeerProtocol:
                     self.handle_refusal(body)
                 else:
                     self.handle_frame(kind, flags, body)
-            except Refused as refusal:
+            except HandshakeFailed as refusal:
                 self.refuse(refusal)
             if self.transport.is_closing():
                 return
@@ -163,7 +169,7 @@ class PeerProtocol:
         """Handle one frame.
 
         Raises:
-            Refused: the handshake failed.
+            HandshakeFailed: the handshake failed.
         """
         raise NotImplementedError
 
@@ -185,7 +191,7 @@ class PeerProtocol:
         self._splitter = FrameSplitter()
         self._cancel_deadline()
 
-    def refuse(self, refusal: Refused) -> None:
+    def refuse(self, refusal: HandshakeFailed) -> None:
         """Send the refusal code and close the connection."""
         self.refusals.refused(self.address, refusal.reason, str(refusal))
         self.send_frame(REFUSAL, bytes([refusal.code]) + refusal.signature)

@@ -191,7 +191,7 @@ class PeerNetwork:
     `on_removal(node_id)` is called when that peer proves that this node is no longer a member,
     or `on_takeover(node_id, survivors)` if a takeover is the cause.
     `on_introduction` gets a node id, its introduction, that of a process with the same id that is
-    connected already (empty: none), and the host that it connects from. It may raise `Refused`.
+    connected already (empty: none), and the host that it connects from. It may raise `HandshakeFailed`.
     `is_protected_from(host)` returns whether a peer there must prove a secret that is not empty.
     """
 
@@ -427,7 +427,7 @@ class PeerNetwork:
         """Check the introduction of a peer that has proved that it knows the secret.
 
         Raises:
-            Refused: another process has the same node id.
+            HandshakeFailed: another process has the same node id.
         """
         other = b""
         for accepted in self._accepted.values():

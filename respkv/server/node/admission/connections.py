@@ -12,7 +12,7 @@ from typing import Final
 from respkv.base.system import system
 from respkv.replication.replica.outages import STALL_MS
 from respkv.replication.replica.replica import Replica
-from respkv.server.network.acceptor import AcceptLimit, Group
+from respkv.server.network.acceptor import AcceptLimit, AcceptQuota
 from respkv.server.node.admission.queue import AdmissionQueue
 from respkv.server.node.clients.session import Session
 from respkv.server.node.clients.stalls import Stalls
@@ -39,12 +39,12 @@ class ConnectionGroups(AcceptLimit):
         self._queue = queue
         self._stalls = stalls
         self._replicas = replicas
-        self._group = Group(GROUP_MAX)
+        self._group = AcceptQuota(GROUP_MAX)
         self._size = float(GROUP_MAX)  # of the current group, lowered by those who gave up since
         self._began_ms = self._admitted = 0  # at the start of that group
         self._asked_ms = 0
 
-    def current_group(self) -> Group:
+    def current_group(self) -> AcceptQuota:
         """Begin the next group if it is due."""
         self._runtime.notice_stall()
         # After a stall, only an empty listen queue separates old connections from new ones.
@@ -59,7 +59,7 @@ class ConnectionGroups(AcceptLimit):
         if now_ms - self._began_ms >= period_ms:
             self._size = self._next_size()
             self._began_ms, self._admitted = now_ms, self._queue.admitted
-            self._group = Group(int(self._size))
+            self._group = AcceptQuota(int(self._size))
         return self._group
 
     def takes_place(self, connected: socket.socket) -> bool:

@@ -98,7 +98,7 @@ class Pause:
         if self._waiting.get(client) is wait:
             del self._waiting[client]
 
-    def holds(self, client: Session) -> bool:
+    def is_waiting(self, client: Session) -> bool:
         """Return whether the pause holds this client."""
         return client in self._waiting
 

@@ -29,7 +29,7 @@ def create_backup(store: Store, seed: Target, timeout: float, is_temporary: bool
     A temporary backup does not count for the age of backups that the nodes report.
 
     Raises:
-        BackupError, Refused, Unreachable: nothing was added, and earlier generations are unchanged.
+        BackupError, ErrorReply, Unreachable: nothing was added, and earlier generations are unchanged.
     """
     with closing(Nodes(seed, [])) as nodes:
         nodes.connect()  # before the store, so that a wrong address leaves no directory behind

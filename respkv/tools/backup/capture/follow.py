@@ -58,7 +58,7 @@ def follow(
     """Keep the backup current until `stop` is set. Unavailable nodes are retried without limit.
 
     Raises:
-        BackupError, Refused, Unreachable: the store fails, the first connection does, or the
+        BackupError, ErrorReply, Unreachable: the store fails, the first connection does, or the
             process is stopped while it has no generation to store the last writes in.
     """
     with closing(Nodes(seed, [])) as nodes:

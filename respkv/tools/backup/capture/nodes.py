@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from respkv.tools.backup.errors import BackupError
-from respkv.tools.remote.client import Refused, RespClient, Unreachable
+from respkv.tools.remote.client import ErrorReply, RespClient, Unreachable
 from respkv.tools.remote.layout import read_status
 from respkv.tools.remote.refusals import (
     code_of,
@@ -42,7 +42,7 @@ class NodeLink:
         return self._last
 
     def submit(self, *words: object) -> "Future[Any]":
-        """Send a subcommand of RESPKV.BACKUP. The future may raise Refused or Unreachable."""
+        """Send a subcommand of RESPKV.BACKUP. The future may raise ErrorReply or Unreachable."""
         return self._thread.submit(self._call, "RESPKV.BACKUP", *words)
 
     def close(self) -> None:
@@ -151,14 +151,14 @@ class Nodes:
         """Check that the seed node replies and can be backed up.
 
         Raises:
-            BackupError, Refused, Unreachable: it does not, or cannot.
+            BackupError, ErrorReply, Unreachable: it does not, or cannot.
         """
         self._seed.check_release()
         future = self._links[self._seed.host, self._seed.port].ask_status()
         try:
             if future is not None:
                 future.result()
-        except Refused as refusal:
+        except ErrorReply as refusal:
             if is_unknown_command(refusal):
                 raise BackupError(
                     f"the server at {self._seed.host}:{self._seed.port} is not respkv: "
@@ -201,7 +201,7 @@ class Nodes:
             for future in done:
                 try:
                     status = future.result()
-                except Refused, Unreachable:
+                except ErrorReply, Unreachable:
                     continue
                 if self.ids and not set(self.ids) & set(status.fields["ids"]):
                     foreign.append(status.link.address)
@@ -273,11 +273,11 @@ def _error_of(reply: "Future[Status] | None") -> BaseException | None:
 
 def _is_denied(reply: "Future[Status] | None") -> bool:
     error = _error_of(reply)
-    return isinstance(error, Refused) and is_login_refused(error)
+    return isinstance(error, ErrorReply) and is_login_refused(error)
 
 
 def _problem_of(link: NodeLink, reply: "Future[Status] | None") -> str:
     error = _error_of(reply)
-    if isinstance(error, Refused):
+    if isinstance(error, ErrorReply):
         return f"{link.address} replies: {error}"
     return str(error or f"no response from {link.address}")

@@ -26,7 +26,7 @@ from respkv.tools.backup.log_range import (
 )
 from respkv.tools.backup.objects import write_object
 from respkv.tools.backup.store.interface import Store
-from respkv.tools.remote.client import Refused, Unreachable
+from respkv.tools.remote.client import ErrorReply, Unreachable
 
 OBJECT_BYTES: Final = 4 << 20  # an object is written once its records exceed this
 RETRY_SECONDS: Final = 0.1
@@ -158,7 +158,7 @@ class Recorder:
         for replica in sorted(replicas, key=_preference):
             try:
                 self._download(replica, retrier, progressed)
-            except (SnapshotGone, Refused, Unreachable) as error:
+            except (SnapshotGone, ErrorReply, Unreachable) as error:
                 self.problem = str(error) or "the snapshots change faster than they can be opened"
             except LogDamaged as damage:
                 self.problem = f"{damage.file} is damaged at byte {damage.offset}: {damage.why}"
@@ -302,7 +302,7 @@ class Recorder:
         for replica in [each for each in replicas if each.applied_index > index]:
             try:
                 block = replica.node.link.submit("ENTRIES", partition, index).result()
-            except (Refused, Unreachable) as error:
+            except (ErrorReply, Unreachable) as error:
                 self.problem, is_gone = f"partition {partition} cannot be read: {error}", False
                 continue
             if block is not None:

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from respkv.data.log.snapshot import SnapshotName, read_snapshot_chunks, read_snapshot_head
 from respkv.tools.backup.capture.nodes import ReplicaStatus
 from respkv.tools.backup.log_range import LogRange, Position
-from respkv.tools.remote.client import Refused
+from respkv.tools.remote.client import ErrorReply
 from respkv.tools.remote.refusals import code_of
 
 
@@ -17,7 +17,7 @@ def request_base(replica: ReplicaStatus, hold: str) -> LogRange:
     """Have a node export its newest state, and hold the entries after it.
 
     Raises:
-        Refused, Unreachable: the node cannot do that now.
+        ErrorReply, Unreachable: the node cannot do that now.
     """
     *position, offset_ms = replica.node.link.submit("BASE", hold, replica.partition).result()
     base = Position(*position)
@@ -28,7 +28,7 @@ class RemoteSnapshot:
     """A replica's snapshot at an index. `waiting` is called while the node is still writing it.
 
     Raises:
-        SnapshotGone, Refused, Unreachable: the node no longer serves it.
+        SnapshotGone, ErrorReply, Unreachable: the node no longer serves it.
         LogDamaged: the node's file is damaged.
     """
 
@@ -65,7 +65,7 @@ class RemoteSnapshot:
                     "SNAPSHOT", partition, self._index, offset
                 ).result()
                 break
-            except Refused as refusal:
+            except ErrorReply as refusal:
                 if code_of(refusal) != "EXPORTING":
                     raise
             self._waiting()

@@ -18,7 +18,7 @@ from respkv.tools.backup.history.source import History, PartitionHistory
 from respkv.tools.backup.history.stored import Spool, StoredHistories
 from respkv.tools.backup.log_range import SPLIT_OFF, LogRange, Position, position_of
 from respkv.tools.backup.store.interface import Store
-from respkv.tools.remote.client import Refused, Unreachable
+from respkv.tools.remote.client import ErrorReply, Unreachable
 from respkv.tools.remote.layout import layout_of
 from respkv.tools.remote.target import Target
 
@@ -102,7 +102,7 @@ class LiveLog:
         while last.entry < replica.applied_index:
             try:
                 block = replica.node.link.submit("ENTRIES", partition, last.entry).result()
-            except (Refused, Unreachable) as error:
+            except (ErrorReply, Unreachable) as error:
                 retrier.wait(f"partition {partition} cannot be read: {error}")
                 replica = self._confirmed(partition)
                 continue

@@ -97,7 +97,7 @@ class Undo:
         """Undo what has no conflict. With a prefix, copy the old states of the other keys.
 
         Raises:
-            ToolError, Refused: the undo failed.
+            ToolError, ErrorReply: the undo failed.
         """
         self._replay("searching")
         if self._left:

@@ -27,7 +27,7 @@ from respkv.tools.http.backend.connection import DEFAULT_USER
 from respkv.tools.http.overview.collector import Collector
 from respkv.tools.http.problems import Problem
 from respkv.tools.http.routes.common import JSON, nodes_of, problems
-from respkv.tools.remote.client import Refused, Unreachable
+from respkv.tools.remote.client import ErrorReply, Unreachable
 from respkv.tools.remote.target import Target
 
 router = APIRouter(prefix="/cluster", tags=["cluster"])
@@ -398,7 +398,7 @@ async def _run(request: Request, work: Callable[[Target], T]) -> T:
     """Run blocking admin requests, and raise their failure as a `Problem`."""
     try:
         return await run_in_threadpool(work, await _target(request))
-    except Refused as error:
+    except ErrorReply as error:
         raise _refusal(str(error)) from None
     except (Unreachable, OperationTimeout) as error:  # a change may have been committed
         raise Problem(503, f"{error}. Try again", {"Retry-After": "1"}) from None

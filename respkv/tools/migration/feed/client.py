@@ -17,7 +17,7 @@ from respkv.tools.admin.feed import (
     parse_status,
 )
 from respkv.tools.migration.errors import MigrationError
-from respkv.tools.remote.client import Refused
+from respkv.tools.remote.client import ErrorReply
 from respkv.tools.remote.refusals import code_of, is_unknown_command
 from respkv.tools.remote.router import Router
 from respkv.tools.remote.slot_map import Address
@@ -36,7 +36,7 @@ class FeedClient:
         self.router = Router(seed, timeout, f"the deployment at {seed.host}:{seed.port}")
         try:
             self.names: list[bytes] = self.router.call(FEED, b"STREAMS")
-        except Refused as refusal:
+        except ErrorReply as refusal:
             if not is_unknown_command(refusal):
                 raise
             raise MigrationError(
@@ -86,7 +86,7 @@ class FeedClient:
             try:
                 own = calls()
                 return self.run(list(zip(self.names, own, strict=True)))
-            except Refused as refusal:
+            except ErrorReply as refusal:
                 if code_of(refusal) != SPLIT:
                     raise
             self.names = self.router.retrying(self._newer_names)
@@ -94,7 +94,7 @@ class FeedClient:
     def _newer_names(self) -> list[bytes]:
         names: list[bytes] = self.router.call_once(self.router.nodes[0], FEED, b"STREAMS")
         if names == self.names or len(names) < len(self.names):
-            raise Refused("TRYAGAIN the node has not learned of a split yet")
+            raise ErrorReply("TRYAGAIN the node has not learned of a split yet")
         return names
 
     def require_on(self) -> list[StreamStatus]:
@@ -115,7 +115,7 @@ class FeedClient:
             try:
                 replies = self.run([(name, (*read, name, after)) for name, after in positions])
                 break
-            except Refused as refusal:
+            except ErrorReply as refusal:
                 if code_of(refusal) != SPLIT:
                     raise
             cursor.follow_splits(self.require_on())
@@ -125,7 +125,7 @@ class FeedClient:
         """Like `run`. The replies are None for a database that sharding has removed."""
         try:
             return self.run(calls, db)
-        except Refused:
+        except ErrorReply:
             if db == 0 or not self.is_sharded():
                 raise
             return [None] * len(calls)

@@ -28,7 +28,7 @@ from respkv.tools.migration.key_reader import SCAN_KEYS, Dumped
 from respkv.tools.migration.server import Server
 from respkv.tools.migration.sizes import LENGTH_COMMANDS
 from respkv.tools.remote.capacity import EvictionWatch, missing_types
-from respkv.tools.remote.client import Refused
+from respkv.tools.remote.client import ErrorReply
 from respkv.tools.remote.indexes import creating_command, drop_index, put_index
 from respkv.tools.remote.large_values import writing_commands
 from respkv.tools.remote.refusals import is_missing_feature, is_transient
@@ -67,7 +67,7 @@ class Destination:
 
     def register(self, run: str) -> None:
         """Raise MigrationError if another export is connected: it could write an older value last."""
-        with self._server.explaining(), suppress(Refused):  # the user may lack these commands
+        with self._server.explaining(), suppress(ErrorReply):  # the user may lack these commands
             self._client.call("CLIENT", "SETNAME", f"respkv-export:{run}")
             for number, other in _EXPORTS.findall(self._client.pipeline([(b"CLIENT", b"LIST")])[0]):
                 if other.decode() != run:
@@ -89,7 +89,7 @@ class Destination:
         with self._server.explaining():
             try:
                 return bool(self._call(FEED, b"STATUS", FEED_NAME))
-            except Refused as refusal:
+            except ErrorReply as refusal:
                 if is_transient(refusal):
                     raise
                 return False
@@ -166,7 +166,7 @@ class Destination:
                     drop_index(self._call, name)
                 else:
                     put_index(self._call, name, arguments)
-            except Refused as refusal:
+            except ErrorReply as refusal:
                 if is_transient(refusal):
                     raise
                 cause = "it has no search module" if is_missing_feature(refusal) else refusal

@@ -9,7 +9,7 @@ from respkv.tools.admin.formatting import shown
 from respkv.tools.migration.errors import MigrationError
 from respkv.tools.migration.feed.client import FeedClient
 from respkv.tools.migration.feed.destination import Destination
-from respkv.tools.remote.client import Refused, Unreachable
+from respkv.tools.remote.client import ErrorReply, Unreachable
 from respkv.tools.remote.refusals import code_of, is_transient
 
 EXPORT: Final = b"RESPKV.EXPORT"
@@ -105,7 +105,7 @@ class LargeKeys:
                     while commands := client.pipeline([(EXPORT, key)])[0]:
                         self._destination.build(db, key, commands)
                         yield True
-            except (Refused, Unreachable) as error:
+            except (ErrorReply, Unreachable) as error:
                 self._fail(db, key, error)
                 return
             self._destination.publish(db, self.temporary, key, *opened)
@@ -118,7 +118,7 @@ class LargeKeys:
         """Return the type, the length and the deadline; None if the key needs DUMP."""
         try:
             (opened,) = self._source.run_in(db, [(key, (EXPORT, key, self.temporary))])
-        except Refused as refusal:
+        except ErrorReply as refusal:
             if code_of(refusal) == "NOPERM":
                 self.is_refused = True
                 return None
@@ -129,6 +129,6 @@ class LargeKeys:
         self._destination.write(db, {self.temporary: None})
         self._waiting[db, key] = None
         self._failures += 1
-        is_lasting = isinstance(error, Refused) and not is_transient(error)
+        is_lasting = isinstance(error, ErrorReply) and not is_transient(error)
         if is_lasting or self._failures >= FAILURES_MAX:
             raise MigrationError(f"cannot read the key {shown(key)} at the source: {error}")

@@ -23,7 +23,7 @@ from respkv.tools.migration.key_reader import SCAN_KEYS
 from respkv.tools.migration.live.pause import PROBE_SECONDS, is_paused
 from respkv.tools.migration.server import ALL_SLOTS, Server, Shard
 from respkv.tools.migration.sizes import LARGE_BYTES, in_groups
-from respkv.tools.remote.client import Refused
+from respkv.tools.remote.client import ErrorReply
 from respkv.tools.remote.indexes import Definitions, read_indexes
 from respkv.tools.remote.refusals import code_of
 
@@ -156,7 +156,7 @@ class Mirror:
         try:
             if not self._source.is_sharded():
                 yield from self._scan(b"SCAN", db, *options)
-        except Refused:
+        except ErrorReply:
             if not self._source.is_sharded():
                 raise
         if db == 0 and self._source.is_sharded():  # perhaps since the middle of that scan
@@ -185,7 +185,7 @@ class Mirror:
             try:
                 sizes = self._source.run_in(db, [(key, (b"MEMORY", b"USAGE", key)) for key in keys])
                 return [size or 0 for size in sizes]
-            except Refused as refusal:
+            except ErrorReply as refusal:
                 if code_of(refusal) != "NOPERM":
                     raise
                 self._reveals_sizes = False
@@ -237,7 +237,7 @@ class LiveExport:
         """Follow until stopped.
 
         Raises:
-            ToolError, Refused: a side is unavailable for `timeout` seconds, or refuses a command.
+            ToolError, ErrorReply: a side is unavailable for `timeout` seconds, or refuses a command.
         """
         while True:
             try:
@@ -253,7 +253,7 @@ class LiveExport:
                     raise
                 reason = f"{self._server.name} is unavailable, and may have lost keys"
                 time.sleep(STATUS_SECONDS)
-            except Refused as refusal:
+            except ErrorReply as refusal:
                 if not str(refusal).startswith(GAP):
                     raise
                 self._source.require_on()

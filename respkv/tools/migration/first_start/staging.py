@@ -27,7 +27,7 @@ from respkv.tools.migration.first_start.source import Source
 from respkv.tools.migration.key_reader import KeyReader
 from respkv.tools.migration.server import Server
 from respkv.tools.migration.target.deployment import Deployment, Request
-from respkv.tools.remote.client import Refused, Unreachable
+from respkv.tools.remote.client import ErrorReply, Unreachable
 from respkv.tools.remote.errors import ToolError
 from respkv.tools.remote.target import Target
 
@@ -82,7 +82,7 @@ def stage(config: Config, source: Source, directory: str, progress: LoadingProgr
                     difference = difference_from(source.later_dump, reader, progressed, directory)
             with target.connect() as client:
                 client.call("SAVE")  # or the server would replay the import
-        except (ToolError, Refused, Unreachable) as error:
+        except (ToolError, ErrorReply, Unreachable) as error:
             raise MigrationError(_failure(source.path, error)) from None
     if difference:
         raise MigrationError(
@@ -162,5 +162,5 @@ def _is_ready(target: Target) -> bool:
     try:
         with target.with_timeout(2).connect() as client:
             return client.call("PING") == "PONG"
-    except Refused, Unreachable:
+    except ErrorReply, Unreachable:
         return False

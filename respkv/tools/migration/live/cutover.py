@@ -21,7 +21,7 @@ from respkv.tools.migration.target.deployment import (
     Position,
     Request,
 )
-from respkv.tools.remote.client import Refused, Unreachable, pack_command
+from respkv.tools.remote.client import ErrorReply, Unreachable, pack_command
 from respkv.tools.remote.errors import FLUSHALL_ADVICE, ToolError
 from respkv.tools.remote.pipeline import Pipeline
 
@@ -81,7 +81,7 @@ class Cutover:
         """Return once clients may switch.
 
         Raises:
-            ToolError, Refused: unless `is_finished`, the source accepts writes again.
+            ToolError, ErrorReply: unless `is_finished`, the source accepts writes again.
         """
         changes = self._count_changes()
         self._catch_up()
@@ -119,7 +119,7 @@ class Cutover:
     def is_finished(self) -> bool:
         """Return whether any cut-over is known to have succeeded; do not wait for the target."""
         seed = self._deployment.seed.with_timeout(CAUGHT_UP_SECONDS)
-        with suppress(ToolError, Refused, Unreachable), closing(Deployment(seed, 0)) as own:
+        with suppress(ToolError, ErrorReply, Unreachable), closing(Deployment(seed, 0)) as own:
             return own.is_finished()
         return False
 

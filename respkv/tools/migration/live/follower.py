@@ -34,7 +34,7 @@ from respkv.tools.migration.target.writes import (
     write_libraries,
 )
 from respkv.tools.migration.unsupported import Unsupported
-from respkv.tools.remote.client import Refused
+from respkv.tools.remote.client import ErrorReply
 
 RETRY_SECONDS: Final = 0.5
 IDLE_SECONDS: Final = 0.5  # between the checks of an idle follower that its import is still open
@@ -109,7 +109,7 @@ class Follower:
         """Follow the shard, after `open`, until `stop` is called.
 
         Raises:
-            ToolError, Refused: the import cannot continue, or has ended.
+            ToolError, ErrorReply: the import cannot continue, or has ended.
         """
         with closing(self):
             self._follow_repeatedly()
@@ -133,7 +133,7 @@ class Follower:
                 self.phase = CONNECTING
                 self._deployment.close()  # replies may be outstanding
                 self._batches.check_open()
-            except Refused as refusal:
+            except ErrorReply as refusal:
                 if not is_position_error(refusal):
                     raise
                 self._batches.check_open()  # if it is, the target has lost unsynced writes

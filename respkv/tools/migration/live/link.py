@@ -12,7 +12,7 @@ from respkv.tools.migration.errors import MigrationError, ServerUnavailable
 from respkv.tools.migration.files.rdb import Progress
 from respkv.tools.migration.live.spool import Spool, no_space
 from respkv.tools.migration.server import Server, time_ms_of
-from respkv.tools.remote.client import Refused, pack_command
+from respkv.tools.remote.client import ErrorReply, pack_command
 from respkv.tools.remote.slot_map import Address
 
 CHUNK_BYTES: Final = 256 << 10
@@ -51,14 +51,14 @@ class Link:
         self._receiver = threading.Thread(target=self._receive_stream, daemon=True)
         with server.connect(address) as client, server.explaining():
             # The user may lack these commands, and old servers lack some.
-            with suppress(Refused):
+            with suppress(ErrorReply):
                 asked_ms = now_ms()
                 self._clock_ahead_ms = time_ms_of(client.call("TIME")) + 1 - asked_ms
-            with suppress(Refused):
+            with suppress(ErrorReply):
                 client.call("CLIENT", "SETNAME", client_name)
-            with suppress(Refused):
+            with suppress(ErrorReply):
                 client.call("REPLCONF", "capa", "eof", "capa", "psync2")
-            with suppress(Refused):  # otherwise Valkey writes a format without field deadlines
+            with suppress(ErrorReply):  # otherwise Valkey writes a format without field deadlines
                 client.call("REPLCONF", "version", "9.1.0")
             self._socket = client.detach()
         self._socket.settimeout(ACK_SECONDS)
@@ -93,7 +93,7 @@ class Link:
                 f"import an RDB file, or add --scan for a one-time copy. {SCAN_LIMITS}"
             )
         with self._server.explaining():
-            raise Refused(line[1:])
+            raise ErrorReply(line[1:])
 
     def receive_snapshot(self, file: IO[bytes], progressed: Progress) -> None:
         """Store the RDB file. It has a known size, or ends with a mark if the source is diskless."""

@@ -9,7 +9,7 @@ from respkv.data.keyspace.slots import tag_of
 from respkv.tools.migration.errors import MigrationError, ServerUnavailable
 from respkv.tools.migration.live.sentinel import check_sentinel
 from respkv.tools.migration.server import Server, Shard
-from respkv.tools.remote.client import Refused, Unreachable
+from respkv.tools.remote.client import ErrorReply, Unreachable
 
 LEASE_MS: Final = 10_000
 RENEWAL_SECONDS: Final = 2.0
@@ -77,7 +77,7 @@ def is_paused(server: Server, shard: Shard) -> bool:
     """Probe with PFCOUNT, which a pause holds and any reader may run: Redis' INFO does not tell."""
     key = f"respkv-probe{{{tag_of(shard.slots.index(1)).decode()}}}"
     try:
-        with server.connect(shard.address, PROBE_SECONDS) as client, suppress(Refused):
+        with server.connect(shard.address, PROBE_SECONDS) as client, suppress(ErrorReply):
             client.call("PFCOUNT", key)
     except Unreachable, ServerUnavailable:
         return True

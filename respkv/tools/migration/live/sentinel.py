@@ -8,7 +8,7 @@ from typing import Final
 from respkv.replication.cluster.info_parser import parse_info_value
 from respkv.tools.migration.errors import MigrationError
 from respkv.tools.migration.server import Server
-from respkv.tools.remote.client import Refused, Unreachable
+from respkv.tools.remote.client import ErrorReply, Unreachable
 from respkv.tools.remote.slot_map import Address
 
 LISTENING_SECONDS: Final = 3.0  # a Sentinel sees a promotion within 1 s, and publishes every 2 s
@@ -48,7 +48,7 @@ def _announced_masters(server: Server, master: Address) -> set[Address]:
     with server.connect(master, LISTENING_SECONDS) as client, suppress(Unreachable):
         try:
             client.call("SUBSCRIBE", _CHANNEL)
-        except Refused:
+        except ErrorReply:
             raise MigrationError(
                 f"the cut-over must check that Sentinel has not failed over: give the source's user "
                 f"+subscribe &{_CHANNEL}, or stop all writers and add --no-pause"

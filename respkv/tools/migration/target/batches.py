@@ -19,7 +19,7 @@ from respkv.tools.migration.target.deployment import (
     is_position_error,
 )
 from respkv.tools.remote import capacity
-from respkv.tools.remote.client import Refused, pack_command
+from respkv.tools.remote.client import ErrorReply, pack_command
 from respkv.tools.remote.errors import FLUSHALL_ADVICE
 from respkv.tools.remote.pipeline import Pipeline
 
@@ -90,7 +90,7 @@ class Batches:
         for batch in self._batches.values():
             if self.may_have_keys or not batch.stored:
                 continue
-            with suppress(Refused):
+            with suppress(ErrorReply):
                 self._call(batch, b"SEEK", batch.stored, b"")
 
     def finish(self) -> None:
@@ -132,7 +132,7 @@ class Batches:
             )
             try:
                 self.deployment.take_position(partition, self._shard, old, position.encode())
-            except Refused as refusal:
+            except ErrorReply as refusal:
                 if not is_position_error(refusal):
                     raise
             else:

@@ -9,7 +9,7 @@ from respkv.data.keyspace.positions.imports import REFUSE, REOPENED, TOOL_NAME, 
 from respkv.data.keyspace.slots import SLOTS
 from respkv.tools.migration.errors import ImportEnded, MigrationError
 from respkv.tools.remote.capacity import count_keys
-from respkv.tools.remote.client import Refused
+from respkv.tools.remote.client import ErrorReply
 from respkv.tools.remote.errors import FLUSHALL_ADVICE
 from respkv.tools.remote.layout import (
     IS_SPLITTING,
@@ -61,7 +61,7 @@ class Position:
         return Position(Request(*request), *(fields[:2] if damage else fields))
 
 
-def is_position_error(refusal: Refused) -> bool:
+def is_position_error(refusal: ErrorReply) -> bool:
     """Return whether a partition has refused a request because its position differs."""
     return code_of(refusal) == "POSITION"
 
@@ -114,7 +114,7 @@ class Deployment:
         """Replace a position by that of a new writer."""
         try:
             self._call(partition, b"OPEN", shard, old, new, REFUSE)
-        except Refused as refusal:
+        except ErrorReply as refusal:
             if code_of(refusal) != "NOTEMPTY":
                 raise
             raise MigrationError(
@@ -241,7 +241,7 @@ class Deployment:
         """Return whether the partition was still in that state, and has the outcome now."""
         try:
             self._call(partition, b"CLOSE", outcome, state)
-        except Refused as refusal:
+        except ErrorReply as refusal:
             if not is_position_error(refusal):
                 raise
             return False

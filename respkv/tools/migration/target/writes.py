@@ -22,7 +22,7 @@ from respkv.tools.migration.target.translation import (
     Write,
     portable_payload,
 )
-from respkv.tools.remote.client import Refused, pack_command
+from respkv.tools.remote.client import ErrorReply, pack_command
 from respkv.tools.remote.errors import FLUSHALL_ADVICE
 from respkv.tools.remote.indexes import Definitions, drop_index, put_index
 from respkv.tools.remote.large_values import temporary_key, writing_commands
@@ -63,7 +63,7 @@ def write_keys(
                 if batches.size >= ROUND_BYTES:
                     batches.send()
         batches.flush()
-    except Refused as refusal:
+    except ErrorReply as refusal:
         if key is not None:
             refusal.add_note(f"The last key read was {shown(key)}.")
         raise
@@ -114,7 +114,7 @@ def _change_index(batches: Batches, argv: Argv) -> None:
             put_index(batches.deployment.define, argv[1], argv[2:])
         else:
             drop_index(batches.deployment.define, *argv[1:])
-    except Refused as refusal:
+    except ErrorReply as refusal:
         refusal.add_note(f"The command was {argv[0].decode()} {shown(argv[1])}.")
         raise
 
@@ -123,7 +123,7 @@ def _run_function(batches: Batches, argv: Argv) -> None:
     batches.check_open()  # no position fences this command
     try:
         batches.deployment.define(*argv)
-    except Refused as refusal:
+    except ErrorReply as refusal:
         if str(refusal).startswith(("OOM", "NOPERM")):
             raise
         if str(refusal) != "ERR Library not found":  # of a repeated DELETE
