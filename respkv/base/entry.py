@@ -48,7 +48,7 @@ class Entry:
         """Whether this entry asks for consent to skip the entry that its payload names."""
         return self.kind == NOOP and len(self.payload) > 0
 
-    def without_payload(self) -> "Entry":
+    def without_payload(self) -> Entry:
         """Return the no-op applied in place of a voided entry, which only advances log time."""
         return Entry(self.term, self.index, self.time_ms, b"", NOOP, self.semantics)
 

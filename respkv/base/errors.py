@@ -4,7 +4,7 @@ Where Valkey or Redis has the same error, the text is theirs. Raise a new instan
 time: an instance stored in a module constant would grow its traceback on every raise.
 """
 
-from typing import ClassVar, Final, TypeVar
+from typing import ClassVar, Final
 
 # The only way out once a majority of some Raft group has lost its data; follows a comma or colon.
 RESTORE_ADVICE: Final = (
@@ -27,10 +27,8 @@ DISCARDED: Final = b"EXECABORT Transaction discarded because of: "
 # The refusals that health checks report.
 REFUSAL_PREFIXES: Final = (b"OOM ", b"MISCONF ", b"BUSY ", b"READONLY ")
 
-_Error = TypeVar("_Error", bound=BaseException)
 
-
-def drop_frames(error: _Error) -> _Error:
+def drop_frames[Error: BaseException](error: Error) -> Error:
     """Drop the traceback and the chained exceptions of an error that is kept, and return it.
 
     Their frames would form a reference cycle with whatever keeps the error, and may hold files.
@@ -39,7 +37,7 @@ def drop_frames(error: _Error) -> _Error:
     return error
 
 
-def copy_of(error: _Error) -> _Error:
+def copy_of[Error: BaseException](error: Error) -> Error:
     """Copy an error that a variable holds, to raise it: its own traceback would form a cycle."""
     copy = type(error).__new__(type(error), *error.args)
     copy.args = error.args
@@ -56,7 +54,7 @@ class CommandError(Exception):
         self.text: bytes = self.default_text if text is None else text
         super().__init__(self.text)
 
-    def without_frames(self) -> "CommandError":
+    def without_frames(self) -> CommandError:
         """Return this error for use as a reply; see `drop_frames`."""
         return drop_frames(self)
 

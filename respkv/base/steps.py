@@ -5,13 +5,12 @@ result.
 """
 
 from collections.abc import Callable, Generator, Iterator
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
-Result = TypeVar("Result")
 FREED_AT_ONCE: Final = 10_000
-Steps = Generator[int, None, Result]
+type Steps[Result] = Generator[int, None, Result]
 # Steps that may also yield a blocking call. A thread runs it, and the yield raises its OSError.
-Work = Generator[int | Callable[[], None], None, Result]
+type Work[Result] = Generator[int | Callable[[], None], None, Result]
 # Work that yields the seconds for which it waits. With 0, it continues after the next input.
 Waits = Iterator[float]
 PAUSED: Final = -1  # work yields this while it waits for an event
@@ -23,7 +22,7 @@ class Prefetch(int):
 
     probe: Any
 
-    def __new__(cls, probe: object) -> "Prefetch":
+    def __new__(cls, probe: object) -> Prefetch:
         step = super().__new__(cls)
         step.probe = probe
         return step
@@ -42,7 +41,7 @@ def free_some(held: list[list[Any]]) -> bool:
     return True
 
 
-def finish(steps: Steps[Result]) -> Result:
+def finish[Result](steps: Steps[Result]) -> Result:
     """Run all steps without yielding, and return the result."""
     while True:
         try:
@@ -52,7 +51,7 @@ def finish(steps: Steps[Result]) -> Result:
             return result
 
 
-def complete(work: Work[Result]) -> Result:
+def complete[Result](work: Work[Result]) -> Result:
     """Like `finish`; the blocking calls run on this thread."""
     failure: OSError | None = None
     while True:

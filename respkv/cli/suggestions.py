@@ -39,7 +39,7 @@ def unknown_option(name: str, known: Collection[str], program: str) -> str:
     return f"unknown option {name}; {advice}"
 
 
-def parse_options(parser: "argparse.ArgumentParser", arguments: list[str]) -> "argparse.Namespace":
+def parse_options(parser: argparse.ArgumentParser, arguments: list[str]) -> argparse.Namespace:
     """Parse like `parser.parse_args`, but suggest a correction for an unknown name.
 
     The check runs before argparse, which would report the value of a mistyped option as an invalid
@@ -52,7 +52,7 @@ def parse_options(parser: "argparse.ArgumentParser", arguments: list[str]) -> "a
     return parser.parse_args(arguments)
 
 
-def _reject_host_after_h(parser: "argparse.ArgumentParser", arguments: list[str]) -> None:
+def _reject_host_after_h(parser: argparse.ArgumentParser, arguments: list[str]) -> None:
     """Exit with a usage error for `-h HOST`. The help's status of 0 would look like a success."""
     at = arguments.index("-h")
     for word in arguments[at + 1 : at + 2]:
@@ -60,7 +60,7 @@ def _reject_host_after_h(parser: "argparse.ArgumentParser", arguments: list[str]
             parser.error("option -h prints the help, and takes no value; for a host, use --host")
 
 
-def _reject_unknown_names(parser: "argparse.ArgumentParser", arguments: Sequence[str]) -> None:
+def _reject_unknown_names(parser: argparse.ArgumentParser, arguments: Sequence[str]) -> None:
     """Exit with a usage error at the first unknown option or subcommand."""
     options, subcommands = _options_of(parser), _subcommands_of(parser)
     expects_value = False
@@ -85,11 +85,11 @@ def _reject_unknown_names(parser: "argparse.ArgumentParser", arguments: Sequence
             return
 
 
-def _options_of(parser: "argparse.ArgumentParser") -> dict[str, "argparse.Action"]:
+def _options_of(parser: argparse.ArgumentParser) -> dict[str, argparse.Action]:
     return {name: action for action in parser._actions for name in action.option_strings}
 
 
-def _subcommands_of(parser: "argparse.ArgumentParser") -> dict[str, "argparse.ArgumentParser"]:
+def _subcommands_of(parser: argparse.ArgumentParser) -> dict[str, argparse.ArgumentParser]:
     return next((each.choices for each in parser._actions if isinstance(each.choices, dict)), {})
 
 

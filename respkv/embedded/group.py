@@ -5,7 +5,7 @@ import shutil
 import threading
 import time
 from collections.abc import Callable, Sequence
-from typing import Any, Final, NoReturn, TypeVar
+from typing import Any, Final, NoReturn
 
 from respkv.client.real_time import real_seconds
 from respkv.embedded.balancer import Balancer, usable_nodes
@@ -19,8 +19,6 @@ POLL_SECONDS: Final = 0.004  # between polls
 STOP_SECONDS: Final = 30.0
 LOG_LINES: Final = 20
 CORRECTION_MS_MIN: Final = 5_000  # leaders log such a change of the time, and slew a small one
-
-Found = TypeVar("Found")
 
 
 class Error(Exception):
@@ -66,7 +64,7 @@ class NodeProcesses:
             for number, child in enumerate(self.children, 1)
         )
 
-    def wait(
+    def wait[Found](
         self,
         check: Callable[[Views], Found | None],
         what: str,

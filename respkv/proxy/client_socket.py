@@ -15,7 +15,7 @@ HELD_BYTES_MAX: Final = 1 << 30
 class Handler(LinkOwner):
     """Serves one client: a `Session`, or what has taken its client over. It may ignore any event."""
 
-    def client_connected(self, client: "ClientSocket", is_remote: bool) -> None:
+    def client_connected(self, client: ClientSocket, is_remote: bool) -> None:
         """Begin."""
 
     def client_sent(self, data: bytes) -> None:

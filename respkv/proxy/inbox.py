@@ -65,7 +65,7 @@ class Inbox:
         if parser.error is not None:
             self.end_with(b"-" + parser.error.text + b"\r\n")
 
-    def take_unparsed(self) -> "Inbox":
+    def take_unparsed(self) -> Inbox:
         """Move the input that follows `calls` to a new inbox."""
         rest = Inbox()
         rest._parser, self._parser = self._parser, rest._parser

@@ -20,7 +20,7 @@ PIECE_BYTES: Final = 256 << 10  # a longer argument is not copied, but written p
 class LinkOwner:
     """What serves a client, or a probe. It may ignore any event."""
 
-    def link_received(self, link: "Link", data: bytes) -> None:
+    def link_received(self, link: Link, data: bytes) -> None:
         """Take replies."""
 
     def link_drained(self) -> None:

@@ -37,7 +37,7 @@ class Probe(LinkOwner):
     """One address, and the result of its last RESPKV.PROBE."""
 
     def __init__(
-        self, host: Host, address: Address, on_result: Callable[["Probe"], None], reads: bool = True
+        self, host: Host, address: Address, on_result: Callable[[Probe], None], reads: bool = True
     ) -> None:
         """A probe that `reads` waits for a quorum. Any other gets the node's own view at once."""
         self.address = address

@@ -143,7 +143,7 @@ class Machine:
         """Let the switch forward the machine's packets, or drop them silently."""
         ip(f"link set {self._port} {'master switch' if is_connected else 'nomaster'}")
 
-    def set_reaches(self, others: list["Machine"], reaches: bool) -> None:
+    def set_reaches(self, others: list[Machine], reaches: bool) -> None:
         """Deliver this machine's packets to others, or send them where nobody listens."""
         change = "del" if reaches else "replace lladdr 02:00:00:00:00:99"
         self.run("\n".join(f"ip neighbour {change} {each.address} dev eth0" for each in others))

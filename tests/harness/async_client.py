@@ -17,7 +17,7 @@ class Connection:
         self._replies = hiredis.Reader()
 
     @staticmethod
-    async def open(port: int) -> "Connection":
+    async def open(port: int) -> Connection:
         """Connect to a node on localhost."""
         return Connection(*await asyncio.open_connection("127.0.0.1", port))
 

@@ -44,7 +44,7 @@ class _Machine(Machine):
     # The simulator's tiny limits would have tests spend most of their time on snapshots.
     log_bytes_between_snapshots = 16 << 20
 
-    def __init__(self, network: "_Network", number: int, options: dict[str, str]) -> None:
+    def __init__(self, network: _Network, number: int, options: dict[str, str]) -> None:
         super().__init__(network, number, options)
         self.log: list[str] = []
         self._network = network

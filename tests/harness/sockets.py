@@ -78,7 +78,7 @@ class VirtualSocket:
         self._reader: object = None  # the greenlet that is blocked in `recv`
         self.wire = Wire(self, self, own_port, machine)
 
-    def __enter__(self) -> "VirtualSocket":
+    def __enter__(self) -> VirtualSocket:
         return self
 
     def __exit__(self, *_: object) -> None:

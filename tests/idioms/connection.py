@@ -32,7 +32,7 @@ class Connection(asyncio.Protocol):
         self.on_push: Callable[[list[Any]], None] = self.pushes.put_nowait
 
     @staticmethod
-    async def open(port: int) -> "Connection":
+    async def open(port: int) -> Connection:
         """Connect to a server on localhost."""
         loop = asyncio.get_running_loop()
         return (await loop.create_connection(Connection, "127.0.0.1", port))[1]

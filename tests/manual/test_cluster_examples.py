@@ -217,7 +217,7 @@ class Operator:
             assert re.search(" (--port|-p) ", command), f"the command names no host: {command}"
         return command
 
-    def _spawn(self, script: str, directory: Path, output: int) -> "subprocess.Popen[bytes]":
+    def _spawn(self, script: str, directory: Path, output: int) -> subprocess.Popen[bytes]:
         return subprocess.Popen(
             ["bash", "-ec", script],
             cwd=directory,

@@ -86,7 +86,7 @@ async def _write(ports: list[int], measured: Measurements, writers: int, until: 
 
 
 def _run_reader(
-    nodes: list[int], until: float, figures: "Synchronized[float]", command: list[bytes]
+    nodes: list[int], until: float, figures: Synchronized[float], command: list[bytes]
 ) -> None:
     """Run the KEYS client; store (keys of the last round, rounds, longest reply) in `figures`."""
 

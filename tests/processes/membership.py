@@ -19,12 +19,12 @@ LOGGED_BY_SECONDS: Final = 30.0
 PARTITIONS: Final = "8"  # each starts its own process for a snapshot
 
 
-async def output_of(command: "subprocess.Popen[str]") -> str:
+async def output_of(command: subprocess.Popen[str]) -> str:
     """Wait for an admin command to exit, and return what it printed."""
     return (await asyncio.to_thread(command.communicate, timeout=ADMIN_SECONDS + 10))[0]
 
 
-def start_admin_command(contact: LocalNode, *words: str) -> "subprocess.Popen[str]":
+def start_admin_command(contact: LocalNode, *words: str) -> subprocess.Popen[str]:
     command = [sys.executable, "-m", "respkv", "cluster", *words, "--port", str(contact.port)]
     command += ["--timeout", str(ADMIN_SECONDS)]
     return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)

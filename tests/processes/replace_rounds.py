@@ -20,7 +20,7 @@ COPYING_SECONDS: Final = 0.4  # the second fault comes within this time of the r
 SAVED_BY_SECONDS: Final = 150.0
 
 
-async def _finish(command: "subprocess.Popen[str]") -> None:
+async def _finish(command: subprocess.Popen[str]) -> None:
     shown = await output_of(command)
     if command.returncode != 0:
         raise RuntimeError(f"respkv cluster replace: {shown}")
@@ -73,7 +73,7 @@ async def damage_log(context: FaultContext) -> None:
 
 async def _begin_replacement(
     context: FaultContext,
-) -> tuple[LocalNode, list[LocalNode], "subprocess.Popen[str]"]:
+) -> tuple[LocalNode, list[LocalNode], subprocess.Popen[str]]:
     """Return a replacement that is catching up, the other nodes, and the running command."""
     lost, others, old_id = await _lose(context)
     command = start_admin_command(others[0], "replace", old_id)

@@ -94,7 +94,7 @@ class Writers:
         ]
         self._threads.append(threading.Thread(target=self._write_async, args=(count,)))
 
-    def __enter__(self) -> "Writers":
+    def __enter__(self) -> Writers:
         for thread in self._threads:
             thread.start()
         try:

@@ -24,7 +24,7 @@ UNLIMITED = 1 << 62
 class TappedLink:
     """The proxy's end of a connection to a node. It breaks when one of its budgets is used up."""
 
-    def __init__(self, host: "SimulatedProxy", node: SimulatedNode, receiver: Any) -> None:
+    def __init__(self, host: SimulatedProxy, node: SimulatedNode, receiver: Any) -> None:
         self.node = node
         self.is_probe = not isinstance(receiver.owner, Session)
         self.requests_left = self.replies_left = UNLIMITED  # bytes
@@ -86,7 +86,7 @@ class TappedLink:
 class ProxySocket(VirtualSocket):
     """A client's socket to the proxy."""
 
-    def __init__(self, host: "SimulatedProxy", seconds: float | None, address: str) -> None:
+    def __init__(self, host: SimulatedProxy, seconds: float | None, address: str) -> None:
         self._world, self._seconds = host.world, seconds
         self._received, self._has_ended, self._reader = bytearray(), False, None
         self.session = host.proxy.accept()

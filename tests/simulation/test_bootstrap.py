@@ -113,7 +113,7 @@ class InterruptedCluster(Cluster):
 
     at = -1
     asked = 0
-    interrupt: Callable[["InterruptedCluster", SimulatedNode, int], None]
+    interrupt: Callable[[InterruptedCluster, SimulatedNode, int], None]
 
     def ask(
         self,

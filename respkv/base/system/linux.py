@@ -156,7 +156,7 @@ class Linux(Posix):
             return False
         return int.from_bytes(status.raw[:4], sys.byteorder) not in _COPY_ON_WRITE
 
-    def start_child(self, command: list[str], **options: Any) -> "subprocess.Popen[bytes]":
+    def start_child(self, command: list[str], **options: Any) -> subprocess.Popen[bytes]:
         # The kernel sends SIGKILL when our end of this pipe closes. `exit_with_parent` would miss
         # a child that stalls while Python starts, and `preexec_fn` would need a slow fork.
         theirs, ours = os.pipe()

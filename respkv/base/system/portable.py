@@ -188,7 +188,7 @@ class System(ABC):
         """Return whether this process's parent, `process_id`, is still running."""
         return self.is_alive(process_id)
 
-    def start_child(self, command: list[str], **options: Any) -> "subprocess.Popen[bytes]":
+    def start_child(self, command: list[str], **options: Any) -> subprocess.Popen[bytes]:
         """Like `Popen`. If supported, the child is killed when this process exits."""
         return subprocess.Popen(command, **options)
 
@@ -219,7 +219,7 @@ class System(ABC):
         """Set a locale in which Lua's %a and upper match only ASCII letters, as in Redis."""
         locale.setlocale(locale.LC_CTYPE, "C")
 
-    def on_signal(self, loop: "AbstractEventLoop", number: int, call: Callable[[], None]) -> None:
+    def on_signal(self, loop: AbstractEventLoop, number: int, call: Callable[[], None]) -> None:
         """Run `call` on the event loop whenever the signal arrives."""
         signal.signal(number, lambda *_: loop.call_soon_threadsafe(call))
 

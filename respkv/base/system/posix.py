@@ -94,7 +94,7 @@ class Posix(System):
         faulthandler.register(signal.SIGPROF, chain=True)
         signal.setitimer(signal.ITIMER_PROF, cpu_seconds)
 
-    def on_signal(self, loop: "AbstractEventLoop", number: int, call: Callable[[], None]) -> None:
+    def on_signal(self, loop: AbstractEventLoop, number: int, call: Callable[[], None]) -> None:
         loop.add_signal_handler(number, call)
 
     def cpu_seconds(self) -> tuple[float, ...]:

@@ -5,7 +5,7 @@ import json
 import os
 import sys
 from collections.abc import Callable
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from respkv.base.errors import CommandError
 from respkv.cli.connection_options import (
@@ -25,8 +25,6 @@ from respkv.tools.remote.target import Target
 URL_HELP: Final = "a directory, or s3://BUCKET/PREFIX"
 TIME_HELP: Final = "ISO 8601 (local time if without a zone), Unix time, now, or relative: -15m"
 _TIME_OPTIONS: Final = ("--at", "--since", "--until")
-
-Parsed = TypeVar("Parsed")
 
 
 def shared_options() -> argparse.ArgumentParser:
@@ -100,7 +98,7 @@ def check_no_login(parser: argparse.ArgumentParser, options: argparse.Namespace)
         print(f"{parser.prog}: warning: {message}", file=sys.stderr)
 
 
-def option_type(parse: Callable[[str], Parsed]) -> Callable[[str], Parsed]:
+def option_type[Parsed](parse: Callable[[str], Parsed]) -> Callable[[str], Parsed]:
     """Return an argparse type that shows the message of the parser's ValueError."""
 
     def checked(text: str) -> Parsed:

@@ -17,14 +17,14 @@ class Reply(NamedTuple):
 
     kind: bytes  # the first byte in RESP3
     text: bytes = b""
-    items: "tuple[Reply, ...]" = ()
+    items: tuple[Reply, ...] = ()
 
     @property
     def error(self) -> str:
         """The message of an error reply; empty for any other reply."""
         return self.text.decode(errors="replace") if self.kind == b"-" else ""
 
-    def fields(self) -> "dict[str, Reply]":
+    def fields(self) -> dict[str, Reply]:
         """Return a map, or its form in RESP2, by key."""
         keys = [key.text.decode() for key in self.items[::2]]
         return dict(zip(keys, self.items[1::2], strict=True))

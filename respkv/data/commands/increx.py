@@ -53,7 +53,7 @@ def increx(keyspace: Keyspace, argv: Argv) -> Reply:
     return [numbers.reply(new), numbers.reply(applied)]
 
 
-def _store(keyspace: Keyspace, key: bytes, value: bytes, options: "Options") -> None:
+def _store(keyspace: Keyspace, key: bytes, value: bytes, options: Options) -> None:
     deadline_ms = options.deadline_ms
     if b"ENX" in options.given and keyspace.deadline(key) is not None:
         deadline_ms = None

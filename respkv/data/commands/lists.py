@@ -211,7 +211,7 @@ def _pop_in_parts(list_: List, count: int, left: bool) -> ArrayInParts:
     return popped
 
 
-def _end_of(list_: List, count: int, left: bool) -> "_Parts":
+def _end_of(list_: List, count: int, left: bool) -> _Parts:
     start = 0 if left else list_.count - count
     return _Parts(list_, start, start + count, left)
 

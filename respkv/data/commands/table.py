@@ -5,7 +5,7 @@ derive from this table. The texts of COMMAND DOCS and HELP are in `respkv.data.c
 """
 
 from collections.abc import Callable
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from respkv.base.errors import CommandError, WrongArity, quoted
 from respkv.base.module_list import MODULES
@@ -21,7 +21,6 @@ Argv = list[bytes]
 # handler(keyspace, argv); for a CONNECTION command handler(session, argv).
 Handler = Callable[[Any, Argv], Reply]
 Check = Callable[[Any, Argv], None]  # takes the `NodeEnvironment`
-HandlerT = TypeVar("HandlerT", bound=Handler)
 
 # Redis' command flags, as plain ints: testing an IntFlag takes ten times as long. A command with
 # both WRITE and READONLY runs as a write but is reported as a read. PFCOUNT needs this: Redis lets
@@ -143,7 +142,7 @@ class Command:
         # Of a HOST_DEPENDENT command: whether a call may be logged as it is.
         self.is_deterministic: Callable[[NodeEnvironment, Argv], bool] | None = None
 
-    def with_handler(self, handler: Handler) -> "Command":
+    def with_handler(self, handler: Handler) -> Command:
         """Return a copy of this command with another handler."""
         other = Command(
             self.name.decode(),
@@ -293,7 +292,7 @@ def acl_categories(flags: int, group: str, explicit: tuple[str, ...]) -> tuple[s
     return tuple([category for category in ACL_CATEGORIES if category in chosen])
 
 
-def command(
+def command[HandlerT: Handler](
     *,
     arity: int,
     flags: int,

@@ -835,7 +835,7 @@ class Keyspace:
         self.node = node
         self.track_accesses(node.access_tracker)
 
-    def inherit_from(self, replaced: "Keyspace") -> None:
+    def inherit_from(self, replaced: Keyspace) -> None:
         """Take over the node-local state of the keyspace that this one replaces.
 
         The replaced keyspace must no longer be in use: its data is queued for lazy freeing.
@@ -845,7 +845,7 @@ class Keyspace:
         self.local, replaced.local = replaced.local, LocalState()
         self.local.seen_expired.clear()
 
-    def continue_from(self, undone: "Keyspace") -> None:
+    def continue_from(self, undone: Keyspace) -> None:
         """Like `inherit_from`, if that keyspace had the same history, and then undone changes."""
         self.inherit_from(undone)
         self.blocked.answered.clear()  # their clients have those replies

@@ -29,7 +29,7 @@ class EntryIndex:
         self._segments: list[SegmentFile] = []
         self._first_indexes: list[int] = []  # the first entry index in each of `_segments`
 
-    def copy(self) -> "EntryIndex":
+    def copy(self) -> EntryIndex:
         """Return an index that later changes to this one do not affect."""
         other = EntryIndex(self.partition, self.base_index)
         other.last_index = self.last_index

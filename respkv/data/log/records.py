@@ -183,7 +183,7 @@ def unpack_segment_header(data: bytes) -> SegmentHeader | None:
 
 def pack_batch(
     offset: int,
-    salt: "u64",
+    salt: u64,
     lsn: int,
     durable_lsn: int,
     records: list[bytes],

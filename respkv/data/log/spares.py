@@ -10,7 +10,7 @@ touch no state of the log, so threads can run them.
 import errno
 from collections.abc import Callable
 from contextlib import closing, suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from respkv.base import file_names
 from respkv.data.log.files import File, FileSystem, join
@@ -26,8 +26,6 @@ _HEAD_BYTES: Final = 512
 _UNFINISHED: Final = "spare.new"
 _UNFINISHED_SEGMENT: Final = "segment.new"
 DISK_FULL_ERRNOS: Final = (errno.ENOSPC, errno.EDQUOT)
-
-Result = TypeVar("Result")
 
 
 class DiskFull(OSError):
@@ -116,7 +114,7 @@ class Spares:
             self._fs.remove(join(self._directory, self.names.pop()))
             self._fs.sync_directory(self._directory)
 
-    def make_room_for(self, call: Callable[[], Result]) -> Result:
+    def make_room_for[Result](self, call: Callable[[], Result]) -> Result:
         """Run a step that a start cannot do without, and delete spares while the disk is too full."""
         while True:
             try:

@@ -112,7 +112,7 @@ class Wal:
     # --- opening and closing -----------------------------------------------------------------
 
     @staticmethod
-    def open(fs: FileSystem, directory: str, segment_bytes: int = SEGMENT_BYTES) -> "Wal":
+    def open(fs: FileSystem, directory: str, segment_bytes: int = SEGMENT_BYTES) -> Wal:
         """Lock the directory, recover its log, and open the log for appending.
 
         Raises:
@@ -124,7 +124,7 @@ class Wal:
         return finish(Wal.opening(fs, directory, segment_bytes))
 
     @staticmethod
-    def opening(fs: FileSystem, directory: str, segment_bytes: int = SEGMENT_BYTES) -> "Steps[Wal]":
+    def opening(fs: FileSystem, directory: str, segment_bytes: int = SEGMENT_BYTES) -> Steps[Wal]:
         """Like `open`, but incremental; the directory is locked after the first step."""
         fs.make_directory(directory)
         fs.lock(directory)

@@ -8,21 +8,20 @@ indexing of a large document use the same mechanism.
 import contextlib
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from greenlet import GreenletExit, getcurrent, greenlet
 
 from respkv.base.steps import Finalizer, Steps
 from respkv.data.scripts.shebang import Program
 
-Result = TypeVar("Result")
 IDLE_MAX: Final = 8  # pooled greenlets; creating one takes longer than a short script
 # numpy reads ten frames of the C stack before it reuses a large array. Those beyond the start of a
 # greenlet are garbage, and crash the process. Each level of padding adds at least three frames.
 PADDING_LEVELS: Final = 4
 
 
-class Task(Generic[Result]):
+class Task[Result]:
     """Work that yields at `checkpoint`; `result` is set once `resume` has returned True."""
 
     def __init__(self, work: Callable[[], Result], is_time_up: Callable[[], bool]) -> None:
@@ -142,7 +141,7 @@ def unwind_abandoned() -> None:
                 task.resume()
 
 
-def in_steps(work: Callable[[], Result]) -> Steps[Result]:
+def in_steps[Result](work: Callable[[], Result]) -> Steps[Result]:
     """Run any function as incremental work: each `checkpoint` in it ends a step."""
     task = Task(work, _always)
     # Not even the collector frees a suspended stack, and switching to it during a collection is unsafe.

@@ -66,7 +66,7 @@ class Walk:
         self._walk = KeyWalk(keyspace, 0)
         self._steps: Iterator[Step] | None = None
 
-    def advance(self, indexes: "list[LocalIndex]") -> Step:
+    def advance(self, indexes: list[LocalIndex]) -> Step:
         """Take a step, which may be a `Prefetch`, and give the indexes their keys."""
         try:
             self._steps = self._steps or self._walk.step()
@@ -96,7 +96,7 @@ class LocalIndex:
     def __init__(
         self,
         keyspace: Keyspace,
-        index: "Index",
+        index: Index,
         arguments: list[bytes],
         walk: Walk | None,
         cursors: Cursors,
@@ -130,7 +130,7 @@ class LocalIndex:
         self._found += keys
         self._found_count += len(keys)
 
-    def end_loading(self, saved: "Index | None") -> None:
+    def end_loading(self, saved: Index | None) -> None:
         """Let the build begin. With a saved index, it only corrects the documents that differ."""
         self.is_loading = False
         if saved is not None and not self.is_dropped:
@@ -293,7 +293,7 @@ class Indexer:
         new_cursors: Callable[[], Cursors],
         free: Callable[[FreeSome], None],
         added: Callable[[LocalIndex], None],
-        counted: "Callable[[Indexer], None]",
+        counted: Callable[[Indexer], None],
         may_retry: Callable[[list[bytes]], bool],
     ) -> None:
         self.may_retry = may_retry

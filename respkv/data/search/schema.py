@@ -95,7 +95,7 @@ class Schema:
         has_svs = any([each.algorithm == SVS for each in self.fields.values()])
         return SVS_SEMANTICS if has_svs else 0
 
-    def extends(self, other: "Schema") -> bool:
+    def extends(self, other: Schema) -> bool:
         """Return whether this is the other schema with more fields, as after FT.ALTER."""
         own, count = list(self.fields.values()), len(other.fields)
         return (

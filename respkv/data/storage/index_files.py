@@ -32,7 +32,7 @@ def delta_chunks(words: WordArray, delta: Delta) -> Iterator[bytes]:
     yield from _journal_chunks(words, delta.amendments, PAGES_MAX)
 
 
-def _journal_chunks(words: WordArray, journal: "array[int]", pages: int) -> Iterator[bytes]:
+def _journal_chunks(words: WordArray, journal: array[int], pages: int) -> Iterator[bytes]:
     for start in range(0, len(journal), CHANGES_PER_CHUNK):
         changes = journal[start : start + CHANGES_PER_CHUNK]
         yield _HEAD.pack(b"J", words.number, pages) + changes.tobytes()

@@ -44,13 +44,13 @@ FileRange = tuple[str, int, int]  # a file's name, the start and the end
 _checksum: Final[Callable[[bytes, int], bytes]] = xxh32_digest
 
 
-def size_at(address: "i64") -> "i64":
+def size_at(address: i64) -> i64:
     """Return the size of a record in its file; 0 for the address 0."""
     code = address & SIZE_MASK
     return code if code < LONG_BYTES else (code - LONG_BYTES) * BLOCK_BYTES
 
 
-def offset_at(address: "i64") -> "i64":
+def offset_at(address: i64) -> i64:
     """Return the offset of a record in its file."""
     return address >> SIZE_BITS & OFFSET_MASK
 
@@ -66,7 +66,7 @@ def range_of(name: str, address: int, is_whole: bool) -> FileRange:
 class Fetched:
     """The verified body of a record, or its head. Without data, the record must be read again."""
 
-    def __init__(self, file: "RecordFile", address: int, data: bytes, size: int) -> None:
+    def __init__(self, file: RecordFile, address: int, data: bytes, size: int) -> None:
         self.file = file
         self.address = address
         self.data = data

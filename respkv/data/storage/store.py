@@ -21,7 +21,7 @@ INDEXED_PER_STEP: Final = 8_192
 class FileHold:
     """Keeps the present record files of a store, for `Table.kept_files`, while it is referenced."""
 
-    def __init__(self, store: "Store", reader_bytes: int = 0) -> None:
+    def __init__(self, store: Store, reader_bytes: int = 0) -> None:
         self.files = dict(store.records.files)
         names = [file.name for file in self.files.values()]
         store.file_set.hold(names)
@@ -57,13 +57,13 @@ class Store:
         if self.compacted_tables is not None:
             self.compacted_tables.append(table)
 
-    def prepare_sharing(self, others: "list[Store]") -> None:
+    def prepare_sharing(self, others: list[Store]) -> None:
         """Let stores without tables call `share_files` later: they get this seed, and other slots."""
         self.records.neighbours = [other.records.files for other in others]
         for other in others:
             other.seed, other.records.neighbours = self.seed, [self.records.files]
 
-    def share_files(self, source: "Store") -> None:
+    def share_files(self, source: Store) -> None:
         """Add the record files of a store that is about to close, so that its tables can be copied.
 
         Another owner's files get a second name, and their blocks are freed once both have let go.

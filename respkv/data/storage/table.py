@@ -141,7 +141,7 @@ class Table:
         self.count += 1
         return self.count - 1
 
-    def address(self, position: "i64") -> "i64":
+    def address(self, position: i64) -> i64:
         """Return the address of a position's record, 0 if it has none."""
         row = ROW_WORDS * position
         return self.rows.get(row + HIGH) << WORD_BITS | self.rows.get(row + LOW)
@@ -167,7 +167,7 @@ class Table:
             return count
         return min(count, max(PART_BYTES_MAX // self.largest_bytes, PART_RECORDS_MIN))
 
-    def _count_sizes(self, added: "i64", removed: "i64") -> None:
+    def _count_sizes(self, added: i64, removed: i64) -> None:
         if added > self.largest_bytes:
             self.largest_bytes = added
         if added > LARGE_RECORD_BYTES:
@@ -175,7 +175,7 @@ class Table:
         if removed > LARGE_RECORD_BYTES:
             self._large_bytes -= removed
 
-    def shares_record(self, live: "Table", position: int) -> bool:
+    def shares_record(self, live: Table, position: int) -> bool:
         """Return whether a table has the same record at a position. Slots of files are reused."""
         address = self.address(position)
         if live.is_dropped or position >= live.count or live.address(position) != address:
@@ -389,14 +389,14 @@ class Table:
         elif self.rows.get(row + HASH) & FLAGGED != flag:
             self.rows.set(row + HASH, self.rows.get(row + HASH) ^ FLAGGED)
 
-    def _add_hash(self, position: int, word: "i64") -> None:
+    def _add_hash(self, position: int, word: i64) -> None:
         self.rows.set(ROW_WORDS * position + HASH, word)
         self._link(position, word & HASH_MASK)
         self._linked += 1
         if self._linked > self._buckets:
             self._split()
 
-    def append_shared(self, source: "Table", position: int) -> None:
+    def append_shared(self, source: Table, position: int) -> None:
         """Add a position that shares the record of a position of `source`; see `Store.note_copy`."""
         own, address = self.append(), source.address(position)
         self.live_bytes += size_at(address)
@@ -404,7 +404,7 @@ class Table:
         self._set_address(own, address)
         self._add_hash(own, source.rows.get(ROW_WORDS * position + HASH))
 
-    def copy(self, records: Records) -> "Table":
+    def copy(self, records: Records) -> Table:
         """Return a table without columns that shares all records; see `Store.note_copy`."""
         other = Table(records, 0, 0)
         other.count, other.live_bytes, other.lost = self.count, self.live_bytes, self.lost.copy()
@@ -482,7 +482,7 @@ class Table:
                 return freed
         return 0
 
-    def _set_address(self, position: "i64", address: "i64") -> None:
+    def _set_address(self, position: i64, address: i64) -> None:
         self.rows.set(ROW_WORDS * position + LOW, address & WORD_MASK)
         self.rows.set(ROW_WORDS * position + HIGH, address >> WORD_BITS)
 
@@ -615,7 +615,7 @@ class Table:
 
     # --- loops over many positions -----------------------------------------------------------
 
-    def index_some(self, start: "i64", end: "i64", rehashes: bool) -> list[int]:
+    def index_some(self, start: i64, end: i64, rehashes: bool) -> list[int]:
         """Add loaded rows to the hash index; return the positions that are flagged."""
         self._buckets = self._linked = self.count
         self._mask = (1 << self.count.bit_length()) - 1
@@ -633,7 +633,7 @@ class Table:
             self._link(position, word & HASH_MASK)
         return flagged
 
-    def tally(self, start: "i64", end: "i64", live: list[int]) -> None:
+    def tally(self, start: i64, end: i64, live: list[int]) -> None:
         """Add the sizes of some positions' records to `live`, by slot."""
         for position in range(start, end):
             address = self.address(position)
@@ -641,7 +641,7 @@ class Table:
             if slot < len(live):
                 live[slot] += size_at(address)
 
-    def in_files(self, end: "i64", wanted: bytes, cost_max: "i64") -> tuple[int, list[int]]:
+    def in_files(self, end: i64, wanted: bytes, cost_max: i64) -> tuple[int, list[int]]:
         """Search downwards from `end` for records in the slots that are `wanted`.
 
         Returns where to continue, and their positions. The cost is in bytes.
@@ -681,26 +681,26 @@ class Table:
 
     # --- the hash index ----------------------------------------------------------------------
 
-    def _hash(self, key: bytes) -> "i64":
+    def _hash(self, key: bytes) -> i64:
         digest = _siphash(self._seed, key)  # type: ignore[arg-type]
         return int(read_u32_le(digest, 0)) & HASH_MASK
 
-    def _bucket(self, hashed: "i64") -> "i64":
+    def _bucket(self, hashed: i64) -> i64:
         bucket = hashed & self._mask
         return bucket if bucket < self._buckets else bucket & self._mask >> 1
 
-    def _with_hash(self, hashed: "i64", link: "i64") -> "i64":
+    def _with_hash(self, hashed: i64, link: i64) -> i64:
         """Return the first position with this hash in a chain, or -1."""
         while link and self.rows.get(ROW_WORDS * (link - 1) + HASH) & HASH_MASK != hashed:
             link = self.rows.get(ROW_WORDS * (link - 1) + NEXT)
         return link - 1
 
-    def _link(self, position: "i64", hashed: "i64") -> None:
+    def _link(self, position: i64, hashed: i64) -> None:
         bucket = self._bucket(hashed)
         self.rows.set_unsaved(ROW_WORDS * position + NEXT, self._heads.get(bucket))
         self._heads.set_unsaved(bucket, position + 1)
 
-    def _relink(self, position: "i64", link: "i64") -> None:
+    def _relink(self, position: i64, link: i64) -> None:
         """Replace the link that leads to a position."""
         holder = self._heads
         index = self._bucket(self.rows.get(ROW_WORDS * position + HASH) & HASH_MASK)

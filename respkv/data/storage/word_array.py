@@ -28,7 +28,7 @@ class Delta:
     """What leads from an array's last checkpoint to the next, in the order of these fields."""
 
     def __init__(
-        self, kept_pages: int, journal: "array[int]", pages: dict[int, bytes | None]
+        self, kept_pages: int, journal: array[int], pages: dict[int, bytes | None]
     ) -> None:
         self.kept_pages = kept_pages
         self.journal = journal
@@ -108,7 +108,7 @@ class WordArray:
         """Return the size of the pages, as if none were missing."""
         return len(self._states) * PAGE_BYTES
 
-    def copy(self) -> "WordArray":
+    def copy(self) -> WordArray:
         """Return an independent copy, which no checkpoint has. Blocks are copied on write."""
         other = WordArray()
         other._blocks = self._blocks.copy()

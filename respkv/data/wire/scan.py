@@ -101,7 +101,7 @@ def parse_by_scanning(
     return start
 
 
-def _argv_of(count: "i64", filler: bytes) -> Argv:
+def _argv_of(count: i64, filler: bytes) -> Argv:
     """Return a list of its final size; compiled, a literal is the cheapest way to get one."""
     if count == 2:
         return [filler, filler]
@@ -116,7 +116,7 @@ def _argv_of(count: "i64", filler: bytes) -> Argv:
     return [filler] if count == 1 else [filler] * count
 
 
-def _read_length(data: bytes, at: "i64", is_lenient: bool) -> "tuple[i64, i64]":
+def _read_length(data: bytes, at: i64, is_lenient: bool) -> tuple[i64, i64]:
     """Return the number on the line at `at`, or -1 if it is unusual, and the next line's offset."""
     length: i64 = data[at]
     length -= 0x30
@@ -133,7 +133,7 @@ def _read_length(data: bytes, at: "i64", is_lenient: bool) -> "tuple[i64, i64]":
     return -1, at
 
 
-def _find_slot(data: bytes, start: "i64", length: "i64") -> "i64":
+def _find_slot(data: bytes, start: i64, length: i64) -> i64:
     """Return the slot of `_names` that holds the non-empty name at `start`, or else a free one."""
     first: i64 = data[start]
     middle: i64 = data[start + (length >> 1)]
@@ -146,7 +146,7 @@ def _find_slot(data: bytes, start: "i64", length: "i64") -> "i64":
         slot = (slot + 1) & (NAME_SLOTS - 1)
 
 
-def _matches_at(expected: bytes, data: bytes, start: "i64") -> bool:
+def _matches_at(expected: bytes, data: bytes, start: i64) -> bool:
     """Return whether a short string occurs at `start`; compares from the end, where keys differ."""
     at: i64 = len(expected)
     if at > COMPARED_BYTES_MAX:

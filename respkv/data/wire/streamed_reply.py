@@ -129,7 +129,7 @@ class StreamedReply:
                 items.reverse()
             self._later.append((head, items, is_shared))
 
-    def replace_by(self, parts: list["Encoded"]) -> None:
+    def replace_by(self, parts: list[Encoded]) -> None:
         """Send these parts instead of a short reply."""
         self._header, self._replies = b"", parts[::-1]
 

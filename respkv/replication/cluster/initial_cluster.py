@@ -114,7 +114,7 @@ class InitialCluster:
         return json.dumps(fields, sort_keys=True, separators=(",", ":")).encode()
 
     @staticmethod
-    def decode(data: bytes) -> "InitialCluster":
+    def decode(data: bytes) -> InitialCluster:
         """Parse the output of `encode`.
 
         Raises:

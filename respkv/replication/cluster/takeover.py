@@ -51,7 +51,7 @@ class NodeSurvey(NamedTuple):
         return json.dumps(self).encode()
 
     @staticmethod
-    def decode(encoded: bytes) -> "NodeSurvey":
+    def decode(encoded: bytes) -> NodeSurvey:
         state, version, reached, last_contact_ms, is_synced, rows = json.loads(encoded)
         replicas = {int(group): ReplicaSurvey(*row) for group, row in rows.items()}
         return NodeSurvey(state, version, reached, last_contact_ms, is_synced, replicas)

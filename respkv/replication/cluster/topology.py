@@ -126,7 +126,7 @@ class Topology:
 
     # --- serialization -----------------------------------------------------------------------
 
-    def copy(self) -> "Topology":
+    def copy(self) -> Topology:
         """Return a topology that shares nothing with this one."""
         return Topology.decode(self.encode())
 
@@ -170,7 +170,7 @@ class Topology:
         return json.dumps(fields, separators=(",", ":"))
 
     @staticmethod
-    def decode(encoded: str) -> "Topology":
+    def decode(encoded: str) -> Topology:
         """Parse the output of `encode`.
 
         Raises:

@@ -47,7 +47,7 @@ class Configuration:
             fields["origin"] = self.origin
         return json.dumps(fields, separators=(",", ":")).encode()
 
-    def may_become(self, other: "Configuration") -> bool:
+    def may_become(self, other: Configuration) -> bool:
         """Return whether a single entry may safely replace this configuration with `other`.
 
         If only one voter joins or leaves, any old and any new majority intersect (thesis 4.1).

@@ -109,7 +109,7 @@ class Batch:
         """Return when the client's first write reached the node."""
         return self.began_ms if self.arrivals is None else self.arrivals.get(client, self.began_ms)
 
-    def new_part(self) -> "Batch":
+    def new_part(self) -> Batch:
         """Return an empty batch for some of this one's items."""
         part = Batch(self.serial, QUEUED)
         part.began_ms, part.arrivals = self.began_ms, self.arrivals
@@ -117,7 +117,7 @@ class Batch:
         part.lost_leaders = self.lost_leaders
         return part
 
-    def take_items(self, is_taken: Callable[[Item], bool]) -> "Batch":
+    def take_items(self, is_taken: Callable[[Item], bool]) -> Batch:
         """Move some items of a batch that no leader has accepted to a new part, and return that."""
         part, kept = self.new_part(), list[Item]()
         are_kept: list[bool] = []
@@ -226,7 +226,7 @@ class Batch:
         """Return whether the batch has reads other than scripts."""
         return any([_is_read(item) for item in self.items])
 
-    def split_reads_from_scripts(self) -> list["Batch"]:
+    def split_reads_from_scripts(self) -> list[Batch]:
         """Return the items, in order, as batches that this node answers or the leader runs.
 
         The leader also runs the reads that are pipelined with a write or a script.

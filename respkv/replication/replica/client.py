@@ -63,7 +63,7 @@ class SubmittedCall:
 class Pop:
     """A blocking pop of a key in `redeliver-keys`, until its client is known to have the reply."""
 
-    def __init__(self, client: "Client", token: bytes, offset: int) -> None:
+    def __init__(self, client: Client, token: bytes, offset: int) -> None:
         self.client = client
         self.token = token
         self.offset = offset  # in the client's output; the reply begins no earlier
@@ -77,7 +77,7 @@ class Item:
 
     def __init__(
         self,
-        client: "Client | None",
+        client: Client | None,
         handler: Callable[[Any, Argv], Reply],
         argvs: list[Argv],
         db: int,
@@ -94,11 +94,11 @@ class Item:
         self.pipeline: Pipeline | None = None
         self.next_read: Item | None = None
 
-    def with_calls(self, argvs: list[Argv]) -> "Item":
+    def with_calls(self, argvs: list[Argv]) -> Item:
         """Return a copy with a part of the run."""
         return Item(self.client, self.handler, argvs, self.db, self.kind, self.principal)
 
-    def without_client(self) -> "Item":
+    def without_client(self) -> Item:
         """Return a copy for which no reply is due."""
         return Item(None, self.handler, self.argvs, self.db, self.kind, self.principal)
 
@@ -236,7 +236,7 @@ class Client:
     def count_script_calls(self, calls: int) -> None:
         """Count the commands that the client's scripts have called."""
 
-    def block(self, wait: "BlockedCallHandle") -> None:
+    def block(self, wait: BlockedCallHandle) -> None:
         """Handle the blocking of the client's last command; the handle can unblock it."""
         raise NotImplementedError
 

@@ -44,7 +44,7 @@ class Principal:
         self._encoded = b""
         self._encoded_name = b""
 
-    def equals(self, other: "Principal") -> bool:
+    def equals(self, other: Principal) -> bool:
         """Return whether both are logged alike."""
         return (
             self.version == other.version

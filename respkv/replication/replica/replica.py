@@ -394,11 +394,11 @@ class Replica(ProposalPath):
 
     # --- as the router of a node with one partition; `ClusterRouter` has the same methods ------
 
-    def replica_for(self, client: Client, argv: Argv) -> "Replica":
+    def replica_for(self, client: Client, argv: Argv) -> Replica:
         """Return the replica that serves a command's keys."""
         return self
 
-    def acl_replica(self) -> "Replica":
+    def acl_replica(self) -> Replica:
         """Return the replica that can tell whether the node's ACL is current."""
         return self
 

@@ -15,7 +15,7 @@ from respkv.data.log.damage import LogDamaged, MemberDamaged
 from respkv.data.log.directory import syncing_files
 from respkv.data.log.files import FileSystem, join, replace_file
 from respkv.data.log.script_mark import IN_SERVER, ScriptMark
-from respkv.data.log.spares import Result, Spares, is_disk_full
+from respkv.data.log.spares import Spares, is_disk_full
 from respkv.data.log.wal import SEGMENT_BYTES, Wal
 from respkv.replication.cluster.join import Answer
 from respkv.replication.cluster.storage import Address
@@ -234,7 +234,7 @@ class LifeCycle:
         self.node.backups.load()
         self.node.users.load_at_startup(self._users_file.read())
 
-    def _make_room_for(self, call: Callable[[], Result]) -> Result:
+    def _make_room_for[Result](self, call: Callable[[], Result]) -> Result:
         """Like `Wal.make_room_for`, while the directory is locked and its log is not open yet."""
         try:
             return call()

@@ -233,7 +233,7 @@ class Process(LifeCycle):
 
         self.spawn(call())
 
-    def _task_done(self, task: "asyncio.Task[None]") -> None:
+    def _task_done(self, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)
         if not task.cancelled() and task.exception() is not None:
             self._runtime.fail(task.exception() or LogFailed("a background task failed"))

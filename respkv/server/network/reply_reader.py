@@ -67,7 +67,7 @@ class ReplyReader:
         return reply
 
 
-def send_request(stream: "asyncio.StreamWriter", request: bytes) -> None:
+def send_request(stream: asyncio.StreamWriter, request: bytes) -> None:
     """Write a request to a stream.
 
     Raises:
@@ -78,7 +78,7 @@ def send_request(stream: "asyncio.StreamWriter", request: bytes) -> None:
     stream.write(request)
 
 
-async def read_reply(stream: "asyncio.StreamReader", replies: ReplyReader) -> Any:
+async def read_reply(stream: asyncio.StreamReader, replies: ReplyReader) -> Any:
     """Return the next reply from a stream; raises the same errors as `ReplyReader`."""
     while (reply := replies.next_reply()) is UNFINISHED:
         replies.feed(await stream.read(CHUNK_BYTES))

@@ -54,7 +54,7 @@ class NameResolver:
             raise copy_of(outcome)
         return outcome
 
-    def _start(self, host: str, port: int) -> "asyncio.Future[list[str] | Exception]":
+    def _start(self, host: str, port: int) -> asyncio.Future[list[str] | Exception]:
         loop = asyncio.get_running_loop()
         lookup: asyncio.Future[list[str] | Exception] = loop.create_future()
 

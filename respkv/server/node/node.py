@@ -114,7 +114,7 @@ class Node:
     mode: Mode
     # `enter` copies these from the mode: compiled code would look them up there by name.
     replica: Replica
-    router: "Replica | ClusterRouter"
+    router: Replica | ClusterRouter
     has_peers: bool  # False only in standalone mode; a member may be the only one
 
     def __init__(

@@ -58,7 +58,7 @@ class ExportProcesses:
         return await result_of(process)
 
 
-def start_export_child(*arguments: str, **options: Any) -> "subprocess.Popen[bytes]":
+def start_export_child(*arguments: str, **options: Any) -> subprocess.Popen[bytes]:
     """Start `export_child` with the arguments after SERVER_PID, and with options of `Popen`."""
     command = [*run_module("respkv.server.node.export_child"), str(os.getpid()), *arguments]
     # Not through the event loop: uvloop forks, which gets slower as the data grows, and the
@@ -66,7 +66,7 @@ def start_export_child(*arguments: str, **options: Any) -> "subprocess.Popen[byt
     return system.start_child(command, stdin=subprocess.DEVNULL, **options)
 
 
-async def result_of(process: "subprocess.Popen[bytes]") -> tuple[int, str]:
+async def result_of(process: subprocess.Popen[bytes]) -> tuple[int, str]:
     """Return a child's exit status and its piped output. Cancellation kills the child."""
     try:
         output, _ = await asyncio.to_thread(process.communicate)

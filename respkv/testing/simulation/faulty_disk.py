@@ -28,7 +28,7 @@ class _Inode:
 class FaultyFile:
     """An open file of a `FaultyDisk`."""
 
-    def __init__(self, disk: "FaultyDisk", inode: _Inode) -> None:
+    def __init__(self, disk: FaultyDisk, inode: _Inode) -> None:
         self.fd = -1
         self._disk = disk
         self._inode = inode
@@ -247,14 +247,14 @@ class FaultyDisk:
 
     # --- crashes and corruption --------------------------------------------------------------
 
-    def after_kill(self) -> "FaultyDisk":
+    def after_kill(self) -> FaultyDisk:
         """Return the disk after a process crash: every write survives in the page cache."""
         disk = self._successor()
         disk._names = dict(self._names)
         disk._durable_names = dict(self._durable_names)
         return disk
 
-    def after_power_loss(self) -> "FaultyDisk":
+    def after_power_loss(self) -> FaultyDisk:
         """Return the disk after a power loss, which may lose any unsynced sector or name."""
         disk = self._successor()
         names = dict(self._durable_names)
@@ -280,7 +280,7 @@ class FaultyDisk:
         disk.used = sum(len(inode.content) for inode in disk._names.values())
         return disk
 
-    def durable_image(self) -> "FaultyDisk":
+    def durable_image(self) -> FaultyDisk:
         """Return a disk with only the data that is guaranteed to survive a power loss."""
         disk = FaultyDisk(self.rng)
         disk._names = {
@@ -296,7 +296,7 @@ class FaultyDisk:
         inode = self._durable_names.get(path)
         return -1 if inode is None else len(inode.durable)
 
-    def _successor(self) -> "FaultyDisk":
+    def _successor(self) -> FaultyDisk:
         disk = FaultyDisk(self.rng, capacity=self.capacity)
         disk.used = self.used
         disk.lost_writes, disk.torn_writes = self.lost_writes, self.torn_writes

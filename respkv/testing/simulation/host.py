@@ -35,7 +35,7 @@ class Timer:
 class HostLoop:
     """The event loop of a simulated process."""
 
-    def __init__(self, host: "Host") -> None:
+    def __init__(self, host: Host) -> None:
         self._host = host
 
     def call_soon(self, call: Callable[[], object]) -> None:

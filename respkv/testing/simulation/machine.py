@@ -60,7 +60,7 @@ class ClusterNetwork(Protocol):
 class SimulatedGossip(Gossip):
     """The real gossip, connected to the simulated network."""
 
-    def __init__(self, host: "Machine", owner: GossipOwner) -> None:
+    def __init__(self, host: Machine, owner: GossipOwner) -> None:
         self._host = host
         super().__init__(owner, host.disk, DIRECTORY)
 
@@ -84,7 +84,7 @@ class SimulatedGossip(Gossip):
 class SimulatedProcess(LifeCycle):
     """The real life cycle of a node, on a simulated machine."""
 
-    def __init__(self, host: "Machine") -> None:
+    def __init__(self, host: Machine) -> None:
         self._host = host
         environment = Environment(
             host.loop,

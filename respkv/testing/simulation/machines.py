@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 from functools import partial
-from typing import Generic, TypeVar
 
 from respkv.replication.cluster.join import Answer
 from respkv.replication.replica.protocol.snapshot_transfer import SnapshotChunk
@@ -15,15 +14,13 @@ from respkv.testing.simulation.world import MILLISECOND, Addressed, Network, Wor
 
 RETRANSMIT_DELAY = 200 * MILLISECOND  # TCP's retransmission delay for a lost packet
 
-Kind = TypeVar("Kind", bound=Machine)
-
 
 def addresses_of(count: int) -> str:
     """Return the `cluster-peers` value for the first `count` machines."""
     return " ".join([f"127.0.0.1:{PORT_BASE + number}" for number in range(1, count + 1)])
 
 
-class Machines(Generic[Kind]):
+class Machines[Kind: Machine]:
     """Connects the machines. A subclass fills `nodes`, numbered 1 to `count`, and boots them."""
 
     def __init__(self, world: World, count: int) -> None:

@@ -18,7 +18,7 @@ Call = Callable[[], object]
 class End(asyncio.Transport):
     """One end of a connection. Data written before `close` is still delivered."""
 
-    other: "End"
+    other: End
 
     def __init__(
         self, world: World, protocol: Any, run: Callable[[Call], object], ports: tuple[int, int]

@@ -97,7 +97,7 @@ def connect(node: dict[str, Any], timeout: float = 2.0) -> RespClient:
 
 
 @functools.cache
-def _tls_context(ca_file: str) -> "ssl.SSLContext":
+def _tls_context(ca_file: str) -> ssl.SSLContext:
     from respkv.server.network.tls.client import client_context
 
     try:

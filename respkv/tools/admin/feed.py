@@ -92,7 +92,7 @@ class Cursor:
         """Move past an event."""
         self.ids[event.partition] = event.id
 
-    def has_reached(self, other: "Cursor") -> bool:
+    def has_reached(self, other: Cursor) -> bool:
         """Return whether this cursor is behind the other in no stream."""
         pairs = zip(self.ids, other.ids, strict=False)
         return len(self.ids) >= len(other.ids) and all(id_order(a) >= id_order(b) for a, b in pairs)

@@ -1,7 +1,7 @@
 """Evaluates node health from INFO, for the probes, `respkv cluster` and the HTTP API."""
 
 from collections.abc import Collection
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from respkv.replication.cluster.health import (
     DISK_FULL,
@@ -22,8 +22,8 @@ from respkv.replication.cluster.info_parser import (
 )
 from respkv.tools.admin.formatting import plural
 
-Fields: TypeAlias = dict[str, str]  # INFO fields by name
-Problem: TypeAlias = dict[str, str]  # "what": the description; "do": the remedy
+type Fields = dict[str, str]  # INFO fields by name
+type Problem = dict[str, str]  # "what": the description; "do": the remedy
 
 # The INFO sections that a verdict needs.
 SECTIONS: Final = ("clients", "memory", "persistence", "stats", "respkv", "partitions")

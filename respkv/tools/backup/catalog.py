@@ -31,7 +31,7 @@ class Catalog:
     heads: list[Head] = field(default_factory=list)
     damaged: dict[int, Damaged] = field(default_factory=dict)  # by generation
 
-    def only(self, number: int) -> "Catalog":
+    def only(self, number: int) -> Catalog:
         """Return the catalog of one generation.
 
         Raises:

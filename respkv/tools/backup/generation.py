@@ -96,7 +96,7 @@ class LogHeader:
         return json.dumps(asdict(self)).encode()
 
     @staticmethod
-    def decode(record: bytes) -> "LogHeader":
+    def decode(record: bytes) -> LogHeader:
         """Parse the record."""
         return LogHeader(**json.loads(record))
 

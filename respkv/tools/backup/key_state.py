@@ -31,7 +31,7 @@ class KeyState(NamedTuple):
     payload: bytes
     deadline_ms: int  # Unix time, or 0
 
-    def at(self, time_ms: int) -> "KeyState":
+    def at(self, time_ms: int) -> KeyState:
         """Return what is left of it at a Unix time."""
         return ABSENT if 0 < self.deadline_ms < time_ms else self
 

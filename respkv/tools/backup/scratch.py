@@ -5,7 +5,7 @@ import os
 import tempfile
 from typing import IO, Final
 
-from respkv.base.steps import Result, Steps, complete
+from respkv.base.steps import Steps, complete
 from respkv.data.keyspace.cache.backing import Backing
 from respkv.data.keyspace.cache.cache import CacheBudget
 from respkv.data.keyspace.keyspace import Keyspace
@@ -44,7 +44,7 @@ class Scratch:
         self._store = self.backing.store
         self._checked_bytes = 0
 
-    def fill(self, loading: Steps[Result]) -> Result:
+    def fill[Result](self, loading: Steps[Result]) -> Result:
         """Run steps that load data into `backing`, and return their result."""
         while True:
             try:

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from pathlib import Path
-from typing import IO, Any, Final, TypeAlias
+from typing import IO, Any, Final
 
 from respkv.data.wire.run import Argv
 from respkv.tools.admin.formatting import shown
@@ -47,7 +47,7 @@ UNREAD_INDEXES: Final = (
     "import from the running server"
 )
 
-NewBar: TypeAlias = Callable[[str, int, str], Any]  # like `progress_bar`
+type NewBar = Callable[[str, int, str], Any]  # like `progress_bar`
 
 
 class _File:

@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterator
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from respkv.base.errors import CommandError
 from respkv.data.keyspace.rdb.functions import load_libraries
@@ -25,7 +25,7 @@ SCAN_KEYS: Final = 500
 DBSIZE_RETRIES: Final = 2
 _INEXACT_WATCH: Final = ("0.1.", "0.2.", "0.3.", "0.4.", "0.5.")  # other keys abort EXEC too
 
-Dumped: TypeAlias = tuple[bytes, int]  # a DUMP payload, and the deadline in Unix ms or 0
+type Dumped = tuple[bytes, int]  # a DUMP payload, and the deadline in Unix ms or 0
 
 
 class KeyChanged(MigrationError):

@@ -2,7 +2,7 @@
 
 import socket
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 import hiredis
 from hiredis import ReplyError
@@ -15,7 +15,7 @@ from respkv.tools.remote.refusals import is_cluster_disabled
 if TYPE_CHECKING:  # slow to import, and needed only with TLS
     import ssl
 
-Reply: TypeAlias = "str | int | list[Reply] | None"
+type Reply = str | int | list[Reply] | None
 
 REPLY_BYTES_MAX = 16 << 20
 _pack: Callable[[Any], bytes] = hiredis.pack_command  # hiredis declares a tuple of one item
@@ -61,7 +61,7 @@ class RespClient:
         port: int,
         password: str = "",
         timeout: float = 2.0,
-        tls: "ssl.SSLContext | None" = None,
+        tls: ssl.SSLContext | None = None,
         user: str = "",
         binary: bool = False,
     ) -> None:
@@ -186,7 +186,7 @@ class RespClient:
         """Close the connection."""
         self._socket.close()
 
-    def __enter__(self) -> "RespClient":
+    def __enter__(self) -> RespClient:
         return self
 
     def __exit__(self, *_: object) -> None:

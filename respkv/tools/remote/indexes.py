@@ -3,7 +3,7 @@
 import shlex
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from respkv.base.errors import CommandError
 from respkv.data.search.schema import parse_schema
@@ -11,8 +11,8 @@ from respkv.tools.remote.client import ErrorReply
 from respkv.tools.remote.index_info import definition_from_info
 from respkv.tools.remote.refusals import is_missing_feature, is_transient
 
-Definitions: TypeAlias = dict[bytes, list[bytes]]  # by name: the other arguments of FT.CREATE
-Call: TypeAlias = Callable[..., Any]  # runs a command in database 0, or raises ErrorReply
+type Definitions = dict[bytes, list[bytes]]  # by name: the other arguments of FT.CREATE
+type Call = Callable[..., Any]  # runs a command in database 0, or raises ErrorReply
 
 NO_SEARCH_IN_CLUSTER: Final = "search needs a standalone or replicated target"
 _NO_SUCH_INDEX: Final = ("unknown index", "no such index", "not found")

@@ -3,7 +3,7 @@
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from hiredis import ReplyError
 
@@ -19,8 +19,6 @@ from respkv.tools.remote.target import Target
 
 SOCKET_SECONDS: Final = 10.0
 RETRY_SECONDS: Final = 0.2
-
-Result = TypeVar("Result")
 
 
 class Router:
@@ -95,7 +93,7 @@ class Router:
             raise ErrorReply(str(reply))
         return reply
 
-    def retrying(self, attempt: Callable[[], Result]) -> Result:
+    def retrying[Result](self, attempt: Callable[[], Result]) -> Result:
         """Call `attempt` until it succeeds, with new connections and routes after each failure.
 
         Raises:

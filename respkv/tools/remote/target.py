@@ -25,7 +25,7 @@ class Target:
         port: int,
         password: str,
         timeout: float = 2.0,
-        tls: "ssl.SSLContext | None" = None,
+        tls: ssl.SSLContext | None = None,
         user: str = "",
     ) -> None:
         self.host = host
@@ -81,13 +81,13 @@ class Target:
                 "later: upgrade the server, or use the tools of its release"
             )
 
-    def peer(self, host: str, port: int) -> "Target":
+    def peer(self, host: str, port: int) -> Target:
         """Return a target for another node of the cluster, with the same credentials."""
         target = Target(host, port, self.password, tls=self.tls, user=self.user)
         target.reread_password = self.reread_password
         return target
 
-    def with_timeout(self, timeout: float) -> "Target":
+    def with_timeout(self, timeout: float) -> Target:
         """Return a target for this node with a different timeout, in seconds."""
         target = self.peer(self.host, self.port)
         target.timeout = timeout

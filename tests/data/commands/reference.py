@@ -58,7 +58,7 @@ class Server:
         return self._connections[2].pipeline(*argvs)
 
     @property
-    def servers(self) -> list["Server"]:
+    def servers(self) -> list[Server]:
         """The servers whose replies count as this one's."""
         return [self]
 

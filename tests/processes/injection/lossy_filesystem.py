@@ -71,7 +71,7 @@ def _locked(method: Callable) -> Callable:
     """Make a method atomic for the server's threads."""
 
     @wraps(method)
-    def locked(self: "LossyFile | LossyFileSystem", *arguments: object, **named: object) -> object:
+    def locked(self: LossyFile | LossyFileSystem, *arguments: object, **named: object) -> object:
         with self.mutex:
             return method(self, *arguments, **named)
 

@@ -50,7 +50,7 @@ class TlsCluster(LocalCluster):
         own = ("--cert", self.client.cert, "--key", self.client.key)
         return ("--tls", "--cacert", self.authority.cert, *own)
 
-    def connect(self, node: LocalNode) -> "RedisCluster[Any]":
+    def connect(self, node: LocalNode) -> RedisCluster[Any]:
         """Return a redis-py cluster client that connects only over TLS."""
         return RedisCluster(
             host="127.0.0.1",

@@ -32,7 +32,7 @@ TIMEOUT = 3 * SECOND
 class _Counter(Probe):
     """A connection with one request in flight at a time. It ends at a timeout or a crash."""
 
-    def __init__(self, checker: "_Checker", node: SimulatedNode, is_reader: bool) -> None:
+    def __init__(self, checker: _Checker, node: SimulatedNode, is_reader: bool) -> None:
         super().__init__(node)
         self.incarnation = node.incarnation
         self.sent_at = 0  # of the request in flight

@@ -95,7 +95,7 @@ class EventMonitor(logging.Handler):
 
 class Node:
     def __init__(
-        self, cluster: "Cluster", number: int, cluster_id: str, secret: bytes, queue_bytes_max: int
+        self, cluster: Cluster, number: int, cluster_id: str, secret: bytes, queue_bytes_max: int
     ) -> None:
         self.monitor = cluster.monitor
         self.inbox: list[tuple[int, PeerMessage]] = []

@@ -54,7 +54,7 @@ class TlsServer(ServerProcess):
             return connection.recv(65536)
         return b""
 
-    def connect(self, **options: Any) -> "redis.Redis[Any]":
+    def connect(self, **options: Any) -> redis.Redis[Any]:
         """Return a redis-py client that trusts the CA and has a client certificate."""
         return redis.Redis(
             **{

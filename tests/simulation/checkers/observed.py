@@ -35,7 +35,7 @@ class Observed:
         """Whether the client saw a result."""
         return self.completed != UNKNOWN
 
-    def precedes(self, other: "Observed") -> bool:
+    def precedes(self, other: Observed) -> bool:
         """Return whether this call took effect before another successful call on the same key.
 
         That is certain if it completed before the other was sent, or came first on one connection.
@@ -44,7 +44,7 @@ class Observed:
             return True
         return self.connection is other.connection and self.number < other.number
 
-    def was_gone_before(self, push: "Observed") -> bool:
+    def was_gone_before(self, push: Observed) -> bool:
         """Return whether this blocking call was known to be abandoned when a push arrived.
 
         Other nodes learn of a closed connection with a delay, but every node knows of a timeout.
@@ -53,6 +53,6 @@ class Observed:
             self.node == push.node and self.closed < push.invoked
         )
 
-    def waited_before(self, other: "Observed") -> bool:
+    def waited_before(self, other: Observed) -> bool:
         """Return whether this call blocked before the other was sent, and so is served first."""
         return 0 < self.blocked_at < other.invoked

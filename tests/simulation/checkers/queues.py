@@ -43,7 +43,7 @@ class Event:
     call: QueueCall
     position: int
 
-    def precedes(self, other: "Event") -> bool:
+    def precedes(self, other: Event) -> bool:
         """Return whether this event certainly happened before the other."""
         if self.call is other.call:
             return self.position < other.position

@@ -6,7 +6,7 @@ Times are in milliseconds.
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import count
-from typing import Any, TypeVar
+from typing import Any
 
 from hiredis import ReplyError
 
@@ -22,8 +22,6 @@ from tests.simulation.model.node import SimulatedNode
 ELECTION_TIMEOUT_MS = 600
 POLL_MS = 10
 SETTLE_MS = 15_000
-
-Item = TypeVar("Item")
 
 
 def expect(holds: object, violation: str) -> None:
@@ -135,11 +133,11 @@ class GrayCluster(Cluster):
             expect(self.now_ms < deadline_ms, violation)
             self.world.run_until(self.world.next_time())
 
-    def pick(self, items: Sequence[Item]) -> Item:
+    def pick[Item](self, items: Sequence[Item]) -> Item:
         """Return a random item."""
         return items[self.world.rng.below(len(items))]
 
-    def shuffled(self, items: Sequence[Item]) -> list[Item]:
+    def shuffled[Item](self, items: Sequence[Item]) -> list[Item]:
         """Return the items in a random order."""
         return sorted(items, key=lambda _: self.world.rng.below(1 << 30))
 

@@ -21,7 +21,7 @@ class HealthCluster(GrayCluster, ScalingCluster):
     nodes: dict[int, FaultyNode]  # type: ignore[assignment]
     members_min = 2
 
-    def __init__(self, seed: int, scenario: Callable[["HealthCluster"], None]) -> None:
+    def __init__(self, seed: int, scenario: Callable[[HealthCluster], None]) -> None:
         super().__init__(seed, SHAPES, scenario, spares=1)
         self.nodes = {number: FaultyNode(self, number) for number in self.nodes}
         self.faults.limits.partitions = self.partitions  # adding a node splits none

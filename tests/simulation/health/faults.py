@@ -20,7 +20,7 @@ FAULTS = (*DISABLING, CUT, SLOW, DISTANT)
 class FaultyNode(GrayNode):
     """A node with at most one lasting fault."""
 
-    def __init__(self, cluster: "HealthCluster", number: int) -> None:
+    def __init__(self, cluster: HealthCluster, number: int) -> None:
         super().__init__(cluster, number)
         self.fault = ""
         self._since = 0

@@ -16,9 +16,9 @@ PAUSE_MS = (100, 250)  # times the number of partitions
 class Writer(Sender):
     """Appends numbers to a string. It connects to a ready node, as through a load balancer."""
 
-    cluster: "HealthCluster"
+    cluster: HealthCluster
 
-    def __init__(self, cluster: "HealthCluster", partition: int) -> None:
+    def __init__(self, cluster: HealthCluster, partition: int) -> None:
         super().__init__(cluster)
         self.partition = partition
         self._key = cluster.new_key(partition)

@@ -27,23 +27,23 @@ DROPPED, DELIVERED, EXEC, COLLECTED, LAST_COLLECTED = range(5)  # how a reply is
 class Client(Protocol):
     """What the cluster, the faults and a connection need of a `SimulatedClient` or a `Sender`."""
 
-    cluster: "Cluster"
-    connection: "SimulatedConnection | None"
+    cluster: Cluster
+    connection: SimulatedConnection | None
     stopped: bool
 
     @property
     def waits(self) -> bool: ...
     def start(self) -> None: ...
-    def hurry(self, node: "SimulatedNode") -> None: ...
-    def write_then_read(self, node: "SimulatedNode", after_ms: int) -> None: ...
-    def handle_replies(self, connection: "SimulatedConnection", values: list[Any]) -> None: ...
-    def lost(self, connection: "SimulatedConnection") -> None: ...
+    def hurry(self, node: SimulatedNode) -> None: ...
+    def write_then_read(self, node: SimulatedNode, after_ms: int) -> None: ...
+    def handle_replies(self, connection: SimulatedConnection, values: list[Any]) -> None: ...
+    def lost(self, connection: SimulatedConnection) -> None: ...
 
 
 class ObservedSession(ClientSession):
     """The server side of a connection, which reports when its client's call blocks."""
 
-    def __init__(self, node: "SimulatedNode", on_block: Callable[[bool], None]) -> None:
+    def __init__(self, node: SimulatedNode, on_block: Callable[[bool], None]) -> None:
         super().__init__(node.node)
         self._on_block = on_block
         self._world = node.world
@@ -70,7 +70,7 @@ class SimulatedConnection:
     The connection breaks when the node crashes, the client times out, or an outcome is unknown.
     """
 
-    def __init__(self, client: Client, node: "SimulatedNode") -> None:
+    def __init__(self, client: Client, node: SimulatedNode) -> None:
         self.client = client
         self.node = node
         self.open = True

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 BLOCK_BYTES = 1024
 
 
-def keep_flipping(node: "SimulatedNode") -> None:
+def keep_flipping(node: SimulatedNode) -> None:
     """Damage a few files every few seconds, also while the node is down."""
     world, disk = node.world, node.disk
     node.has_bit_flips = True

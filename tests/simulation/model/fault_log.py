@@ -18,7 +18,7 @@ DETECTION = SECOND  # until all peers have noticed a crash
 class FaultLog:
     """Samples the nodes of a replicated group or a standalone server, once it is started."""
 
-    def __init__(self, cluster: "Cluster") -> None:
+    def __init__(self, cluster: Cluster) -> None:
         self.nodes: dict[int, NodeHistory] = {}
         self._cluster = cluster
         self._crashed: dict[int, int] = {}  # the nodes that are down after a fault, and since when
@@ -31,7 +31,7 @@ class FaultLog:
         self._crashed = dict.fromkeys(self.nodes, 0)
         self._sample()
 
-    def node_died(self, node: "SimulatedNode") -> None:
+    def node_died(self, node: SimulatedNode) -> None:
         """Record a crash. A stop is one too, if the node could commit nothing during it."""
         history, now = self.nodes.get(node.id), self._cluster.world.now
         if history is None:
@@ -70,7 +70,7 @@ class FaultLog:
             if not node.booted or node.paused or self._is_muted(node):
                 self._note_absence(node)
 
-    def _note_absence(self, node: "SimulatedNode") -> None:
+    def _note_absence(self, node: SimulatedNode) -> None:
         """Record a loss once an absence has lasted so long that every peer has noticed it."""
         cluster, history = self._cluster, self.nodes[node.id]
         now = cluster.world.now
@@ -86,7 +86,7 @@ class FaultLog:
             if now >= noticed + SLACK:
                 history.losses.append(noticed)
 
-    def _is_muted(self, node: "SimulatedNode") -> bool:
+    def _is_muted(self, node: SimulatedNode) -> bool:
         cut, numbers = self._cluster.network.cut, self._cluster.nodes
         return bool(cut) and all([(node.id, other) in cut for other in numbers if other != node.id])
 
@@ -108,7 +108,7 @@ class FaultLog:
             for number in replica.raft.unresponsive_peers()
         }
 
-    def _is_steady(self, node: "SimulatedNode") -> bool:
+    def _is_steady(self, node: SimulatedNode) -> bool:
         """Return whether the node takes writes, and has applied those of the last sample."""
         replica = node.node.router
         if not isinstance(replica, Replica) or node.node.loading:

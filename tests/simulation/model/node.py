@@ -42,7 +42,7 @@ REPLAY_IN_ONE_TURN_MS_MAX = 1_000  # each of five partitions may take a slice, a
 class RecordingNotifier(Notifier):
     """A notifier that ignores key changes and records the messages that scripts publish."""
 
-    def __init__(self, cluster: "Cluster") -> None:
+    def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
 
     def keys_changed(self, client: Client | None, changes: list[Change]) -> None:
@@ -63,7 +63,7 @@ class RecordingNotifier(Notifier):
 class SimulatedNode(Machine):
     """One node of a simulated `Cluster`."""
 
-    def __init__(self, cluster: "Cluster", number: int) -> None:
+    def __init__(self, cluster: Cluster, number: int) -> None:
         self.simulation = cluster
         timeouts_ms = cluster.faults.election_timeouts_ms
         timeout_ms = timeouts_ms[(cluster.world.seed + number) % len(timeouts_ms)]

@@ -21,7 +21,7 @@ def appendfsync_of(seed: int) -> str:
 class Options:
     """Options for all nodes of a run; the defaults, unless `draw` is called."""
 
-    def __init__(self, cluster: "Cluster") -> None:
+    def __init__(self, cluster: Cluster) -> None:
         self.given: dict[str, str] = {}
         self.syncs_every_write = True
         self.survives_power_loss = True  # False: the checkers need every write, so nodes are killed

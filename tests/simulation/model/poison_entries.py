@@ -34,7 +34,7 @@ class Poison(NamedTuple):
 class PoisonEntryFaults:
     """Chooses the poison entries of a run, and skips those that no node may skip by itself."""
 
-    def __init__(self, cluster: "Cluster") -> None:
+    def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self._world = cluster.world
         self.one_in = ONE_IN
@@ -42,7 +42,7 @@ class PoisonEntryFaults:
         self._poisons: dict[tuple[int, int, int], Poison] = {}  # by partition, term and index
         self._last: dict[int, int] = {}  # partition → the highest index applied on any node
 
-    def applying(self, host: "SimulatedNode", replica: Replica, index: int) -> None:
+    def applying(self, host: SimulatedNode, replica: Replica, index: int) -> None:
         """End the process if the entry that it is about to apply is poison for it."""
         world = self._world
         entry = (replica.partition, replica.raft.term_at(index), index)
@@ -67,7 +67,7 @@ class PoisonEntryFaults:
                 world.count("crashes on poison entries")
                 raise PoisonCrash
 
-    def _draw(self, host: "SimulatedNode") -> Poison:
+    def _draw(self, host: SimulatedNode) -> Poison:
         world, nodes = self._world, set(self._cluster.nodes)
         raises, shortage_end = world.happens(500), world.now + world.between(1, 12) * SECOND
         kind = world.rng.below(10)
@@ -83,7 +83,7 @@ class PoisonEntryFaults:
         world.after(world.between(0, 30 * MILLISECOND), lambda: self._shrink(host, poison))
         return poison
 
-    def _shrink(self, host: "SimulatedNode", poison: Poison) -> None:
+    def _shrink(self, host: SimulatedNode, poison: Poison) -> None:
         self._world.count("answered entries that became poison")
         poison.victims.add(host.id)
         host.crash(power_loss=self._world.happens(700))
@@ -107,7 +107,7 @@ class PoisonEntryFaults:
 class PoisonMarks:
     """Wraps a partition's crash marks, to crash the node when it marks a poison entry."""
 
-    def __init__(self, cells: memoryview, host: "SimulatedNode", replica: Replica) -> None:
+    def __init__(self, cells: memoryview, host: SimulatedNode, replica: Replica) -> None:
         self._cells = cells
         self._host = host
         self._replica = replica

@@ -21,7 +21,7 @@ PAIRS = 250  # per mille of the outages
 class Repairs:
     """The outages and repairs of one run."""
 
-    def __init__(self, cluster: "Cluster") -> None:
+    def __init__(self, cluster: Cluster) -> None:
         self.outages: dict[int, int] = {}  # how long a machine that is crashing stays down
         self._cluster = cluster
         self._world = cluster.world
@@ -46,14 +46,14 @@ class Repairs:
                 self.outages[node.id] = world.between(*OUTAGE_MS) * MILLISECOND
                 node.crash(power_loss=True)
 
-    def watch(self, node: "SimulatedNode") -> None:
+    def watch(self, node: SimulatedNode) -> None:
         """Check the plans that a node makes as the metadata group's leader."""
         repair = node.coordinator.metadata.planning
         repair.reports.stable_ms = 1000 * AFTER_SECONDS
         vars(repair)["revise"] = partial(self._checked, node, repair.revise)
 
     def _checked(
-        self, node: "SimulatedNode", revise: Callable[[Topology], Topology], before: Topology
+        self, node: SimulatedNode, revise: Callable[[Topology], Topology], before: Topology
     ) -> Topology:
         after = revise(before)
         self._world.count(

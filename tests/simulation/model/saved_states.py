@@ -60,7 +60,7 @@ class Replay:
                     f"checkpoint {entry.index} of partition {self.partition} differs from the log"
                 )
 
-    def _split(self, keyspace: Keyspace, entry: Entry, child: "Replay") -> None:
+    def _split(self, keyspace: Keyspace, entry: Entry, child: Replay) -> None:
         """Check that each side has exactly the keys of its slots, unchanged."""
         self._slots = range(self._slots.start, child._slots.start)
         before = load_state(dump_state(keyspace))

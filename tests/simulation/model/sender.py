@@ -16,7 +16,7 @@ TIMEOUT = 5 * SECOND  # ACL SETUSER waits twice for an unresponsive node
 class Sender:
     """Sends one command at a time and follows MOVED; has the interface of `SimulatedClient`."""
 
-    def __init__(self, cluster: "Cluster") -> None:
+    def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
         self.world = cluster.world
         self.connection: SimulatedConnection | None = None

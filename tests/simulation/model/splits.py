@@ -27,7 +27,7 @@ def has_splits(seed: int, is_replicated: bool) -> bool:
 class Splits:
     """The splits of one run."""
 
-    def __init__(self, cluster: "Cluster") -> None:
+    def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self._world = cluster.world
         self._strikes = 0  # per mille of the critical moments
@@ -73,7 +73,7 @@ class Splits:
 
     # --- critical moments ----------------------------------------------------------------------
 
-    def step_logged(self, node: "SimulatedNode", step: bytes) -> None:
+    def step_logged(self, node: SimulatedNode, step: bytes) -> None:
         """Possibly cancel the split, or aim faults and commands at an uncommitted step."""
         world = self._world
         world.count("split steps")
@@ -84,7 +84,7 @@ class Splits:
             for client in self._cluster.clients:
                 world.after(world.between(0, 3 * MILLISECOND), partial(client.hurry, node))
 
-    def finished(self, node: "SimulatedNode", parent: Replica, entry: Entry) -> None:
+    def finished(self, node: SimulatedNode, parent: Replica, entry: Entry) -> None:
         """Record a split that a replica has applied, and possibly strike before the child is saved."""
         cluster, count = self._cluster, parent.keyspace.split.partitions
         self._world.count("conversions to cluster mode", count == 1 and not self._applied)
@@ -99,12 +99,12 @@ class Splits:
             self._applied.add((node.id, count))
             self._may_strike(node, (3, 30, 300)[self._world.rng.below(3)])
 
-    def _may_strike(self, node: "SimulatedNode", within_ms: int) -> None:
+    def _may_strike(self, node: SimulatedNode, within_ms: int) -> None:
         world = self._world
         if world.happens(self._strikes):
             world.after(world.between(0, within_ms * MILLISECOND), partial(self._strike, node))
 
-    def _strike(self, node: "SimulatedNode") -> None:
+    def _strike(self, node: SimulatedNode) -> None:
         world, faults = self._world, self._cluster.faults
         if faults.over or not node.booted:
             return

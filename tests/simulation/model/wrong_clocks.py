@@ -20,7 +20,7 @@ TOLERANCE_MS = 2_000  # delayed messages blur a node's estimate of its peers' cl
 GONE = -2  # the reply of PTTL and PEXPIRETIME
 
 
-def skew_one_clock(cluster: "Cluster") -> None:
+def skew_one_clock(cluster: Cluster) -> None:
     """Periodically set one node's clock to a new wrong time, even while that node is down."""
     world = cluster.world
     node = cluster.nodes[world.between(1, cluster.size)]
@@ -54,7 +54,7 @@ class DeadlineChecks:
         self._deadlines: list[Deadline] = []
         self._keys = 0
 
-    def burst(self, client: "SimulatedClient") -> list[Call]:
+    def burst(self, client: SimulatedClient) -> list[Call]:
         """Return a client's next call: set a new key, or read the deadline of an old one."""
         if not self._deadlines or self._world.happens(200):
             return [self._set()]
@@ -68,7 +68,7 @@ class DeadlineChecks:
         is_absolute = self._world.happens(500)
         option = (b"PXAT", b"%d" % at_ms) if is_absolute else (b"PX", b"%d" % lifetime_ms)
 
-        def done(_: "SimulatedClient", operation: Operation) -> None:
+        def done(_: SimulatedClient, operation: Operation) -> None:
             latest_ms = at_ms if is_absolute else _unix_ms(operation.completed) + lifetime_ms
             self._deadlines.append(Deadline(key, at_ms, latest_ms))
 
@@ -79,7 +79,7 @@ class DeadlineChecks:
     def _check(self, deadline: Deadline) -> Call:
         name = (b"PTTL", b"PEXPIRETIME")[self._world.rng.below(2)]
 
-        def done(_: "SimulatedClient", operation: Operation) -> None:
+        def done(_: SimulatedClient, operation: Operation) -> None:
             self._world.count("deadlines checked")
             _compare(deadline, name, operation)
 

@@ -3,7 +3,6 @@
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TypeVar
 
 from respkv.data.commands.table import Argv
 from respkv.data.keyspace.keyspace import Keyspace
@@ -16,8 +15,6 @@ from tests.harness.simulated import (
 )
 from tests.simulation.resending import history
 from tests.simulation.resending.client import PAUSE, ResendingClient
-
-Item = TypeVar("Item")
 
 MODES = ("replicated", "cluster", "replicated", "replicated", "cluster")
 FORWARDING_MAX = 2 * SECOND  # the longest deadline of a forwarded batch
@@ -107,7 +104,7 @@ class Scenario(ABC):
     def peers_of(self, node: SimulatedNode) -> list[SimulatedNode]:
         return [peer for peer in self.cluster.nodes if peer is not node]
 
-    def pick(self, items: Sequence[Item]) -> Item:
+    def pick[Item](self, items: Sequence[Item]) -> Item:
         return items[self.world.rng.below(len(items))]
 
 

@@ -101,10 +101,10 @@ class Appends:
 
         return arrive
 
-    def done(self, transaction: Transaction) -> Callable[["SimulatedClient", Operation], None]:
+    def done(self, transaction: Transaction) -> Callable[[SimulatedClient, Operation], None]:
         """Return the callback that records the transaction's replies."""
 
-        def on_reply(_: "SimulatedClient", operation: Operation) -> None:
+        def on_reply(_: SimulatedClient, operation: Operation) -> None:
             replies = operation.result
             if replies is NULL_ARRAY:  # aborted by a WATCH whose own transaction was never sent
                 transaction.refused = True

@@ -29,7 +29,7 @@ class BlockingWorkload:
         self._streams = Streams(world, databases)
         self._unblocking = UnblockWorkload(world)
 
-    def burst(self, client: "SimulatedClient") -> list[Call]:
+    def burst(self, client: SimulatedClient) -> list[Call]:
         """Return a few calls on one key, or a CLIENT UNBLOCK for another client."""
         given_up, client.given_up = client.given_up, None
         if given_up is not None and (calls := self._pushing_for(given_up)):
@@ -43,7 +43,7 @@ class BlockingWorkload:
             return self._queues.burst(client)
         return (self._sorted_sets if roll < 60 else self._streams).burst(client)
 
-    def _unblock(self, client: "SimulatedClient") -> list[Call]:
+    def _unblock(self, client: SimulatedClient) -> list[Call]:
         """Return a CLIENT UNBLOCK, often racing with a push that could serve the blocked call."""
         found = self._unblocking.call(client)
         if found is None:

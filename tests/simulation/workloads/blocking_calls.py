@@ -81,7 +81,7 @@ def call_of(
         else:
             connection.transaction(db, commands)
 
-    def done(_: "SimulatedClient", operation: Operation) -> None:
+    def done(_: SimulatedClient, operation: Operation) -> None:
         replies = operation.result
         observed.answered = world.now
         observed.found_nothing = replies is None

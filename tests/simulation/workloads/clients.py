@@ -31,7 +31,7 @@ MOVES = 250  # per mille: bursts that switch to a random known leader
 class CallSource(Protocol):
     """A source of calls for simulated clients."""
 
-    def burst(self, client: "SimulatedClient") -> list[Call]:
+    def burst(self, client: SimulatedClient) -> list[Call]:
         """Return the next few calls."""
         ...
 
@@ -39,7 +39,7 @@ class CallSource(Protocol):
 class SimulatedClient:
     """Sends bursts on one connection at a time; never retries a call with an unknown outcome."""
 
-    def __init__(self, cluster: "Cluster", number: int, source: CallSource) -> None:
+    def __init__(self, cluster: Cluster, number: int, source: CallSource) -> None:
         self.number = number
         self._source = source
         self.cluster = cluster
@@ -88,7 +88,7 @@ class SimulatedClient:
             self.watched, self.swap = b"", None
         self._send_burst(self.connection, self._source.burst(self))
 
-    def write_then_read(self, node: "SimulatedNode", after_ms: int) -> None:
+    def write_then_read(self, node: SimulatedNode, after_ms: int) -> None:
         """If idle and connected to `node`, write a key and read it back `after_ms` later."""
         workload = self.cluster.workload
         connection = self.connection
@@ -101,13 +101,13 @@ class SimulatedClient:
         ):
             self._send_burst(connection, workload.write_then_read(self, after_ms))
 
-    def hurry(self, node: "SimulatedNode") -> None:
+    def hurry(self, node: SimulatedNode) -> None:
         """If idle, send the next burst now, to this node."""
         if not (self._waiting or self._unsent or self.swap):
             self._node_id = node.id
             self._next()
 
-    def rivals(self) -> list["SimulatedClient"]:
+    def rivals(self) -> list[SimulatedClient]:
         """Return the other clients of this workload that are idle."""
         others = [each for each in self.cluster.clients if isinstance(each, SimulatedClient)]
         return [

@@ -61,7 +61,7 @@ class Caller(Sender):
 class Copier(Caller):
     """The second connection of a worker, over which it copies each job as Celery does."""
 
-    def __init__(self, cluster: "Cluster", on_end: Callable[[int], None]) -> None:
+    def __init__(self, cluster: Cluster, on_end: Callable[[int], None]) -> None:
         """`on_end` gets 0 after a copy, or the node whose connection has failed."""
         super().__init__(cluster)
         self._on_end = on_end
@@ -103,7 +103,7 @@ class Worker(Caller):
     `lingers` over long jobs.
     """
 
-    def __init__(self, cluster: "Cluster", history: JobHistory, habit: str) -> None:
+    def __init__(self, cluster: Cluster, history: JobHistory, habit: str) -> None:
         super().__init__(cluster)
         self.copier = Copier(cluster, self._copy_ended)
         self._history = history
@@ -266,5 +266,5 @@ class Worker(Caller):
                 self.soon()
 
 
-def _accepts(node: "SimulatedNode") -> bool:
+def _accepts(node: SimulatedNode) -> bool:
     return node.booted and not node.life_cycle.is_stopping

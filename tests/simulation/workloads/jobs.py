@@ -21,7 +21,7 @@ SETTLING = 6 * SECOND  # from the close of the last worker until no delivery is 
 class Producer(Sender):
     """Pushes each job once, at a pace that makes some workers wait and others find a backlog."""
 
-    def __init__(self, cluster: "Cluster", history: JobHistory, workers: int) -> None:
+    def __init__(self, cluster: Cluster, history: JobHistory, workers: int) -> None:
         super().__init__(cluster)
         self._history = history
         self._pause_max = 2 * SECOND // workers
@@ -49,7 +49,7 @@ class Producer(Sender):
 class Jobs:
     """The job workload of a run, which is idle until `add_clients`. It is not for cluster mode."""
 
-    def __init__(self, cluster: "Cluster") -> None:
+    def __init__(self, cluster: Cluster) -> None:
         self.fault_log = FaultLog(cluster)
         self.has_only_planned_work = False  # then nothing may be doubled, whatever lags
         self._cluster = cluster

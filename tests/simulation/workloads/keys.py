@@ -39,7 +39,7 @@ class Call:
         key: bytes,
         argument: object,
         submit: Callable[[SimulatedConnection], None],
-        done: Callable[["SimulatedClient", Operation], None],
+        done: Callable[[SimulatedClient, Operation], None],
     ) -> None:
         self.name = name
         self.key = key
@@ -96,7 +96,7 @@ class Workload:
         weight = 1 if operation.known else UNKNOWN_WEIGHT
         self._weights[key] = self._weights.get(key, 0) + weight
 
-    def burst(self, client: "SimulatedClient") -> list[Call]:
+    def burst(self, client: SimulatedClient) -> list[Call]:
         """Return a client's next few calls."""
         if self._probes:
             return [self._set(self._probes[self._world.rng.below(len(self._probes))])]
@@ -126,7 +126,7 @@ class Workload:
     def _database_of(self, key: bytes) -> int:
         return int(key[1:]) % self.databases
 
-    def _pick_key(self, client: "SimulatedClient", families: bytes) -> bytes:
+    def _pick_key(self, client: SimulatedClient, families: bytes) -> bytes:
         """Return a key of one of the families; replace it by a new key if its history is long.
 
         Keys that the client's node leads are preferred, as cluster clients route by slot.
@@ -163,7 +163,7 @@ class Workload:
         def submit(connection: SimulatedConnection) -> None:
             connection.command(db, *argv)
 
-        def done(_: "SimulatedClient", operation: Operation) -> None:
+        def done(_: SimulatedClient, operation: Operation) -> None:
             self.record(key, operation)
 
         return self._recorded_if_unknown(Call(name, key, argument, submit, done))
@@ -174,7 +174,7 @@ class Workload:
             call.lost = lambda operation: self.record(call.key, operation)
         return call
 
-    def _random_call(self, client: "SimulatedClient") -> Call:
+    def _random_call(self, client: SimulatedClient) -> Call:
         key = self._pick_key(client, b"rcth")
         roll = self._world.rng.below(100)
         if roll < 3:
@@ -211,7 +211,7 @@ class Workload:
         argv = [b"HSET", key, FIELD, value, *lasting]
         return self._call("set", key, value, *self._maybe_by_script(argv))
 
-    def write_then_read(self, client: "SimulatedClient", after_ms: int) -> list[Call]:
+    def write_then_read(self, client: SimulatedClient, after_ms: int) -> list[Call]:
         """Write a key and read it later, when its leader may have been deposed without noticing."""
         key = self._pick_key(client, b"rc")
         write = self._incr(key) if key[:1] == b"c" else self._set(key)
@@ -234,7 +234,7 @@ class Workload:
             argv = [b"HSETEX", key, *argv[3:], b"FIELDS", b"1", FIELD, value]
         call = self._call("set expiring", key, (value, 0, NEVER), *argv)
 
-        def done(_: "SimulatedClient", operation: Operation) -> None:
+        def done(_: SimulatedClient, operation: Operation) -> None:
             if self.exact_expiry:
                 earliest = operation.invoked + (lifetime_ms - 2) * MILLISECOND
                 latest = operation.completed + (lifetime_ms + 5) * MILLISECOND
@@ -254,7 +254,7 @@ class Workload:
             else:
                 connection.transaction(db, [[b"INCR", key]] * times)
 
-        def done(_: "SimulatedClient", operation: Operation) -> None:
+        def done(_: SimulatedClient, operation: Operation) -> None:
             if operation.result is NULL_ARRAY:  # aborted by an earlier, leftover WATCH
                 self._world.count("transactions aborted")
                 return
@@ -267,7 +267,7 @@ class Workload:
     def _echo(self) -> Call:
         token = self._unique_value()
 
-        def done(_: "SimulatedClient", operation: Operation) -> None:
+        def done(_: SimulatedClient, operation: Operation) -> None:
             if operation.result != token:
                 raise Violation(f"replies swapped: {operation.result!r} instead of {token!r}")
 
@@ -276,7 +276,7 @@ class Workload:
     def _dbsize(self) -> Call:
         """Return DBSIZE, which fans out over partitions but must be answered in order."""
 
-        def done(_: "SimulatedClient", operation: Operation) -> None:
+        def done(_: SimulatedClient, operation: Operation) -> None:
             if not isinstance(operation.result, int):
                 raise Violation(
                     f"replies swapped: {operation.result!r} instead of a number of keys"
@@ -284,14 +284,14 @@ class Workload:
 
         return Call("dbsize", b"", None, lambda connection: connection.command(0, b"DBSIZE"), done)
 
-    def _pick_slot(self, client: "SimulatedClient") -> bytes:
+    def _pick_slot(self, client: SimulatedClient) -> bytes:
         """Return a slot for a transaction, usually one that the client's node leads."""
         slots = self.appends.slots
         if not self._world.happens(self.strays):
             slots = [slot for slot in slots if client.expects_here(slot)] or slots
         return slots[self._world.rng.below(len(slots))]
 
-    def _contested_pipeline(self, client: "SimulatedClient") -> Call:
+    def _contested_pipeline(self, client: SimulatedClient) -> Call:
         """Return a pipeline, and let another client write to its keys at about the same time."""
         world, slot, rivals = self._world, self._pick_slot(client), client.rivals()
         if rivals and client.connection is not None:
@@ -306,7 +306,7 @@ class Workload:
         call.is_pipeline = True
         return call
 
-    def _append_and_read(self, client: "SimulatedClient") -> Call:
+    def _append_and_read(self, client: SimulatedClient) -> Call:
         transaction = self.appends.transaction(self._pick_slot(client))
         submit = self.appends.submit(transaction, with_picks=self.databases > 1)
         call = Call(
@@ -333,15 +333,15 @@ class Workload:
                 if not is_justified(abort, writes):
                     raise Violation(f"EXEC is nil although no watched key was written: {abort}")
 
-    def _begin_swap(self, client: "SimulatedClient") -> list[Call]:
+    def _begin_swap(self, client: SimulatedClient) -> list[Call]:
         """WATCH and GET a key; the transaction follows once both are answered."""
         key = self._pick_key(client, b"w")
         db = self._database_of(key)
 
-        def watched(client: "SimulatedClient", _: Operation) -> None:
+        def watched(client: SimulatedClient, _: Operation) -> None:
             client.watched = key
 
-        def read(client: "SimulatedClient", operation: Operation) -> None:
+        def read(client: SimulatedClient, operation: Operation) -> None:
             self.record(key, operation)
             if client.watched == key:  # not when WATCH itself was refused
                 client.swap = (key, operation.result)
@@ -351,7 +351,7 @@ class Workload:
         get.done = read
         return [watch, get]
 
-    def _finish_swap(self, client: "SimulatedClient") -> Call:
+    def _finish_swap(self, client: SimulatedClient) -> Call:
         assert client.swap is not None
         key, before = client.swap
         client.swap = None
@@ -362,7 +362,7 @@ class Workload:
         def submit(connection: SimulatedConnection) -> None:
             connection.transaction(self._database_of(key), [command])
 
-        def done(_: "SimulatedClient", operation: Operation) -> None:
+        def done(_: SimulatedClient, operation: Operation) -> None:
             if operation.result is NULL_ARRAY:
                 self._world.count("transactions aborted")
             # The script was refused, as for lack of memory

@@ -45,7 +45,7 @@ class Marks:
         self._in_cluster = databases == 1
         self._marks: dict[bytes, Mark] = {}
 
-    def call(self, client: "SimulatedClient") -> Call:
+    def call(self, client: SimulatedClient) -> Call:
         """Return a call that writes a mark, reads one, or lists them."""
         roll = self._world.rng.below(100)
         if roll < 40 or not self._marks:
@@ -69,7 +69,7 @@ class Marks:
 
     # --- calls ---------------------------------------------------------------------------------
 
-    def _writing(self, client: "SimulatedClient") -> Call:
+    def _writing(self, client: SimulatedClient) -> Call:
         slots = [b"{k%d}" % number for number in range(SLOTS)]
         slots = [slot for slot in slots if client.expects_here(slot)] or slots
         key = b"%bmark%d" % (slots[self._world.rng.below(len(slots))], len(self._marks))

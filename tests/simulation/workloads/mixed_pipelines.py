@@ -61,7 +61,7 @@ class Pipeline:
 class MixedPipelines:
     """Generates and checks the pipelines."""
 
-    def __init__(self, cluster: "Cluster") -> None:
+    def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self._world = cluster.world
         self._pipelines: list[Pipeline] = []
@@ -75,7 +75,7 @@ class MixedPipelines:
         busy = [each for node in nodes for each in node.replicas() if each.refusals.busy]
         self._busy_words = [word for argv in commands for word in argv] if len(busy) == 1 else []
 
-    def burst(self, client: "SimulatedClient") -> list[Call]:
+    def burst(self, client: SimulatedClient) -> list[Call]:
         """Return the parts of one pipeline."""
         slots = [b"{p%d}" % number for number in range(SLOTS)]
         slots = [slot for slot in slots if client.expects_here(slot)] or slots
@@ -145,7 +145,7 @@ class MixedPipelines:
     # --- replies -------------------------------------------------------------------------------
 
     def _done(
-        self, pipeline: Pipeline, steps: list[list[int]], _: "SimulatedClient", operation: Operation
+        self, pipeline: Pipeline, steps: list[list[int]], _: SimulatedClient, operation: Operation
     ) -> None:
         replies = iter(operation.result)
         for step in steps:

@@ -34,11 +34,11 @@ HEALTHY_SECONDS = QUIET_SECONDS + 6  # at the end of a run
 class OversizedCalls(MixedPipelines):
     """Generates and checks the calls."""
 
-    def __init__(self, cluster: "Cluster") -> None:
+    def __init__(self, cluster: Cluster) -> None:
         super().__init__(cluster)
         self._sent: dict[tuple[bytes, bytes], list[Attempt]] = {}  # by command and key
 
-    def burst(self, client: "SimulatedClient") -> list[Call]:
+    def burst(self, client: SimulatedClient) -> list[Call]:
         """Return one call or transaction, or the parts of a pipeline."""
         world, number = self._world, len(self._pipelines)
         slot = next(filter(client.expects_here, SLOTS), SLOTS[client.number % len(SLOTS)])

@@ -55,7 +55,7 @@ class AppendPipeline:
         self._transaction.invoked, self._transaction.refused = self._world.now, False
         connection.pipeline(0, self._commands)
 
-    def done(self, _: "SimulatedClient", operation: Operation) -> None:
+    def done(self, _: SimulatedClient, operation: Operation) -> None:
         """Record the replies. The steps that were refused leave the transaction."""
         transaction, replies = self._transaction, operation.result
         steps = zip(transaction.steps, [replies[at] for at in self._positions], strict=True)

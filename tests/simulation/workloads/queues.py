@@ -64,7 +64,7 @@ class Queues:
         self._in_use.append(Queue(self.TAG, len(self._queues), self._databases))
         self._queues.append(self._in_use[-1])
 
-    def burst(self, client: "SimulatedClient") -> list[Call]:
+    def burst(self, client: SimulatedClient) -> list[Call]:
         """Return a few pushes or pops; only the last call may block."""
         world = self._world
         queues = [queue for queue in self._in_use if client.expects_here(queue.inbox)]

@@ -66,7 +66,7 @@ class Scripts:
         self._objects.append(ScriptObject(kind, tag, number % self._databases))
         return self._objects[-1]
 
-    def burst(self, client: "SimulatedClient") -> list[Call]:
+    def burst(self, client: SimulatedClient) -> list[Call]:
         """Return a few calls on one object."""
         repeated = self._to_repeat.pop(client.number, None)
         if repeated is not None:
@@ -87,13 +87,13 @@ class Scripts:
 
     # --- operations ----------------------------------------------------------------------------
 
-    def _on_others(self, client: "SimulatedClient", target: ScriptObject) -> Call:
+    def _on_others(self, client: SimulatedClient, target: ScriptObject) -> Call:
         world = self._world
         times = world.between(2, STEPS_MAX) if world.happens(TRANSACTIONS) else 1
         steps = [self._maybe_by_name(STEPS[target.kind](target, world)) for _ in range(times)]
         return self._call(client, target, steps)
 
-    def _on_lock(self, client: "SimulatedClient", lock: ScriptObject) -> Call:
+    def _on_lock(self, client: SimulatedClient, lock: ScriptObject) -> Call:
         """Return a call on a lock: a read, an acquire, or a release with a right or wrong token."""
         holder = client.number, lock.tag
         held = self._held.get(holder)
@@ -117,7 +117,7 @@ class Scripts:
         """Forget a client's token once a reply shows that it does not hold the lock."""
         done = call.done
 
-        def on_reply(client: "SimulatedClient", operation: Operation) -> None:
+        def on_reply(client: SimulatedClient, operation: Operation) -> None:
             done(client, operation)
             if self._held.get(holder) == token and is_gone(operation.result[0]):
                 del self._held[holder]
@@ -141,7 +141,7 @@ class Scripts:
                 sources.eval_of(sources.ECHO, [], b"echo", rounds(self._world)),
             )
 
-        def done(_: "SimulatedClient", operation: Operation) -> None:
+        def done(_: SimulatedClient, operation: Operation) -> None:
             if operation.result != expected:
                 raise Violation(f"{argv} was answered {operation.result!r}")
 
@@ -149,7 +149,7 @@ class Scripts:
 
     # --- calls ---------------------------------------------------------------------------------
 
-    def _call(self, client: "SimulatedClient", target: ScriptObject, steps: list[Step]) -> Call:
+    def _call(self, client: SimulatedClient, target: ScriptObject, steps: list[Step]) -> Call:
         commands = [sources.by_name(step.argv) if step.by_name else step.argv for step in steps]
         only_reads = all(step.name.startswith("read") for step in steps)
         anywhere = only_reads and self._databases == 1 and self._world.happens(ANYWHERE)
@@ -162,7 +162,7 @@ class Scripts:
             else:
                 connection.transaction(target.db, commands)
 
-        def done(_: "SimulatedClient", operation: Operation) -> None:
+        def done(_: SimulatedClient, operation: Operation) -> None:
             replies = operation.result if len(steps) > 1 else [operation.result]
             if not isinstance(replies, list) or len(replies) != len(steps):
                 raise Violation(f"{commands} were answered {replies!r}")

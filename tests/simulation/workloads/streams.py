@@ -77,7 +77,7 @@ class Streams:
         self._in_use.append(LiveStream(len(self._streams), self._databases))
         self._streams.append(self._in_use[-1])
 
-    def burst(self, client: "SimulatedClient") -> list[Call]:
+    def burst(self, client: SimulatedClient) -> list[Call]:
         """Return a few calls; only the last one may block."""
         world = self._world
         streams = [stream for stream in self._in_use if client.expects_here(stream.key)]

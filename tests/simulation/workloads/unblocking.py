@@ -71,7 +71,7 @@ class UnblockWorkload:
         self._world = world
         self._unblocks: list[Unblock] = []
 
-    def call(self, client: "SimulatedClient") -> tuple[Call, Observed] | None:
+    def call(self, client: SimulatedClient) -> tuple[Call, Observed] | None:
         """Return a CLIENT UNBLOCK for a blocking call at this client's node, and that call."""
         assert client.connection is not None
         waiting = [
@@ -105,7 +105,7 @@ class UnblockWorkload:
             connection.awaited = None
             connection.command(0, b"CLIENT", b"UNBLOCK", b"%d" % client_id, reason)
 
-        def done(_: "SimulatedClient", operation: Operation) -> None:
+        def done(_: SimulatedClient, operation: Operation) -> None:
             unblock.completed = unblock.answered = operation.completed
             if operation.result not in (0, 1):
                 raise Violation(f"CLIENT UNBLOCK was answered {operation.result!r}")

@@ -17,7 +17,7 @@ ROWS = [{"id": number, "name": f"Ada {number}", "tags": ["a", None]} for number 
 FIELDS = {f"field {number}": str(number) for number in range(150_000)}
 
 
-def _store(client: "redis.Redis[bytes]") -> None:
+def _store(client: redis.Redis[bytes]) -> None:
     client.flushall()
     client.set("rows", json.dumps(ROWS))
     names = list(FIELDS)

@@ -28,7 +28,7 @@ class SetResult:
         self.value: Set = MemorySet()
         self._keyspace = keyspace
 
-    def __enter__(self) -> "SetResult":
+    def __enter__(self) -> SetResult:
         return self
 
     def __exit__(self, kind: object, error: object, traceback: object) -> None:
@@ -53,7 +53,7 @@ class ZSetResult:
         self._bytes = 0
         self._paged: PagedZSet | None = None
 
-    def __enter__(self) -> "ZSetResult":
+    def __enter__(self) -> ZSetResult:
         return self
 
     def __exit__(self, kind: object, error: object, traceback: object) -> None:

@@ -8,7 +8,7 @@ disconnects therefore go through the internal commands at the end of this module
 """
 
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from respkv.base.errors import CommandError, NotAFloat, Unblocked
 from respkv.base.semantics import CALLER_SEMANTICS
@@ -22,7 +22,6 @@ from respkv.data.wire.reply import NULL_ARRAY, Reply
 
 # (keyspace, argv of the blocked call, ready key) -> reply, or NOT_SERVED if nothing was changed.
 ServeFunction = Callable[[Keyspace, Argv, bytes], Reply]
-ServeFunctionT = TypeVar("ServeFunctionT", bound=ServeFunction)
 
 NOT_SERVED: Final = object()
 # The blocking commands whose reply is the only copy of what they have taken.
@@ -86,7 +85,9 @@ def serve_or_block(
     return block(keyspace, argv, keys, timeout_ms) if reply is NOT_SERVED else reply
 
 
-def serves(*names: str, type_name: str) -> Callable[[ServeFunctionT], ServeFunctionT]:
+def serves[ServeFunctionT: ServeFunction](
+    *names: str, type_name: str
+) -> Callable[[ServeFunctionT], ServeFunctionT]:
     """Register the function that serves blocked calls of these commands when a key is ready."""
 
     def declare(serve: ServeFunctionT) -> ServeFunctionT:

@@ -8,7 +8,7 @@ from respkv.data.commands.table import (
     INTERNAL,
     NO_MULTI,
     NOSCRIPT,
-    HandlerT,
+    Handler,
     command,
     container,
 )
@@ -24,7 +24,7 @@ class ToolCommand:
         self._since = since
         container(name, group="server", flags=_FLAGS)
 
-    def subcommand(
+    def subcommand[HandlerT: Handler](
         self, name: str, arity: int, flags: int, since: int = 0
     ) -> Callable[[HandlerT], HandlerT]:
         """Declare a subcommand; `since` is for one that is newer than the container."""

@@ -43,7 +43,7 @@ class KeyList:
         self.count = 0
         self.parts: list[bytes] = []  # the last is sent first
 
-    def collecting(self, walk: KeyWalk, select: Select, is_ascending: bool) -> Steps["KeyList"]:
+    def collecting(self, walk: KeyWalk, select: Select, is_ascending: bool) -> Steps[KeyList]:
         """Add the keys of a walk that match."""
         while walk.has_more():
             if found := select((yield from walk.step())):

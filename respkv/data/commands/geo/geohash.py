@@ -85,7 +85,7 @@ def interleave(column: int, row: int) -> int:
     return _expand_bits(row) | _expand_bits(column) << 1
 
 
-def _expand_bits(number: "u64") -> "u64":
+def _expand_bits(number: u64) -> u64:
     """Insert a zero bit before each bit, by moving apart halves, then quarters, and so on."""
     number = (number | number << 16) & 0x0000FFFF0000FFFF
     number = (number | number << 8) & 0x00FF00FF00FF00FF
@@ -94,7 +94,7 @@ def _expand_bits(number: "u64") -> "u64":
     return (number | number << 1) & 0x5555555555555555
 
 
-def _compact_bits(bits: "u64") -> int:
+def _compact_bits(bits: u64) -> int:
     """Extract the even bits: the inverse of `_expand_bits`."""
     bits &= 0x5555555555555555
     bits = (bits | bits >> 1) & 0x3333333333333333
@@ -104,7 +104,7 @@ def _compact_bits(bits: "u64") -> int:
     return (bits | bits >> 16) & UINT32
 
 
-def _uint64(score: float) -> "u64":
+def _uint64(score: float) -> u64:
     """Cast a score to uint64, mimicking the hardware where C leaves the result undefined."""
     if 0.0 <= score < 18446744073709551616.0:
         return int(score)

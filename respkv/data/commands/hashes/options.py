@@ -2,14 +2,12 @@
 
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from respkv.base.errors import BadSyntax, CommandError, InvalidExpireTime
 from respkv.data.commands.arguments import INT64_MAX, parse_int64
 from respkv.data.commands.table import Argv
 from respkv.data.keyspace.keyspace import Keyspace
-
-Parsed = TypeVar("Parsed")
 
 WRONG_COUNT: Final = (
     b"ERR numfields should be greater than 0 and match the provided number of fields"
@@ -31,7 +29,7 @@ def parse_fields(argv: Argv, error: bytes = WRONG_COUNT) -> list[bytes]:
     return argv[4:]
 
 
-def parse_options_and_fields(
+def parse_options_and_fields[Parsed](
     words: Argv, parse_options: Callable[[Argv], Parsed], width: int = 1
 ) -> tuple[Parsed, list[bytes]]:
     """Return the parsed options, and the `width` words of each field.

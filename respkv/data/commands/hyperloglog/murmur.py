@@ -37,7 +37,7 @@ def add_elements(registers: bytearray, elements: list[bytes]) -> bool:
     return changed
 
 
-def murmur64a(data: bytes, seed: "u64") -> "u64":
+def murmur64a(data: bytes, seed: u64) -> u64:
     """Return the 64-bit hash of `data`, independent of the machine's byte order."""
     size: i64 = len(data)
     hashed: u64 = len(data)

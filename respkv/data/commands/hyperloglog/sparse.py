@@ -170,7 +170,7 @@ def add_sparse(hll: bytearray, elements: list[bytes]) -> tuple[int, bool]:
     return len(elements), changed
 
 
-def _run_before(hll: bytearray, index: "i64") -> tuple[int, int]:
+def _run_before(hll: bytearray, index: i64) -> tuple[int, int]:
     """Return the offset and first register of the run before a register's, or of the first run."""
     at: i64 = HEADER_BYTES
     end: i64 = len(hll)

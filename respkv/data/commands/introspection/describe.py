@@ -70,7 +70,7 @@ def find_called(argv: Argv) -> Command | None:
     return command
 
 
-def text_of(command: Command) -> "Text":
+def text_of(command: Command) -> Text:
     """Return the documentation of a client-visible command from `respkv.data.commands.docs`."""
     from respkv.data.commands.docs import TEXTS  # imported lazily: takes 10 ms
 

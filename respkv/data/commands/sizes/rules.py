@@ -47,7 +47,7 @@ class Work:
         self.disk_bytes = 0
         self.reserved_bytes = 0  # of `kept_bytes`, which only later calls make resident
 
-    def storing(self, key: bytes, result: Size) -> "Work":
+    def storing(self, key: bytes, result: Size) -> Work:
         """Add that the call creates this value."""
         self.key, self.result = key, result
         self.cost_bytes, self.disk_bytes = result.indexed_bytes(), result.total_bytes
@@ -77,7 +77,7 @@ class SizeRule:
         copies: int = 0,
         work: Callable[[Sizes, Keys, Argv], Work] | None = None,
         elements: Callable[[Sizes, Keys, Argv], int] | None = None,
-        variant: Callable[[Argv], "SizeRule"] | None = None,
+        variant: Callable[[Argv], SizeRule] | None = None,
     ) -> None:
         self.reply: Select | None = reply
         self.advice = advice
@@ -88,7 +88,7 @@ class SizeRule:
         self.elements: Callable[[Sizes, Keys, Argv], int] | None = elements
         self.variant: Callable[[Argv], SizeRule] | None = variant
 
-    def of(self, argv: Argv) -> "SizeRule":
+    def of(self, argv: Argv) -> SizeRule:
         """Return the rule of one call."""
         return self if self.variant is None else self.variant(argv)
 

@@ -32,7 +32,7 @@ class Size:
         self.surplus_bytes = 0  # the part of `total_bytes` that the mean size does not predict
         self.is_uneven: bool = False  # its elements are far larger than the mean of their value
 
-    def between(self, start: int, end: int) -> "Size":
+    def between(self, start: int, end: int) -> Size:
         """Like `part`, for a range of indexes or ranks. It is exact if that costs little."""
         start, end = max(start, 0), min(end, self.count)
         size, value = self.part(end - start), self.value
@@ -50,7 +50,7 @@ class Size:
         found.is_uneven = found.surplus_bytes > max(size.total_bytes, UNEVEN_BYTES)
         return found
 
-    def corrected(self, stored_bytes: int, overhead_bytes: int) -> "Size":
+    def corrected(self, stored_bytes: int, overhead_bytes: int) -> Size:
         """Correct an estimate by the mean size with what the same elements take where they are.
 
         As objects, each takes up to `overhead_bytes` more.
@@ -60,7 +60,7 @@ class Size:
         size.surplus_bytes = max(stored_bytes - self.total_bytes, 0)
         return size
 
-    def from_end(self, start: int, end: int, is_last: bool) -> "Size":
+    def from_end(self, start: int, end: int, is_last: bool) -> Size:
         """Like `between`, counted from either end."""
         if is_last:
             return self.between(self.count - end, self.count - start)
@@ -72,11 +72,11 @@ class Size:
             0 if self.count >= self.total_bytes else INDEX_BYTES * self.count
         )
 
-    def part(self, count: int) -> "Size":
+    def part(self, count: int) -> Size:
         """Return the size of at most `count` elements of mean size."""
         return self.repeated(min(count, self.count))
 
-    def repeated(self, count: int) -> "Size":
+    def repeated(self, count: int) -> Size:
         """Like `part`, if an element may be taken many times."""
         count = max(count, 0)
         return Size(count, self.total_bytes * count // max(self.count, 1))

@@ -26,7 +26,7 @@ from respkv.data.commands.table import (
     READONLY,
     WRITE,
     Argv,
-    HandlerT,
+    Handler,
     command,
     container,
 )
@@ -74,7 +74,9 @@ def _check_current(keyspace: Keyspace, name: bytes) -> None:
         raise CommandError(_NOT_A_NAME)
 
 
-def _subcommand(name: str, arity: int, flags: int) -> Callable[[HandlerT], HandlerT]:
+def _subcommand[HandlerT: Handler](
+    name: str, arity: int, flags: int
+) -> Callable[[HandlerT], HandlerT]:
     return command(
         name=f"RESPKV.FEED|{name}", arity=arity, flags=_FLAGS | flags, group="server",
         keys=(2, 2, 1), access="RO access" if flags & READONLY else "RW update",

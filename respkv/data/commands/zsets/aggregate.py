@@ -78,7 +78,7 @@ class Operation:
             finish(scanning(source.operand, partial(visit, source)))
 
     def merge(
-        self, source: "Source", entries: Iterable[tuple[bytes, float]], union: dict[bytes, float]
+        self, source: Source, entries: Iterable[tuple[bytes, float]], union: dict[bytes, float]
     ) -> None:
         """Add distinct members of a source, with their weighted scores, to a union."""
         aggregate, times = self.aggregate, source.times
@@ -131,7 +131,7 @@ class Operation:
         """Return the operand of each source."""
         return [source.operand for source in self.sources]
 
-    def smallest_first(self) -> list["Source"]:
+    def smallest_first(self) -> list[Source]:
         """Return the sources in the order in which Redis aggregates their scores.
 
         Repeats of a source are merged, and `times` counts how often its scores are added.

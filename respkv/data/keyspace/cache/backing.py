@@ -14,7 +14,7 @@ class Backing:
         self.budget = budget or CacheBudget(UNLIMITED)
         self.subtables = Subtables(self.store, self.budget)
 
-    def another(self) -> "Backing":
+    def another(self) -> Backing:
         """Return the backing for a keyspace that will replace this one's."""
         return Backing(None if self.store is None else self.store.file_set, self.budget)
 

@@ -33,7 +33,7 @@ class Page(Container):
     def __len__(self) -> int:
         return len(self.items)
 
-    def part(self, start: int, end: int) -> "Page":
+    def part(self, start: int, end: int) -> Page:
         """Return a new page with some of the items or children."""
         other = Page(self.height, self.items[start:end])
         if self.height:
@@ -41,7 +41,7 @@ class Page(Container):
             other.counts, other.sizes = self.counts[start:end], self.sizes[start:end]
         return other
 
-    def extend(self, right: "Page", lowest: bytes) -> None:
+    def extend(self, right: Page, lowest: bytes) -> None:
         """Append the content of the next page, for which its parent has the item `lowest`."""
         # No descent compares the first item of an inner page, so that may be out of date.
         items = [lowest, *right.items[1:]] if self.height else right.items
@@ -62,7 +62,7 @@ class Page(Container):
         each = CHILD_BYTES if self.height else ITEM_BYTES
         return PAGE_BYTES + self.size + each * len(self.items)
 
-    def copy(self) -> "Page":
+    def copy(self) -> Page:
         return self.part(0, len(self.items))
 
     def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:

@@ -1,6 +1,6 @@
 """A dict without long pauses: Python resizes one of 1.4 million keys at once, in 250 ms."""
 
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from respkv.data.keyspace.types.shrinking import shrink_dict
 
@@ -9,11 +9,8 @@ SHARDS: Final = 251
 # Consecutive integers share a shard. Otherwise all shards would grow at the same moment.
 RUN_BITS: Final = 12
 
-K = TypeVar("K")
-V = TypeVar("V")
 
-
-class ShardedDict(Generic[K, V]):
+class ShardedDict[K, V]:
     """Items are in one dict while that has room, and otherwise in shards. No value may be None."""
 
     def __init__(self) -> None:

@@ -42,9 +42,7 @@ class Subtable(Cache):
     Its methods raise `RecordDamaged`, perhaps after a part of a command. A `RecordLost` names `owner`.
     """
 
-    def __init__(
-        self, registry: "Subtables", number: int, table: Table, budget: CacheBudget
-    ) -> None:
+    def __init__(self, registry: Subtables, number: int, table: Table, budget: CacheBudget) -> None:
         super().__init__(table, budget)
         self.registry = registry
         self.number = number  # 0: a view
@@ -350,12 +348,12 @@ class Subtable(Cache):
 
     # --- copies, which share the records -------------------------------------------------------
 
-    def copy(self, registry: "Subtables") -> "Subtable":
+    def copy(self, registry: Subtables) -> Subtable:
         """Return an independent copy. The store of `registry` must have this one's files."""
         self._write_before_copy()
         return self._copy_to(registry.add(self.table.copy(registry.records())))
 
-    def view(self) -> "Subtable":
+    def view(self) -> Subtable:
         """Return a copy that is only read, and keeps the present files while it is referenced."""
         self._write_before_copy()
         view = Subtable(
@@ -375,14 +373,14 @@ class Subtable(Cache):
                 if cached.dirty_in != CLEAN and not self.table.records.is_stalled:
                     self._write(cached)
 
-    def _copy_to(self, other: "Subtable") -> "Subtable":
+    def _copy_to(self, other: Subtable) -> Subtable:
         other.last_page, other.owner = self.last_page, self.owner
         for cached in self._evictable.keys if self.dirty_count else []:
             if cached.dirty_in != CLEAN:
                 other._add_dirty(cached, cached.position)
         return other
 
-    def selected(self, positions: Iterable[int]) -> "Subtable":
+    def selected(self, positions: Iterable[int]) -> Subtable:
         """Return a new subtable with the fields at these positions."""
         other = self.registry.new()
         for position in positions:

@@ -83,7 +83,7 @@ class Libraries(VersionedState):
         """Return the function with that name, ignoring case."""
         return self.functions.get(name) or self.functions.get(name.lower())
 
-    def copy(self) -> "Libraries":
+    def copy(self) -> Libraries:
         """Return a copy that later changes do not affect."""
         copy = Libraries()
         copy.version, copy.bytes = self.version, self.bytes

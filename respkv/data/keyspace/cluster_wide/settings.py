@@ -28,7 +28,7 @@ class Settings(VersionedState):
         self.values: dict[bytes, bytes] = {}
         self.changed_at: dict[bytes, int] = {}
 
-    def copy(self) -> "Settings":
+    def copy(self) -> Settings:
         """Return a copy that later changes do not affect."""
         copy = Settings()
         copy.change(self.version, ALL, self.pack())

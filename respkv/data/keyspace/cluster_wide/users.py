@@ -37,7 +37,7 @@ class Users(VersionedState):
         words = [*[_REMOVED + each for each in removed], *files]
         return b" %d %b" % (self.loads + is_loaded, b" ".join(words))
 
-    def copy(self) -> "Users":
+    def copy(self) -> Users:
         """Return a copy that later changes do not affect."""
         copy = Users()
         copy.change(self.version, ALL, self.pack())

@@ -74,7 +74,7 @@ class Strings:
             return [self.data[at:past]]
         return unpack_items(self.sizes[4 * start : 4 * end] + self.data[at:past], 0, end - start)
 
-    def put(self, position: int, item: bytes) -> "Strings":
+    def put(self, position: int, item: bytes) -> Strings:
         """Return the strings with an item replaced, or appended for position -1."""
         size = pack("<I", len(item))
         if position < 0:
@@ -83,7 +83,7 @@ class Strings:
         sizes = spliced(self.sizes, 4 * position, 4 * position + 4, size)
         return Strings(sizes, spliced(self.data, at, past, item))
 
-    def without(self, position: int, moved: int) -> "Strings":
+    def without(self, position: int, moved: int) -> Strings:
         """Return the strings without an item; the last `moved` ones, 0 or 1, take its place."""
         at, past = self.span(position, position + 1)
         last = int(read_i32_le(self.sizes, len(self.sizes) - 4))

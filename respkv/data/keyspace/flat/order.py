@@ -33,7 +33,7 @@ class FlatOrder(ScoreOrder):
     def members(self, start: int, stop: int, reverse: bool = False) -> list[bytes]:
         return [entry[1] for entry in self.slice(start, stop, reverse)]
 
-    def scores(self, start: int, stop: int, reverse: bool = False) -> "array[float]":
+    def scores(self, start: int, stop: int, reverse: bool = False) -> array[float]:
         return array("d", [entry[0] for entry in self.slice(start, stop, reverse)])
 
     def rank_of_score(self, score: float, past: bool) -> int:

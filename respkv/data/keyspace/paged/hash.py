@@ -135,7 +135,7 @@ class PagedHash(Hash):
             first_ms, tree = deadlines.first_ms, deadlines.scored.tree.head()
         return _HEAD.pack(self.payload_bytes, *self.high_water_marks(), first_ms) + tree
 
-    def with_subtables(self, subtables: list[Any]) -> "PagedHash":
+    def with_subtables(self, subtables: list[Any]) -> PagedHash:
         return open_hash(DumpReader(self.head()), subtables)
 
 

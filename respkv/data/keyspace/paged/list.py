@@ -169,7 +169,7 @@ class PagedList(List):
     def head_bytes(self) -> int:
         return self.payload_bytes - self._tree.size + ITEM_BYTES * (self.count - self._tree.count)
 
-    def with_subtables(self, subtables: list[Any]) -> "PagedList":
+    def with_subtables(self, subtables: list[Any]) -> PagedList:
         return open_list(DumpReader(self.head()), subtables)
 
 

@@ -52,7 +52,7 @@ class PagedSet(Set):
     def head(self) -> bytes:
         return _HEAD.pack(self.payload_bytes, self.peak_entries, self.only_integers)
 
-    def with_subtables(self, subtables: list[Any]) -> "PagedSet":
+    def with_subtables(self, subtables: list[Any]) -> PagedSet:
         return open_set(DumpReader(self.head()), subtables)
 
 

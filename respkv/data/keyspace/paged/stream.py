@@ -181,7 +181,7 @@ class PagedStream(Stream):
         paged = [len(at.pending) for at in self.groups.values() if isinstance(at, PagedGroup)]
         return self.memory_bytes() - self.nodes.sealed_bytes - PENDING_BYTES * sum(paged)
 
-    def with_subtables(self, subtables: list[Any]) -> "PagedStream":
+    def with_subtables(self, subtables: list[Any]) -> PagedStream:
         other = open_stream(DumpReader(self.head()), subtables)
         other.horizon = self.horizon
         return other

@@ -46,7 +46,7 @@ class Tree:
         """Return the state outside the pages."""
         return _HEAD.pack(self._root, self.count, self.size)
 
-    def load(self, head: DumpReader) -> "Tree":
+    def load(self, head: DumpReader) -> Tree:
         """Adopt a result of `head`, and return this tree."""
         root, self.count, self.size = head.unpack(_HEAD)
         self._root = root if self.count else b""

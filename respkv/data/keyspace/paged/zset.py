@@ -54,7 +54,7 @@ class PagedOrder(ScoreOrder):
     def members(self, start: int, stop: int, reverse: bool = False) -> list[bytes]:
         return [item[SCORE_BYTES:] for item in self._items(start, stop, reverse)]
 
-    def scores(self, start: int, stop: int, reverse: bool = False) -> "array[float]":
+    def scores(self, start: int, stop: int, reverse: bool = False) -> array[float]:
         return array("d", [score_in(item) for item in self._items(start, stop, reverse)])
 
     def rank_of_score(self, score: float, past: bool) -> int:
@@ -183,7 +183,7 @@ class PagedZSet(ZSet):
     def head(self) -> bytes:
         return _MARKS.pack(self.peak_entries, self.peak_item_bytes) + self._tree.head()
 
-    def with_subtables(self, subtables: list[Any]) -> "PagedZSet":
+    def with_subtables(self, subtables: list[Any]) -> PagedZSet:
         return open_zset(DumpReader(self.head()), subtables)
 
 

@@ -52,7 +52,7 @@ class Forgotten:
             return True
         return tombstone in bucket or tombstone in self._buckets.get(BUCKETS + number, b"")
 
-    def copy(self) -> "Forgotten":
+    def copy(self) -> Forgotten:
         """Return an independent copy."""
         other = Forgotten()
         other.horizon, other._buckets = self.horizon, self._buckets.copy()

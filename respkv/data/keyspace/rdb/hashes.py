@@ -42,7 +42,7 @@ class ExpiringHash:
         """Return each field with its value and deadline."""
         return zip(self.items[::2], self.items[1::2], self.deadlines, strict=True)
 
-    def simplified(self) -> "ExpiringHash | list[bytes]":
+    def simplified(self) -> ExpiringHash | list[bytes]:
         """Return only the items if no field has a deadline."""
         return self.items if min(self.deadlines, default=NEVER) == NEVER else self
 

@@ -2,7 +2,7 @@
 
 import weakref
 from collections.abc import Callable
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from respkv.base.errors import CommandError, TryAgain
 from respkv.base.steps import Prefetch
@@ -11,8 +11,6 @@ from respkv.data.keyspace.types.values import Value
 from respkv.data.storage.damage import RecordDamaged
 from respkv.data.storage.prefetch import Probe
 from respkv.data.storage.store import FileHold
-
-Copy = TypeVar("Copy")
 
 COPIED_BYTES_MAX: Final = 256 << 20  # by all views of a database; beyond it, the largest fails
 CHECKED_BYTES: Final = 64 << 10  # a view checks that limit whenever it has copied this much
@@ -24,7 +22,7 @@ _OVERTAKEN: Final = (
 _UNREADABLE: Final = b"ERR a document of this query could not be read from disk; run it again"
 
 
-class DatabaseView(Generic[Copy]):
+class DatabaseView[Copy]:
     """The existing keys of database 0 that have one of some prefixes. It caches nothing.
 
     `copy` returns what the reader needs of a value, sharing nothing mutable with it, or None if the

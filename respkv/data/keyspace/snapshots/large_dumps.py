@@ -46,7 +46,7 @@ def hashed_pieces(
     return size, _even(head, _dump(value, packed, hashes.contents))
 
 
-def _packed(code: str, numbers: "array[int]") -> bytes:
+def _packed(code: str, numbers: array[int]) -> bytes:
     return pack(f"<{len(numbers)}{code}", *numbers)
 
 

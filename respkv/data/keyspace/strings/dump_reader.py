@@ -64,7 +64,7 @@ class DumpReader:
         """Return the next fields."""
         return layout.unpack(self.read(layout.size))
 
-    def numbers(self, code: str, count: int) -> "array[Any]":
+    def numbers(self, code: str, count: int) -> array[Any]:
         """Return the next little-endian numbers, of the type that `array` has for this code."""
         numbers = array(code)
         for left in range(count * numbers.itemsize, 0, -PART_BYTES):

@@ -129,7 +129,7 @@ class LongString:
         thaw.callback(frozen.clear)
         return map(bytes, map(frozen.pop, sorted(frozen)))
 
-    def copy(self) -> "LongString":
+    def copy(self) -> LongString:
         """Return an independent copy."""
         return of_blocks(
             {number: bytes(block) for number, block in self.blocks.items()},
@@ -148,9 +148,7 @@ def of_blocks(
     return string
 
 
-def growing(
-    value: "bytes | bytearray | LongString | None", size_min: int
-) -> "bytearray | LongString":
+def growing(value: bytes | bytearray | LongString | None, size_min: int) -> bytearray | LongString:
     """Return `value` as a string to change in place, filled up to `size_min` bytes with zeros."""
     if isinstance(value, LongString):
         value.grow(size_min)

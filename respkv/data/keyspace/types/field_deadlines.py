@@ -81,7 +81,7 @@ class MemoryDeadlines(FieldDeadlines):
             if self._sorted is not None:
                 self._sorted.add(float(deadline_ms), self._fields.items[position])
 
-    def set_all(self, by_position: "array[int]") -> None:
+    def set_all(self, by_position: array[int]) -> None:
         """Replace the deadlines of all fields."""
         self.by_position = by_position
         self.count = len(by_position) - by_position.count(NEVER)
@@ -131,7 +131,7 @@ class MemoryDeadlines(FieldDeadlines):
         sorted_bytes = 0 if self._sorted is None else SORTED_BYTES * self.count
         return FIXED_BYTES + 8 * len(self.by_position) + sorted_bytes
 
-    def copy_for(self, fields: IndexedSet) -> "MemoryDeadlines":
+    def copy_for(self, fields: IndexedSet) -> MemoryDeadlines:
         """Return an independent copy, for a copy of the hash's fields."""
         other = MemoryDeadlines(fields)
         other.by_position = self.by_position[:]

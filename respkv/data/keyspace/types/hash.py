@@ -83,7 +83,7 @@ class Hash(IndexedContainer):
         deadline_ms = NEVER if self.deadlines is None else self.deadlines.get(field)
         return None if deadline_ms == NEVER else deadline_ms
 
-    def deadlines_between(self, start: int, end: int) -> "array[int]":
+    def deadlines_between(self, start: int, end: int) -> array[int]:
         """Return the deadline, or NEVER, of each of the same fields as `rows`."""
         deadlines, fields = self.deadlines, self.rows(start, end)[0]
         return array("Q", [NEVER if deadlines is None else deadlines.get(at) for at in fields])
@@ -144,7 +144,7 @@ class MemoryHash(Hash):
             self.deadlines = self._deadlines = MemoryDeadlines(self.fields)
         return self._deadlines
 
-    def deadlines_between(self, start: int, end: int) -> "array[int]":
+    def deadlines_between(self, start: int, end: int) -> array[int]:
         if self._deadlines is None:
             return super().deadlines_between(start, end)
         return self._deadlines.by_position[start:end]
@@ -212,7 +212,7 @@ class MemoryHash(Hash):
         size += strings_overhead(self.values, are_distinct=False)
         return size if self._deadlines is None else size + self._deadlines.memory_bytes()
 
-    def copy(self) -> "MemoryHash":
+    def copy(self) -> MemoryHash:
         other = MemoryHash()
         other.fields = self.fields.copy()
         other.values = self.values.copy()

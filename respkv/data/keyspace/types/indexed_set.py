@@ -1,12 +1,10 @@
 """A set of byte strings in a dense list, for O(1) random picks and cursor scans."""
 
 from collections.abc import MutableSequence
-from typing import Final, TypeVar
+from typing import Final
 
 from respkv.data.keyspace.types.memory_estimate import positions_bytes, strings_overhead
 from respkv.data.keyspace.types.shrinking import shrink_dict
-
-Item = TypeVar("Item")
 
 BULK: Final = 16  # items; adding this many together is faster than one by one
 ORDERED_MAX: Final = 128  # up to this size removal keeps the items in order, as Redis' listpacks do
@@ -93,7 +91,7 @@ class IndexedSet:
         """Return the estimated memory besides the bytes of the items."""
         return positions_bytes(len(self.items)) + strings_overhead(self.items, are_distinct=True)
 
-    def copy(self) -> "IndexedSet":
+    def copy(self) -> IndexedSet:
         """Return an independent copy."""
         other = IndexedSet()
         other.items = self.items.copy()
@@ -114,7 +112,7 @@ class IndexedSet:
         return count
 
 
-def close_gap(items: MutableSequence[Item], position: int) -> None:
+def close_gap[Item](items: MutableSequence[Item], position: int) -> None:
     """Remove `items[position]` the way `IndexedSet` does, so that parallel lists stay aligned."""
     if len(items) <= ORDERED_MAX:
         del items[position]

@@ -350,7 +350,7 @@ class MemoryList(List):
     def unpacked_bytes(self) -> int:
         return self.memory_bytes() + LOOSE_ITEM_BYTES * self._packed_items
 
-    def copy(self) -> "MemoryList":
+    def copy(self) -> MemoryList:
         other = MemoryList()
         for block in self._blocks:
             other._blocks.append(block.copy())

@@ -56,7 +56,7 @@ class Block:
         self.items = _unpacked(self.packed, self.count)
         self.packed = b""
 
-    def copy(self) -> "Block":
+    def copy(self) -> Block:
         """Return an independent copy."""
         other = Block(self.items.copy())
         other.count, other.packed = self.count, self.packed

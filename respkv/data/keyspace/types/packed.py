@@ -110,7 +110,7 @@ class Packed(Container):
         """Return the `header` for a dump; it is empty if a high-water mark does not fit."""
         return header(dumped[0], dumped[0], longest)
 
-    def copy(self) -> "Packed":
+    def copy(self) -> Packed:
         return type(self)(self.data)
 
     def may_need_other_form(self, elements_max: int) -> bool:

@@ -84,7 +84,7 @@ class Set(IndexedContainer):
         """Return all members as a new list."""
         return self.rows(0, len(self))[0]
 
-    def of_remaining(self, members: list[bytes], keeps_peak: bool = True) -> "Set":
+    def of_remaining(self, members: list[bytes], keeps_peak: bool = True) -> Set:
         """Return a new set of some of the members, by default with the same high-water marks."""
         other = MemorySet()
         other.peak_entries, other.only_integers = self.peak_entries * keeps_peak, self.only_integers
@@ -191,7 +191,7 @@ class MemorySet(Set):
     def memory_bytes(self) -> int:
         return SET_BYTES + self.payload_bytes + self.members.overhead_bytes()
 
-    def copy(self) -> "MemorySet":
+    def copy(self) -> MemorySet:
         other = MemorySet()
         other.members = self.members.copy()
         other.payload_bytes = self.payload_bytes

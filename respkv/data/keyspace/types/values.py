@@ -53,11 +53,11 @@ class Container:
         """Return whether this unpacked value may have a packed form, without traversing it."""
         return False
 
-    def packed(self) -> "Container | None":
+    def packed(self) -> Container | None:
         """Return the packed form of a value that `is_small`; None if an element is too long."""
         return None
 
-    def unpacked(self) -> "Container":
+    def unpacked(self) -> Container:
         """Return this value, or its equivalent with objects if it is packed or flat."""
         return self
 
@@ -80,7 +80,7 @@ class Container:
         """Like `memory_bytes`, but with all elements unpacked for a command."""
         return self.memory_bytes()
 
-    def copy(self) -> "Container":
+    def copy(self) -> Container:
         """Return an independent copy. Whoever holds a paged one must drop its subtables."""
         return self.with_subtables([each.copy(each.registry) for each in self.subtables()])
 
@@ -131,11 +131,11 @@ class Container:
         """Return the estimated memory of the elements in that head."""
         return 0
 
-    def with_subtables(self, subtables: list[Any]) -> "Container":
+    def with_subtables(self, subtables: list[Any]) -> Container:
         """Return an equal paged value that uses these copies of its subtables."""
         raise NotImplementedError
 
-    def view(self) -> "Container":
+    def view(self) -> Container:
         """Return the present content, for a reader that takes several steps. No key may hold it."""
         if not self.is_paged():
             return self.copy()

@@ -62,7 +62,7 @@ class ZSet(IndexedContainer):
         """Give `member` this score; return whether the member is new."""
 
     @abstractmethod
-    def without(self, start: int, stop: int) -> "ZSet":
+    def without(self, start: int, stop: int) -> ZSet:
         """Return a new sorted set without the ranks start <= rank < stop, in log order."""
 
     def add_new(self, members: list[bytes], scores: list[float]) -> bool:
@@ -182,7 +182,7 @@ class MemoryZSet(ZSet):
             self._forget(member)
         return members if names_them else None
 
-    def without(self, start: int, stop: int) -> "MemoryZSet":
+    def without(self, start: int, stop: int) -> MemoryZSet:
         size = len(self.members.items)
         remaining = self._index.members(0, start) + self._index.members(stop, size)
         positions = sorted([self.members.positions[member] for member in remaining])
@@ -212,7 +212,7 @@ class MemoryZSet(ZSet):
         entries = self.members.overhead_bytes() + ENTRY_BYTES * len(self.members.items)
         return ZSET_BYTES + self.payload_bytes + entries
 
-    def copy(self) -> "MemoryZSet":
+    def copy(self) -> MemoryZSet:
         other = MemoryZSet()
         other.members = self.members.copy()
         other.scores = self.scores[:]

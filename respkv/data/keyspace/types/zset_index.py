@@ -40,7 +40,7 @@ class ScoreOrder:
         """Return the members of the same entries as `slice`."""
 
     @abstractmethod
-    def scores(self, start: int, stop: int, reverse: bool = False) -> "array[float]":
+    def scores(self, start: int, stop: int, reverse: bool = False) -> array[float]:
         """Return the scores of the same entries as `slice`."""
 
     @abstractmethod
@@ -97,7 +97,7 @@ class ScoreIndex(ScoreOrder):
             known = self.scores(0, self._count).tolist()
             self._fill(known + scores, self.members(0, self._count) + members)
 
-    def copy(self) -> "ScoreIndex":
+    def copy(self) -> ScoreIndex:
         """Return an independent copy."""
         other = ScoreIndex()
         other._count = self._count
@@ -139,7 +139,7 @@ class ScoreIndex(ScoreOrder):
             found.reverse()
         return found
 
-    def scores(self, start: int, stop: int, reverse: bool = False) -> "array[float]":
+    def scores(self, start: int, stop: int, reverse: bool = False) -> array[float]:
         found = array("d")
         for at, offset, end in self._parts(start, stop):
             found += self._scores[at][offset:end]
@@ -316,7 +316,7 @@ class ScoreIndex(ScoreOrder):
         return first + at, rank - (ends[at - 1] if at else 0)
 
 
-def _sort_ties(scores: "array[float]", members: list[bytes]) -> None:
+def _sort_ties(scores: array[float], members: list[bytes]) -> None:
     """Sort the members of each score."""
     same: list[bool] = list(map(eq, scores, islice(scores, 1, None)))
     left = sum(same)

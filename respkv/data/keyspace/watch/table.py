@@ -20,7 +20,7 @@ WATCHED_KEY_BYTES: Final = 400  # in the table and on the connection, without th
 class WatchedKey:
     """An entry of the table. All clients that watch the key until its next change share it."""
 
-    def __init__(self, owner: "dict[bytes, WatchedKey]", key: bytes, since: int) -> None:
+    def __init__(self, owner: dict[bytes, WatchedKey], key: bytes, since: int) -> None:
         self.owner = owner  # has this entry until the key changes, or its last watcher leaves
         self.key = key
         self.since = since  # the key's counter when the entry was made
@@ -86,7 +86,7 @@ class WatchTable:
         committed = self._before_wave
         return counter if committed is None else max(counter, committed[counter_of(db, key)])
 
-    def move_to(self, child: "WatchTable", first_slot: int) -> None:
+    def move_to(self, child: WatchTable, first_slot: int) -> None:
         """Move the keys from `first_slot` on to the table of a split's child."""
         keys, moved = self.keys_of(0), child.keys_of(0)
         for key in [key for key in keys if slot_of(key) >= first_slot]:

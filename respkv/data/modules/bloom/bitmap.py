@@ -62,7 +62,7 @@ class Bitmap:
                 self._writable(number)[offset : offset + len(part)] = part
             at += len(part)
 
-    def copy(self) -> "Bitmap":
+    def copy(self) -> Bitmap:
         """Return an independent copy, without copying any block."""
         other = Bitmap(0)
         other.size, other.blocks = self.size, self.blocks.copy()

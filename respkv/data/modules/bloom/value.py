@@ -30,7 +30,7 @@ class Layer:
         self.capacity: int = shape.capacity
         self._hashes: int = shape.hashes
 
-    def has(self, position: "u64", step: "u64") -> bool:
+    def has(self, position: u64, step: u64) -> bool:
         """Return whether all bits of an item are set."""
         bits: u64 = 8 * self.bitmap.size
         for _ in range(self._hashes):
@@ -39,7 +39,7 @@ class Layer:
             position = position + step & _MASK
         return True
 
-    def add(self, position: "u64", step: "u64") -> None:
+    def add(self, position: u64, step: u64) -> None:
         """Set the bits of an item that no layer has."""
         bits: u64 = 8 * self.bitmap.size
         for _ in range(self._hashes):
@@ -72,7 +72,7 @@ class Bloom(Container):
         counts = [layer.count for layer in self.layers]
         return Header(self.flags, self.expansion, [layer.shape for layer in self.layers], counts)
 
-    def has(self, position: "u64", step: "u64") -> bool:
+    def has(self, position: u64, step: u64) -> bool:
         """Return whether an item may have been added."""
         return any(layer.has(position, step) for layer in self.layers)
 
@@ -99,7 +99,7 @@ class Bloom(Container):
     def memory_bytes(self) -> int:
         return FILTER_BYTES + sum([LAYER_BYTES + memory_for(at.bitmap.size) for at in self.layers])
 
-    def copy(self) -> "Bloom":
+    def copy(self) -> Bloom:
         return Bloom(self.header(), [layer.bitmap.copy() for layer in self.layers])
 
     def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:

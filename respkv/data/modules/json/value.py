@@ -197,7 +197,7 @@ class Document(Container):
         TREES.use(version, self.size)
         return holder
 
-    def fork(self) -> "Document":
+    def fork(self) -> Document:
         """Return a copy in constant time. The two share all parts that neither has changed."""
         other = Document(b"")
         other.size = self.size
@@ -245,7 +245,7 @@ class Document(Container):
     def memory_bytes(self) -> int:
         return DOCUMENT_BYTES + self.size
 
-    def copy(self) -> "Document":
+    def copy(self) -> Document:
         return Document(self.dump())
 
     def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:

@@ -4,12 +4,12 @@ Compiled code turns a `Stored` into a plain float wherever its type is known to 
 """
 
 from math import isfinite, isnan
-from typing import Any, TypeAlias
+from typing import Any
 
 from respkv.data.search.aggregation.stored import Numbers, Stored
 from respkv.data.search.arguments import invalid, number_or_nan, quoted
 
-Value: TypeAlias = Any  # None, a float, bytes, or a tuple of values
+type Value = Any  # None, a float, bytes, or a tuple of values
 
 
 def as_number(value: Value) -> Value:

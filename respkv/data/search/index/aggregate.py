@@ -86,7 +86,7 @@ class Aggregate(Matches):
             columns[SCORE] = _numbers(self._final_scores(ids))
         return columns, list(columns)
 
-    def _add(self, copy: "_Copy", label: bytes, name: bytes) -> None:
+    def _add(self, copy: _Copy, label: bytes, name: bytes) -> None:
         request, schema = self._request, self._request.schema
         field, index = schema.fields.get(name), self._documents.fields.get(name)
         work = 20 * len(copy.ids)

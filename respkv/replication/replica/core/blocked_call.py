@@ -26,7 +26,7 @@ class BlockedClientCall:
         client: Client,
         call_id: BlockedCallId | None,
         timeout_ms: int,
-        request_end: Callable[["BlockedClientCall"], None],
+        request_end: Callable[[BlockedClientCall], None],
         argv: Argv,
         began_ms: int,
     ) -> None:

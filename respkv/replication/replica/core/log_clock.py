@@ -97,7 +97,7 @@ class LogClock:
             if estimate_ms >= self._raft.log_time_ms - SLEW_MAX_MS:  # else an offset is due
                 self._set(estimate_ms)
 
-    def continue_from(self, parent: "LogClock") -> None:
+    def continue_from(self, parent: LogClock) -> None:
         """Set the clock of a split's child by its parent's."""
         if not self._raft.term:  # otherwise it has had a time of its own
             self._offset_ms = parent._offset_ms

@@ -8,7 +8,7 @@ mean a slow link. After a timeout the leader sends an empty chunk behind the oth
 rejects it if it lacks an earlier one, and the leader continues from the follower's offset.
 """
 
-from typing import Final, Generic, Protocol, TypeVar
+from typing import Final, Protocol
 
 CHUNK_BYTES: Final = 256 << 10
 # To one node, of all partitions. That allows 28 MB/s at a round trip of 150 ms.
@@ -100,10 +100,7 @@ class SnapshotSource(Protocol):
         ...
 
 
-Source = TypeVar("Source", bound=SnapshotSource)
-
-
-class SnapshotSender(Generic[Source]):
+class SnapshotSender[Source: SnapshotSource]:
     """The leader's state of a snapshot transfer to one follower."""
 
     def __init__(self, source: Source, peer: int, configuration: bytes = b"") -> None:

@@ -10,7 +10,7 @@ import os
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from respkv.base.config import Config
 from respkv.base.system import system
@@ -25,8 +25,8 @@ FROM_VALKEY: Final = f"{RECORD}/valkey"  # in a record of 0.6.0, which has no RE
 RELEASE: Final = f"{RECORD}/release"  # has a name such as redis-7.4 in place of the SHA-256
 UNREADABLE: Final = "unreadable"  # begins what a fingerprint has in place of the SHA-256
 
-Fingerprint: TypeAlias = list[Any]  # the size, the modification time in ns, and the SHA-256
-Fingerprints: TypeAlias = dict[str, Fingerprint]
+type Fingerprint = list[Any]  # the size, the modification time in ns, and the SHA-256
+type Fingerprints = dict[str, Fingerprint]
 
 
 def redis_files(config: Config, *, are_needed: bool) -> list[Path]:

@@ -7,7 +7,7 @@ import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
-from typing import IO, Final, TypeVar
+from typing import IO, Final
 
 from respkv.base.errors import CommandError
 from respkv.base.semantics import CLUSTER_RDB_SEMANTICS
@@ -25,7 +25,6 @@ from respkv.server.node.process_service import SaveStatus
 from respkv.server.node.waiting.drain import DONE
 
 logger = logging.getLogger("respkv")
-_T = TypeVar("_T")
 
 SAVE_FAILED: Final = "save_failed"
 LAST_WRITES_MS: Final = 60_000  # for the writes in flight at SHUTDOWN SAVE
@@ -200,7 +199,7 @@ def _reason(error: Exception) -> str:
     return str(error)
 
 
-async def _on_thread(work: Callable[[], _T]) -> _T:
+async def _on_thread[T](work: Callable[[], T]) -> T:
     """A cancellation waits for the thread, which must not outlive the lock of the directory."""
     future = asyncio.get_running_loop().run_in_executor(None, work)
     try:

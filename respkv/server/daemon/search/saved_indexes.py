@@ -83,7 +83,7 @@ class SavedIndexes:
         local.is_loading, state.saved_count = True, 0
         self._runtime.run_blocking(partial(self._load, state.file_name, loaded), adopt)
 
-    def _load(self, name: str, loaded: "list[Index]") -> None:
+    def _load(self, name: str, loaded: list[Index]) -> None:
         from respkv.server.daemon.search.index_file import load
 
         try:

@@ -36,7 +36,7 @@ class Reading:
     cluster_ms: int | None = None
     before_jump_ms: int | None = None
 
-    def agrees_with(self, other: "Reading") -> bool:
+    def agrees_with(self, other: Reading) -> bool:
         """Return whether the two wall clocks may be within the tolerated skew."""
         return abs(self.wall_ms - other.wall_ms) <= SKEW_MAX_MS + self.error_ms + other.error_ms
 

@@ -50,7 +50,7 @@ def link_grace_ms(election_timeout_ms: int) -> int:
 class DialingProtocol(PeerProtocol):
     """An outbound peer connection. After the handshake it only sends."""
 
-    def __init__(self, link: "PeerLink", address: str, peer_id: str, secret_number: int) -> None:
+    def __init__(self, link: PeerLink, address: str, peer_id: str, secret_number: int) -> None:
         super().__init__(link.identity, link.refusals, link.counters)
         self.address = address
         self.peer_id = peer_id
@@ -389,6 +389,6 @@ class PeerLink:
         return self._dialed
 
 
-def _report_failure(dialing: "asyncio.Task[None]") -> None:
+def _report_failure(dialing: asyncio.Task[None]) -> None:
     if not dialing.cancelled() and dialing.exception() is not None:
         logger.error("dialing a peer has stopped after an error", exc_info=dialing.exception())

@@ -63,7 +63,7 @@ UNAUTHENTICATED_MAX: Final = 64  # connections that are not authenticated yet
 class AcceptedProtocol(PeerProtocol):
     """An inbound peer connection. After the handshake it only receives."""
 
-    def __init__(self, network: "PeerNetwork") -> None:
+    def __init__(self, network: PeerNetwork) -> None:
         super().__init__(network.identity, network.refusals, network.counters)
         self.number = 0  # the peer's node number, once authenticated
         self.introduction = b""

@@ -59,7 +59,7 @@ class ClientPrefixes:
         if prefix or not self._has_empty():
             self.ordered.add(prefix)
 
-    def copy(self) -> "ClientPrefixes":
+    def copy(self) -> ClientPrefixes:
         """Return the same prefixes, to be changed independently."""
         copied = ClientPrefixes()
         copied.ordered = self.ordered.copy()

@@ -29,7 +29,7 @@ def _scope() -> list[str | None]:
     return [socket.gethostname(), *map(os.environ.get, variables)]
 
 
-def _options_for(config: "Config") -> dict[str, Any]:
+def _options_for(config: Config) -> dict[str, Any]:
     hosts = [each.removeprefix("-") for each in config["bind"].split()] or ["*"]
     hosts = [_LOOPBACK.get(host, host) for host in hosts]
     has_tls = not config["port"] and bool(config["tls-port"])
@@ -51,7 +51,7 @@ def _options_for(config: "Config") -> dict[str, Any]:
     }
 
 
-def record_address(config: "Config") -> None:
+def record_address(config: Config) -> None:
     """Record the connection options for this server, without secrets, if it runs in the image."""
     if volume := image_volume():
         with contextlib.suppress(OSError):  # the probes then use the environment

@@ -98,7 +98,7 @@ class HttpProcess:
                 await asyncio.wait_for(self._changed.wait(), pause)
             pause = min(2 * pause, RESTART_SECONDS_MAX)
 
-    def _start(self) -> "subprocess.Popen[bytes]":
+    def _start(self) -> subprocess.Popen[bytes]:
         self._sent, self._input_bytes = self._credentials(), 0
         self._is_listening = self._has_old_certificates = False
         return system.start_child(
@@ -116,7 +116,7 @@ class HttpProcess:
             },
         )
 
-    def _watch(self, process: "subprocess.Popen[bytes]") -> None:
+    def _watch(self, process: subprocess.Popen[bytes]) -> None:
         """In a thread, relay the line that the process prints once it listens; await its exit."""
         assert process.stdout is not None
         with process.stdout:

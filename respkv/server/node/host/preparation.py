@@ -5,11 +5,11 @@ import gc
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
-from typing import Final, TypeAlias
+from typing import Final
 
 from respkv.server.node.host.loading_progress import LoadingProgress
 
-Preparation: TypeAlias = Callable[[LoadingProgress], None]
+type Preparation = Callable[[LoadingProgress], None]
 
 _POLL_SECONDS: Final = 0.02
 

@@ -80,7 +80,7 @@ class ServiceManager:
         if not self._is_ready:
             notify(self._address, _EXTEND)
 
-    async def extend_stop_timeout(self, work: "asyncio.Task[None]") -> None:
+    async def extend_stop_timeout(self, work: asyncio.Task[None]) -> None:
         """Extend systemd's stop timeout repeatedly, until `work` is done."""
         while not work.done():
             notify(self._address, _EXTEND)

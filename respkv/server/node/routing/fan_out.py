@@ -33,7 +33,7 @@ Combine = Callable[[list[tuple[int, Reply]]], Reply]
 class PartitionCall(Client):
     """The internal client that receives one partition's reply; `replica` is None if remote."""
 
-    def __init__(self, fan_out: "FanOut", partition: int, replica: Replica | None) -> None:
+    def __init__(self, fan_out: FanOut, partition: int, replica: Replica | None) -> None:
         super().__init__()
         if fan_out.client is not None:
             self.principal = on_behalf_of(fan_out.client.principal.name)

@@ -26,7 +26,7 @@ class PartitionClient(Client):
     def __init__(
         self,
         connection: Session,
-        reply_order: "ReplyOrder",
+        reply_order: ReplyOrder,
         partition: int,
         moved: Callable[[Session, int], CommandError],
         runtime: Runtime,
@@ -53,7 +53,7 @@ class PartitionClient(Client):
         is_subscriber = self.connection.subscriptions is not None
         return self._reply_order.hold_message(self, publish, is_subscriber)
 
-    def expect_messages(self) -> "HeldMessages":
+    def expect_messages(self) -> HeldMessages:
         """Reserve the place of the next command's messages, which saves a search for it."""
         held = HeldMessages(self, self._reply_order)
         held.later_replies = {self: 1}
@@ -175,7 +175,7 @@ class OrderedCall:
 class HeldMessages(OrderedCall):
     """Messages of scripts or transactions, which wait in a `ReplyOrder` and in the `LogOrder`."""
 
-    def __init__(self, source: PartitionClient, reply_order: "ReplyOrder") -> None:
+    def __init__(self, source: PartitionClient, reply_order: ReplyOrder) -> None:
         super().__init__(_do_nothing, False)
         self.source = source
         self.reply_order = reply_order
@@ -244,7 +244,7 @@ class LogOrder:
         first = self._queues[held.source.partition][0] if held.messages else held
         return None if first is held else first
 
-    def _waits_for(self, first: HeldMessages, reply_order: "ReplyOrder") -> bool:
+    def _waits_for(self, first: HeldMessages, reply_order: ReplyOrder) -> bool:
         for _ in range(len(self._queues)):
             if first.reply_order is reply_order:
                 return True

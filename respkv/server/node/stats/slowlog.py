@@ -164,7 +164,7 @@ def redacted(argv: Argv) -> Argv:
     return argv
 
 
-def _hide(argv: Argv, indexes: "range | list[int]") -> Argv:
+def _hide(argv: Argv, indexes: range | list[int]) -> Argv:
     return [REDACTED if at in indexes else argument for at, argument in enumerate(argv)]
 
 

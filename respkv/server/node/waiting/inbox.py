@@ -40,7 +40,7 @@ PARSED_COMMAND_BYTES: Final = 200  # of memory, besides its RESP form
 class Wait:
     """One wait of one inbox. A handler that replies later returns it in place of the reply."""
 
-    def __init__(self, inbox: "Inbox", reason: Reason, began_ms: int) -> None:
+    def __init__(self, inbox: Inbox, reason: Reason, began_ms: int) -> None:
         self.reason = reason
         self.began_ms = began_ms  # by the monotonic clock
         self.has_timed_out = False  # set by the holder, for the command's next attempt
@@ -69,7 +69,7 @@ class Wait:
 class Inbox:
     """A connection's input that has not run: `runs`, then what the parser holds, then `backlog`."""
 
-    def __init__(self, ready: "ReadyList") -> None:
+    def __init__(self, ready: ReadyList) -> None:
         self.state = IDLE
         self.runs = NO_RUNS
         self.parser = RequestParser(0)

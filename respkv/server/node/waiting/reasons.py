@@ -16,7 +16,7 @@ ONE_CHUNK: Final = 0  # then TCP slows the client down
 TO_THE_CLOSE: Final = 1  # the close is behind that input; only a lack of memory stops the reading
 UNTIL_IT_READS: Final = 2  # the client may take its replies only once it has sent everything
 
-REASONS: Final[list["Reason"]] = []
+REASONS: Final[list[Reason]] = []
 
 
 class Reason:

@@ -199,7 +199,7 @@ class Follower:
             retrier = Retrier(self._options.timeout, self._cancel)
             return take_base(self._store, nodes, self._newest, retrier)
 
-    def _switch(self, taken: "Future[Recorder]") -> None:
+    def _switch(self, taken: Future[Recorder]) -> None:
         """Publish the new generation, and continue that one.
 
         The current one must first reach the new one's start, or the time between would be lost.

@@ -34,14 +34,14 @@ class NodeLink:
         self._thread = ThreadPoolExecutor(1)
         self._last: Future[Any] | None = None
 
-    def ask_status(self) -> "Future[Status] | None":
+    def ask_status(self) -> Future[Status] | None:
         """Request the node's status; return None if an earlier request is still unanswered."""
         if self._last is not None and not self._last.done():
             return None
         self._last = self._thread.submit(self._status)
         return self._last
 
-    def submit(self, *words: object) -> "Future[Any]":
+    def submit(self, *words: object) -> Future[Any]:
         """Send a subcommand of RESPKV.BACKUP. The future may raise ErrorReply or Unreachable."""
         return self._thread.submit(self._call, "RESPKV.BACKUP", *words)
 
@@ -50,7 +50,7 @@ class NodeLink:
         self._thread.submit(self._disconnect)
         self._thread.shutdown(wait=False)
 
-    def _status(self) -> "Status":
+    def _status(self) -> Status:
         if self._client is None:
             self._client = self._target.connect(binary=True)
         sent_ms = time.monotonic() * 1000
@@ -267,16 +267,16 @@ class Nodes:
         return bool(added)
 
 
-def _error_of(reply: "Future[Status] | None") -> BaseException | None:
+def _error_of(reply: Future[Status] | None) -> BaseException | None:
     return reply.exception() if reply is not None and reply.done() else None
 
 
-def _is_denied(reply: "Future[Status] | None") -> bool:
+def _is_denied(reply: Future[Status] | None) -> bool:
     error = _error_of(reply)
     return isinstance(error, ErrorReply) and is_login_refused(error)
 
 
-def _problem_of(link: NodeLink, reply: "Future[Status] | None") -> str:
+def _problem_of(link: NodeLink, reply: Future[Status] | None) -> str:
     error = _error_of(reply)
     if isinstance(error, ErrorReply):
         return f"{link.address} replies: {error}"

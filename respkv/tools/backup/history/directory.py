@@ -112,7 +112,7 @@ class SavedState:
 class Candidate:
     """What a directory can produce of a partition: a saved state, or none, and later entries."""
 
-    directory: "DataDirectory"
+    directory: DataDirectory
     partition: int
     state: SavedState | None
     log: EntryIndex | None

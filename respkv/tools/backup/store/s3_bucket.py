@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable
 from concurrent.futures import Future, wait
 from contextlib import suppress
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 import obstore.store
 from obstore.exceptions import BaseError
@@ -32,7 +32,6 @@ UPLOAD_SECONDS: Final = 60  # for each `UPLOAD_BYTES`: the store is silent durin
 UPLOAD_BYTES: Final = 8 << 20
 SMALL_BYTES: Final = 256 << 10  # uploads up to this size get `SILENCE_SECONDS`
 
-Result = TypeVar("Result")
 Guard = Callable[[], None]  # runs before each attempt, and raises to prevent it
 
 
@@ -182,7 +181,7 @@ class Bucket:
             )
         return self._clients[variant]
 
-    def _request(
+    def _request[Result](
         self,
         action: str,
         name: str,
@@ -226,7 +225,7 @@ class Bucket:
             pause, must_retry = min(2 * pause, 1.0), False
         raise BackupError(self._final_error)
 
-    def _attempt(self, call: Callable[[], Result], is_cleanup: bool) -> Result | Failure:
+    def _attempt[Result](self, call: Callable[[], Result], is_cleanup: bool) -> Result | Failure:
         """Run `call` on a thread of its own, because Ctrl-C cannot interrupt a call of obstore."""
         future: Future[Result] = Future()
 

@@ -62,7 +62,7 @@ class Change:
     step: Step
     time_ms: int
     # The changes that must be undone together with it, itself included. They share this dictionary.
-    group: "dict[Key, Change]"
+    group: dict[Key, Change]
     conflict: str = ""  # the first other write since
 
 
@@ -115,7 +115,7 @@ class Trace(Observer):
         else:
             apply_entry(keyspace, entry)
 
-    def split_off(self, keyspace: Keyspace) -> "Trace":
+    def split_off(self, keyspace: Keyspace) -> Trace:
         """Return the trace of a split's child, and move the changes of its keys there."""
         split = keyspace.split
         child = Trace(split.partition, keyspace, self._selection, self._findings, self._before_step)

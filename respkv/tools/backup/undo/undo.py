@@ -210,7 +210,7 @@ class Undo:
             change.conflict = _DIVIDED
         return not change.conflict
 
-    def _request(self, keyspace: Keyspace, change: Change) -> "_Request":
+    def _request(self, keyspace: Keyspace, change: Change) -> _Request:
         request = _Request(list(change.group.values()))
         words: list[object] = [COMMAND, b"UNCHANGED", change.key[1]]
         if self._fence is not None:

@@ -89,19 +89,19 @@ class Nodes:
         self._senders: set[asyncio.Task[None]] = set()
         self._is_linearizable = False  # otherwise reads follow the node's `replica-reads`
 
-    def linearizable(self) -> "Nodes":
+    def linearizable(self) -> Nodes:
         """Return this client, for reads from which a route concludes something."""
         nodes = copy.copy(self)
         nodes._is_linearizable = True
         return nodes
 
-    def in_database(self, db: int) -> "Nodes":
+    def in_database(self, db: int) -> Nodes:
         """Return this client for another database. A missing one fails its commands with a 400."""
         nodes = copy.copy(self)
         nodes.db = db
         return nodes
 
-    def batching(self) -> "Nodes":
+    def batching(self) -> Nodes:
         """Return a client for one request, whose concurrent writes to single keys share round trips.
 
         Requests share no writes, because each has its own `Caller`.
@@ -110,7 +110,7 @@ class Nodes:
         nodes._unsent, nodes._shares_writes = {}, True
         return nodes
 
-    def with_tickets(self, tickets: Tickets) -> "Nodes":
+    def with_tickets(self, tickets: Tickets) -> Nodes:
         """Return a client on the same connections, for one request with an Idempotency-Key."""
         nodes = copy.copy(self)
         nodes.tickets, nodes.scripts_denied_until = tickets, {}

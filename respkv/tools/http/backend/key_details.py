@@ -1,6 +1,6 @@
 """Reads the type, TTL and size of many keys, without reading their values."""
 
-from typing import Any, Final, TypeAlias, TypedDict
+from typing import Any, Final, TypedDict
 
 from redis.exceptions import ResponseError
 
@@ -8,7 +8,7 @@ from respkv.data.keyspace.slots import slot_of
 from respkv.tools.http.backend.client import Nodes
 from respkv.tools.http.codec.values import text_or_base64
 
-Key: TypeAlias = str | dict[str, str]  # a binary key is {"base64": ...}
+type Key = str | dict[str, str]  # a binary key is {"base64": ...}
 
 _COMMANDS: Final = ((b"TYPE",), (b"PTTL",), (b"MEMORY", b"USAGE"))
 

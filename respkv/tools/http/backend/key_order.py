@@ -2,14 +2,12 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Hashable, Iterable
-from typing import Final, TypeVar
+from typing import Final
 
 CONCURRENCY_MAX: Final = 32  # leaves pooled connections for other requests
 
-Result = TypeVar("Result")
 
-
-async def in_order(
+async def in_order[Result](
     calls: Iterable[tuple[Hashable, Callable[[], Awaitable[Result]]]],
 ) -> list[Result]:
     """Run calls concurrently, but sequentially per key; return the results in input order."""

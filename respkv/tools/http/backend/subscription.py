@@ -21,7 +21,7 @@ class Subscription:
         self._received = received
 
     @classmethod
-    async def open(cls, nodes: Nodes, argv: Argv) -> "Subscription":
+    async def open(cls, nodes: Nodes, argv: Argv) -> Subscription:
         """Run SUBSCRIBE or PSUBSCRIBE; raises as `Nodes.call` does."""
         address = nodes.topology.default_node
         try:

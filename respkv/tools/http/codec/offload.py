@@ -6,7 +6,7 @@ Converting a large value takes up to seconds and holds the GIL, which would stal
 import asyncio
 import marshal
 from collections.abc import Callable
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 from respkv.base.own_modules import run_module
 from respkv.tools.http.codec.worker import EXIT_BAD_INPUT
@@ -15,12 +15,11 @@ from respkv.tools.http.problems import Problem
 LARGE_BYTES: Final = 512 << 10  # smaller inputs are converted inline, in a few milliseconds
 WORKERS_MAX: Final = 2
 
-Result = TypeVar("Result")
 
 _worker_slots: Final = asyncio.Semaphore(WORKERS_MAX)
 
 
-async def offload(function: Callable[..., Result], *arguments: Any) -> Result:
+async def offload[Result](function: Callable[..., Result], *arguments: Any) -> Result:
     """Run a function of this package, in a worker process if its arguments are large.
 
     Raises:

@@ -52,7 +52,7 @@ class Activity:
         self._histograms: defaultdict[str, Counter[int]] = defaultdict(Counter)
 
     @classmethod
-    def from_info(cls, fields: dict[str, str], kinds: dict[str, str]) -> "Activity":
+    def from_info(cls, fields: dict[str, str], kinds: dict[str, str]) -> Activity:
         """Read a node's counters. `kinds` maps command names to "read" or "write"."""
         activity = cls()
         for command, counts in application_commands(fields).items():
@@ -71,7 +71,7 @@ class Activity:
                 activity._histograms[name][int(bound)] = int(calls)
         return activity
 
-    def since(self, before: "Activity") -> "Activity":
+    def since(self, before: Activity) -> Activity:
         """Return the increase since `before`. A counter that was reset has none."""
         increase = Activity()
         increase.calls, increase.usec = self.calls - before.calls, self.usec - before.usec
@@ -83,7 +83,7 @@ class Activity:
             increase._histograms[name] = histogram - before._histograms[name]
         return increase
 
-    def add(self, other: "Activity") -> None:
+    def add(self, other: Activity) -> None:
         """Add the activity of another node or interval."""
         self.calls.update(other.calls)
         self.usec.update(other.usec)

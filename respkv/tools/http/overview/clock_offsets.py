@@ -3,13 +3,13 @@
 from collections import deque
 from collections.abc import Mapping
 from statistics import median_low
-from typing import Final, TypeAlias
+from typing import Final
 
 READINGS_MAX: Final = 10  # per node; clocks drift, so older readings would mislead
 
 # The least and the most that a wall clock can be ahead of the monotonic clock here, in seconds: the
 # node read its clock at some time between our request and its reply.
-Bounds: TypeAlias = tuple[float, float]
+type Bounds = tuple[float, float]
 
 
 class ClockOffsets:

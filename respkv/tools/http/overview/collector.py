@@ -10,7 +10,7 @@ import logging
 import time
 from collections import Counter
 from dataclasses import asdict
-from typing import Any, Final, TypeAlias, cast
+from typing import Any, Final, cast
 
 from redis.exceptions import ResponseError
 
@@ -73,7 +73,7 @@ class NodeInfo:
         return int(self.fields.get(field, 0))
 
 
-Infos: TypeAlias = dict[tuple[str, int], NodeInfo | None]  # by address; None: no reply
+type Infos = dict[tuple[str, int], NodeInfo | None]  # by address; None: no reply
 
 
 class Collector:

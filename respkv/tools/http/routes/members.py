@@ -9,7 +9,7 @@ import json
 import os
 import time
 from collections.abc import Callable
-from typing import Annotated, Any, Final, Literal, NotRequired, TypedDict, TypeVar, cast
+from typing import Annotated, Any, Final, Literal, NotRequired, TypedDict, cast
 
 from fastapi import APIRouter, Body, Request, Response
 from pydantic import BaseModel, Field
@@ -32,7 +32,6 @@ from respkv.tools.remote.target import Target
 
 router = APIRouter(prefix="/cluster", tags=["cluster"])
 
-T = TypeVar("T")
 
 REPLY_TIMEOUT_SECONDS: Final = 2.0  # a slower node is left out
 COMMIT_TIMEOUT_SECONDS: Final = 5.0
@@ -394,7 +393,7 @@ async def _replace(request: Request, response: Response, old_id: str, new_id: st
     return await _run(request, replace)
 
 
-async def _run(request: Request, work: Callable[[Target], T]) -> T:
+async def _run[T](request: Request, work: Callable[[Target], T]) -> T:
     """Run blocking admin requests, and raise their failure as a `Problem`."""
     try:
         return await run_in_threadpool(work, await _target(request))

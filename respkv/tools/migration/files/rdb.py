@@ -3,7 +3,7 @@
 import os
 import re
 from collections.abc import Callable, Iterator
-from typing import IO, Any, Final, TypeAlias
+from typing import IO, Any, Final
 
 from respkv.base.errors import BadDataFormat
 from respkv.data.keyspace.rdb import file_format as opcodes
@@ -40,8 +40,8 @@ WINDOW_BYTES: Final = 1 << 20
 DIAGNOSED_BYTES_MAX: Final = 8 << 20
 
 # Database, key, value, deadline (Unix milliseconds, or 0), and the size of the encoded value
-KeyRecord: TypeAlias = tuple[int, bytes, Neutral, int, int]
-Progress: TypeAlias = Callable[[int], object]  # takes the bytes read since the last call
+type KeyRecord = tuple[int, bytes, Neutral, int, int]
+type Progress = Callable[[int], object]  # takes the bytes read since the last call
 
 REMEDY: Final = "Copy the file again, or let the server write a new one with BGSAVE"
 _COMPRESSORS: Final = {

@@ -4,7 +4,7 @@ import tempfile
 import threading
 from collections.abc import Callable
 from contextlib import closing
-from typing import IO, Any, Final, TypeAlias
+from typing import IO, Any, Final
 
 from respkv.tools.backup.scratch import scratch_directory
 from respkv.tools.migration.command_stream import CommandStream
@@ -44,7 +44,7 @@ _VALKEY_JSON: Final = b"module:name=json,"  # in INFO; RedisJSON has the name Re
 PHASES: Final = ("connecting", "receiving", "checking", "loading", "following")
 CONNECTING, RECEIVING, CHECKING, LOADING, FOLLOWING = PHASES
 
-Report: TypeAlias = Callable[[str, str, dict[str, Any]], None]  # an event, its text, its fields
+type Report = Callable[[str, str, dict[str, Any]], None]  # an event, its text, its fields
 
 
 def client_name(deployment: Deployment) -> str:

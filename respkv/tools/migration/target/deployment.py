@@ -54,7 +54,7 @@ class Position:
         return json.dumps(self, default=lambda each: list(vars(each).values())).encode()
 
     @staticmethod
-    def decode(stored: bytes) -> "Position":
+    def decode(stored: bytes) -> Position:
         """Return a stored position. After a failed batch or an eviction, it has no offset."""
         encoded, _, damage = stored.partition(b"\n")
         request, *fields = json.loads(encoded)

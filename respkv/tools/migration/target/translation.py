@@ -1,6 +1,6 @@
 """Turns a command of an AOF or a replication stream into the commands that the target runs."""
 
-from typing import Final, TypeAlias
+from typing import Final
 
 from respkv.base.errors import CommandError
 from respkv.base.module_list import load
@@ -29,7 +29,7 @@ from respkv.tools.migration.unsupported import (
 load("commands")
 
 # The target's database, a key of the command or b"", and the command with its name in upper case
-Write: TypeAlias = tuple[int, bytes, Argv]
+type Write = tuple[int, bytes, Argv]
 
 GEO_STORES: Final = frozenset((b"GEOSEARCHSTORE", b"GEORADIUS", b"GEORADIUSBYMEMBER"))
 _IGNORED: Final = frozenset((b"PING", b"REPLCONF", b"PUBLISH", b"SPUBLISH", b"SCRIPT"))

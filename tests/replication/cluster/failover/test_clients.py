@@ -189,7 +189,7 @@ def test_redis_benchmark_follows_leaders_that_move(tmp_path: Path) -> None:
 
 
 def wait_until_all_are_written(
-    local_cluster: LocalCluster, benchmark: "subprocess.Popen[bytes]"
+    local_cluster: LocalCluster, benchmark: subprocess.Popen[bytes]
 ) -> None:
     """Wait until every leader holds keys."""
     wait_until(

@@ -20,7 +20,7 @@ def is_loading(node: LocalNode) -> bool:
     return str(node.call("GET", "key")).startswith("LOADING ")
 
 
-def cluster_cli(asked: ServerProcess, *words: str) -> "subprocess.CompletedProcess[str]":
+def cluster_cli(asked: ServerProcess, *words: str) -> subprocess.CompletedProcess[str]:
     """Run `respkv cluster` against a running node."""
     command = [sys.executable, "-m", "respkv", "cluster", *words, "--port", str(asked.port)]
     return subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)

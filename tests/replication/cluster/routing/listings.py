@@ -42,7 +42,7 @@ class Failed(Exception):
 class _Connection(Probe):
     """Passes each reply to its client; the end of the connection counts as an error."""
 
-    lister: "Lister"
+    lister: Lister
 
     def data_received(self, data: bytes) -> None:
         super().data_received(data)

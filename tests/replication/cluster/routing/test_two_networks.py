@@ -45,7 +45,7 @@ class Host:
     def run(self, line: str) -> None:
         subprocess.run(self.command(*line.split()), check=True)
 
-    def neighbour(self, name: str, network: str) -> "Host":
+    def neighbour(self, name: str, network: str) -> Host:
         """Return a new host that is connected only to this one, by a veth pair."""
         other = Host(*self.command("unshare", "--net"))
         self.run(f"ip link add {name} type veth peer name cable netns {other.process.pid}")

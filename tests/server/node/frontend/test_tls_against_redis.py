@@ -82,7 +82,7 @@ def negotiated(server: TlsServer, ciphers: str, wanted: dict[str, ssl.TLSVersion
         return "refused"
 
 
-def answer(client: "redis.Redis[str]", *argv: str) -> str:
+def answer(client: redis.Redis[str], *argv: str) -> str:
     try:
         return str(client.execute_command(*argv))
     except redis.ResponseError as error:

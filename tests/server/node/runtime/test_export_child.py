@@ -24,7 +24,7 @@ def directory_with_keys(tmp_path: Path) -> Path:
 
 def build(
     directory: Path, server_pid: int, output: int = subprocess.PIPE, target: str = "snapshot-target"
-) -> "subprocess.CompletedProcess[bytes]":
+) -> subprocess.CompletedProcess[bytes]:
     (checkpoint,) = directory.glob("checkpoint-*")
     return subprocess.run(
         [

@@ -26,7 +26,7 @@ def helper_of(server: ServerProcess) -> int:
     return int(children[0])
 
 
-def write_until_closed(client: "redis.Redis", first: int, padding: str) -> int:
+def write_until_closed(client: redis.Redis, first: int, padding: str) -> int:
     """Write consecutive numbers until disconnected; return the last acknowledged one."""
     for number in range(first, WRITES_MAX):
         try:

@@ -63,7 +63,7 @@ def warnings_of(server: ServerProcess) -> list[dict[str, Any]]:
     return [line for line in lines if line.get("event") == "ended_by_script"]
 
 
-def salvage(directory: Path, *options: str) -> "subprocess.CompletedProcess[str]":
+def salvage(directory: Path, *options: str) -> subprocess.CompletedProcess[str]:
     arguments = [sys.executable, "-m", "respkv", "wal", "salvage", str(directory), *options]
     return subprocess.run(arguments, capture_output=True, text=True, check=False)
 

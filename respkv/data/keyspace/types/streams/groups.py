@@ -237,7 +237,7 @@ class Group:
             return len(taken) or 1
         return 0
 
-    def reloaded(self, new: "NewGroup") -> "Group":
+    def reloaded(self, new: NewGroup) -> Group:
         """Return an independent copy, in the form that `new` gives it."""
         dump = GroupDump(self)
         reader = DumpReader(b"", (), chain(dump.pieces(), dump.extension()))

@@ -122,14 +122,14 @@ class Node(Container):
         """Release over-allocated memory: later entries go to other nodes."""
         self._copy_entries_of(self)
 
-    def copy(self) -> "Node":
+    def copy(self) -> Node:
         other = Node(self.first, self.fields)
         other._copy_entries_of(self)
         other.last, other.deleted, other.live = self.last, self.deleted, self.live
         other.listpack_bytes = self.listpack_bytes
         return other
 
-    def _copy_entries_of(self, source: "Node") -> None:
+    def _copy_entries_of(self, source: Node) -> None:
         self.data = source.data[:]
         self.ms = source.ms[:]
         self.sequence = source.sequence[:]

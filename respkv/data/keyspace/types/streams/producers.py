@@ -55,7 +55,7 @@ class Producers:
         # Producers by their latest record, and each one's records; oldest first.
         self._records: OrderedDict[bytes, OrderedDict[bytes, Record]] = OrderedDict()
 
-    def emptied(self) -> "Producers":
+    def emptied(self) -> Producers:
         """Return a copy of the settings and counters, without records."""
         other = Producers(self.duration_s, self.maxsize)
         other.added, other.duplicates = self.added, self.duplicates

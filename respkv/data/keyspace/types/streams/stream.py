@@ -123,7 +123,7 @@ class Stream(Container):
                 group.drop_index()
         self.last_id = last_id
 
-    def pop_group(self, name: bytes) -> "Stream":
+    def pop_group(self, name: bytes) -> Stream:
         """Remove a group, and return it wrapped in an otherwise empty stream for lazy freeing."""
         taken = Stream()
         taken.groups[name] = self.groups.pop(name)

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Collection, Iterable, Iterator
 from itertools import chain, islice
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 import numpy as np
 from mypy_extensions import mypyc_attr
@@ -19,8 +19,6 @@ from respkv.data.search.schema import Field, Schema
 
 PACED_ITEMS: Final = 256  # between two pauses of a large document's indexing
 
-Item = TypeVar("Item")
-Parsed = TypeVar("Parsed")
 Loader = Callable[[int], Any]  # returns a document's hash fields, or its parsed JSON
 FirstValues = Callable[[Array], list[Any]]  # of the documents at some places of an array of IDs
 
@@ -30,7 +28,7 @@ class NotIndexable(Exception):
 
 
 @mypyc_attr(serializable=True)
-class FieldIndex(Generic[Parsed]):
+class FieldIndex[Parsed]:
     """Each document is added to every field, also to those for which it has no value.
 
     It is no ABC: with a metaclass, mypyc 2.5 skips the `__init__` of a serializable class.
@@ -93,12 +91,12 @@ class FieldIndex(Generic[Parsed]):
         raise invalid(f"SORTBY is not supported for the {kind} field {name}")
 
 
-def paced(items: Collection[Item]) -> Iterable[Item]:
+def paced[Item](items: Collection[Item]) -> Iterable[Item]:
     """Return the items of a loop that lets other clients be served if it is long."""
     return items if len(items) <= PACED_ITEMS else chain.from_iterable(_parts(iter(items)))
 
 
-def _parts(items: Iterator[Item]) -> Iterator[list[Item]]:
+def _parts[Item](items: Iterator[Item]) -> Iterator[list[Item]]:
     while part := list(islice(items, PACED_ITEMS)):
         yield part
         checkpoint()

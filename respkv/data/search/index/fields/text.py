@@ -83,7 +83,7 @@ class _Batch:
         self.terms = terms
         self.documents, self.sizes, self.words = array("I"), array("i"), array("I")
 
-    def add(self, document: int, sequence: "array[int]") -> None:
+    def add(self, document: int, sequence: array[int]) -> None:
         self.documents.append(document)
         self.sizes.append(len(sequence))
         self.words += sequence
@@ -172,7 +172,7 @@ class TextIndex(FieldIndex[Parsed]):
     def _term_of(self, word: bytes) -> int:
         return 0 if word in self._stopwords else self.terms.find(word) or self._add_term(word)
 
-    def _add_postings(self, document: int, sequence: "array[int]") -> None:
+    def _add_postings(self, document: int, sequence: array[int]) -> None:
         frequencies = Counter(filter(None, paced(sequence)))
         self.top_frequencies.set(document, max(frequencies.values(), default=0))
         for term, frequency in paced(frequencies.items()):
@@ -191,7 +191,7 @@ class TextIndex(FieldIndex[Parsed]):
         if batch is not None and keeps:
             self._add_batch(batch)
 
-    def _add_batch(self, batch: "_Batch") -> None:
+    def _add_batch(self, batch: _Batch) -> None:
         if not batch.documents:
             return
         self.top_frequencies.set(batch.documents[-1], 0)  # makes room, as IDs ascend in a build

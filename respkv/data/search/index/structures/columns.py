@@ -3,14 +3,13 @@
 import mmap
 from array import array
 from collections.abc import Callable
-from typing import Any, Final, Generic, TypeAlias, TypeVar
+from typing import Any, Final
 
 import numpy as np
 from mypy_extensions import mypyc_attr
 from numpy.typing import DTypeLike, NDArray
 
-Array: TypeAlias = NDArray[Any]
-Item = TypeVar("Item")
+type Array = NDArray[Any]
 
 BYTES_OVERHEAD: Final = 41  # of a bytes object, with the allocator's mean padding
 ID: Final = np.dtype(np.uint32)
@@ -47,7 +46,7 @@ class Memory:
         self.used = 0
         self._lists: list[tuple[list[Any], int]] = []
 
-    def register(self, items: list[Item], freed_per_step: int) -> list[Item]:
+    def register[Item](self, items: list[Item], freed_per_step: int) -> list[Item]:
         self._lists.append((items, freed_per_step))
         return items
 
@@ -101,7 +100,7 @@ class Column:
 
 
 @mypyc_attr(serializable=True)
-class ObjectColumn(Generic[Item]):
+class ObjectColumn[Item]:
     """A growing list in chunks of 256. Chunks that were never written share one list.
 
     Call it without a type argument, which it would keep, and which cannot be loaded from a file.

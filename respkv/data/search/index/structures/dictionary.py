@@ -100,7 +100,7 @@ class Dictionary:
                 self._leaf_ids.release(self._leaf_order.pop(left + 1))
                 return
 
-    def with_prefix(self, prefix: bytes) -> Iterator[tuple[list[bytes], "array[int]"]]:
+    def with_prefix(self, prefix: bytes) -> Iterator[tuple[list[bytes], array[int]]]:
         """Yield the strings that start with `prefix`, and their IDs, in order and in batches."""
         end = prefix.rstrip(b"\xff")  # becomes the least string above all those, if there is one
         end = end and end[:-1] + bytes([end[-1] + 1])

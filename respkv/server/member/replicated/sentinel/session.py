@@ -62,7 +62,7 @@ _NEEDS_TLS: Final = b"DENIED sentinel-require-tls is set: connect with TLS, whic
 class SentinelSession:
     """Implements the asyncio protocol interface. It is in `sessions` while it is connected."""
 
-    def __init__(self, node: Node, sessions: dict[int, "SentinelSession"], number: int) -> None:
+    def __init__(self, node: Node, sessions: dict[int, SentinelSession], number: int) -> None:
         self._node = node
         self._sessions = sessions
         self._id = number
