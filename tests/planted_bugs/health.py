@@ -75,7 +75,7 @@ BUGS = [
         "replication/consensus/raft.py",
         [
             (
-                "committed = max(self.commit_index, self._protected_index)",
+                "committed = self.known_commit_index()",
                 "committed = self.commit_index",
             )
         ],

@@ -49,6 +49,7 @@ from respkv.data.keyspace.positions.imports import Imports
 from respkv.data.keyspace.positions.requests import Requests
 from respkv.data.keyspace.positions.restore import RestoreState
 from respkv.data.keyspace.scan_generations import ONE_PAGE_MAX, ScanGenerations
+from respkv.data.keyspace.term_history import TermHistory
 from respkv.data.keyspace.types.hash import Hash
 from respkv.data.keyspace.types.memory_estimate import (
     BUCKET_BYTES,
@@ -128,6 +129,7 @@ class Keyspace:
         self.recent_changes: RecentChanges = RecentChanges()
         self.blocked: BlockedCalls = BlockedCalls()
         self.deliveries: Deliveries = Deliveries()
+        self.terms: TermHistory = TermHistory()
         self.libraries: Libraries = Libraries()  # function libraries
         self.users: Users = Users()
         self.settings: Settings = Settings()

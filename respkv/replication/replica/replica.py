@@ -156,9 +156,12 @@ class Replica(ProposalPath):
             return
         self.log_writer.touch(self)
 
+    def keeps_committed(self) -> bool:
+        """Return False if the policy allows a power loss to take committed entries from a majority."""
+        return self.log_writer.wait_for_sync or self.is_always_synced
+
     def _handle_conflict(self, conflict: CommittedEntryConflict) -> None:
-        """Stop, unless the policy allows a power loss to take committed entries from a majority."""
-        if self.log_writer.wait_for_sync or self.is_always_synced:
+        if self.keeps_committed():
             self.runtime.fail(conflict)
         elif self.raft.ask_for_snapshot():
             logger.warning(

@@ -23,6 +23,7 @@ A chunk is one kind byte and a body, little endian throughout:
     split      P  see `halves.py`; omitted if the partition took part in no split
     changes    V  see `watch/recent_changes.py`; omitted before semantics 8
     scans      Y  see `scan_generations.py`; omitted before semantics 10, or without counters
+    terms      A  see `term_history.py`; omitted before semantics 11
     shared     T  the next string that is referenced more than once; see `strings/packed.py`
     long       L  db u32, key length u32, key, the blocks of a string that was changed in
                   place; see `strings/shared.py`

@@ -291,5 +291,11 @@ SECTIONS: Final = (
         lambda keyspace, chunk: keyspace.recent_changes.load(chunk),
     ),
     Section(b"Y", _dump_scans, lambda keyspace, chunk: keyspace.scans.load(chunk)),
+    Section(
+        b"A",
+        lambda keyspace: keyspace.terms.dump(),
+        lambda keyspace, chunk: keyspace.terms.load(chunk),
+        is_inherited=False,
+    ),
 )
 _SECTION_OF_TAG: Final = {section.tag: section for section in SECTIONS}

@@ -10,7 +10,7 @@ from typing import Final
 
 from respkv.base.buffers import COMPILED
 from respkv.base.clock import TimeSlice
-from respkv.base.entry import COMMANDS, FORWARDED, Entry
+from respkv.base.entry import COMMANDS, CONFIGURATION, FORWARDED, NOOP, Entry
 from respkv.base.errors import InvariantViolation
 from respkv.base.module_list import load
 from respkv.base.semantics import DEFAULT_SEMANTICS, SEMANTICS
@@ -125,6 +125,8 @@ class EntryReplay:
         if entry.semantics > SEMANTICS:
             raise InvariantViolation(f"{entry} was written by a newer version")
         keyspace.begin_entry(entry.term, entry.index, entry.time_ms, entry.semantics)
+        if entry.kind in (NOOP, CONFIGURATION):
+            keyspace.terms.note(entry.term, entry.index, entry.semantics)
         self._runs: Iterator[Run]
         if runs is None and is_parsed_in_parts(entry) and entry.kind in (COMMANDS, FORWARDED):
             self._all_runs, self._runs, marks = [_END_OF_PART], _runs_in_parts(entry), None

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Final
 
 from respkv.base.entry import Entry
-from respkv.base.errors import InvariantViolation
+from respkv.base.errors import CommittedEntryConflict, InvariantViolation
 from respkv.base.groups import group_name
 from respkv.base.steps import Steps, Work
 from respkv.data.keyspace.cache.backing import Backing
@@ -469,6 +469,12 @@ class SnapshotManager:
             keyspace = yield from load_state_incrementally(snapshot_chunks(backing, state), backing)
         except (LogDamaged, OSError) as error:
             self._discard(chunk, state, error)
+            return
+        index = min(chunk.index, replica.raft.known_commit_index())
+        own, theirs = replica.raft.term_at(index), keyspace.terms.term_at(index)
+        if own and theirs and own != theirs and replica.keeps_committed():
+            self.saved.remove_snapshot(state)
+            replica.runtime.fail(CommittedEntryConflict(chunk.sender, index))
             return
         if self.saved.has_checkpoint(state):  # it is wrong, and would be opened instead
             self.saved.file_set.remove_manifest(state.checkpoint)

@@ -155,6 +155,34 @@ def test_the_only_node_with_acknowledged_writes_stops_and_keeps_them(is_rebooted
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("restarts", [0, 2])
+def test_a_later_snapshot_of_another_history_replaces_no_acknowledged_write(restarts: int) -> None:
+    with SimulatedReplicatedCluster() as cluster:
+        leader, (restored, behind) = cluster.leader(), cluster.followers()
+        old = backup(restored)
+        behind.kill()
+        write(cluster, b"acknowledged")
+        leader.machine.crash(power_loss=False)
+        restore(restored, old)
+        for _ in range(restarts + 1):  # each start has a new term, and the WAL ends up without any
+            restored.kill()
+            behind.kill()
+            cluster.start(restored, behind)
+            for _ in range(3):
+                write(cluster, b"other history")
+            assert [node.call("SAVE") for node in (restored, behind)] == [b"OK"] * 2
+            cluster.advance(1)
+        restored.machine.may_exit = True
+        for _ in range(2):
+            assert "lacks committed entry" in leader.launch_until_exit()
+        assert "sending a snapshot" in restored.log_text() + behind.log_text()
+        disk = leader.machine.disk
+        files = [disk.open(f"{DIRECTORY}/{name}") for name in disk.names(DIRECTORY)]
+        content = b"".join([file.read_at(0, file.size()) for file in files])
+        assert b"acknowledged" in content
+
+
+@pytest.mark.slow
 def test_a_cluster_is_restored_from_backups_of_different_times() -> None:
     with SimulatedCluster() as cluster:
         backups = []
