@@ -88,3 +88,4 @@ SEAL_SEMANTICS: Final = 11
 ONE_RANGE_SEMANTICS: Final = 11  # a new cluster gives each leader one range of slots
 CLUSTER_RDB_SEMANTICS: Final = 11  # by default, a save in cluster mode writes an RDB file
 TERM_HISTORY_SEMANTICS: Final = 11  # the state has the index at which each recent term began
+RENAMED_LIST_SEMANTICS: Final = 11  # deliveries follow their list in RENAME and MOVE

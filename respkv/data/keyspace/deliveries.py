@@ -54,6 +54,13 @@ class Delivery:
         for element in self.resident:
             self.payload_bytes += len(element)
 
+    def moved(self, db: int, key: bytes) -> "Delivery":
+        """Return a copy for another list; a checkpoint may still read this one."""
+        copy = Delivery(db, key, self.is_left, self.resident, self.taken_ms)
+        copy.client, copy.ticket, copy.spilled = self.client, self.ticket, self.spilled
+        copy.count, copy.payload_bytes = self.count, self.payload_bytes + len(key) - len(self.key)
+        return copy
+
     def elements(self) -> list[bytes]:
         """Return the elements; raises OSError if they cannot be read."""
         return self.resident if self.spilled is None else self.spilled.read()
@@ -223,6 +230,22 @@ class Deliveries:
         """Forget the deliveries of a database that is being emptied."""
         for token in [token for token, each in self.by_token.items() if each.db == db]:
             self.remove(token)
+
+    def move(
+        self, db: int, key: bytes, new_db: int, new_key: bytes, deadline_ms: int | None
+    ) -> None:
+        """Let the deliveries follow their list, which has this deadline, in RENAME or MOVE."""
+        source = self._destinations.pop((db, key), None)
+        if source is None:
+            return
+        destination = self._destinations.setdefault((new_db, new_key), _Destination())
+        destination.deliveries += source.deliveries
+        destination.deadline_ms = NO_DEADLINE if deadline_ms is None else deadline_ms
+        self.memory_bytes += source.deliveries * (len(new_key) - len(key))
+        self.resident_bytes += source.deliveries * (len(new_key) - len(key))
+        for token, each in list(self.by_token.items()):
+            if each.db == db and each.key == key:
+                self.by_token[token] = each.moved(new_db, new_key)
 
     def swap(self, first_db: int, second_db: int) -> None:
         """Let the deliveries follow their keys in SWAPDB."""

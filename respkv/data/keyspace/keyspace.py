@@ -19,6 +19,7 @@ from respkv.base.semantics import (
     KEY_ORIGIN_SEMANTICS,
     LIST_DEADLINE_SEMANTICS,
     PROMPT_EXPIRY_SEMANTICS,
+    RENAMED_LIST_SEMANTICS,
     SCAN_SEMANTICS,
     SEMANTICS,
     WATCH_EXPIRY_SEMANTICS,
@@ -58,7 +59,7 @@ from respkv.data.keyspace.types.memory_estimate import (
 )
 from respkv.data.keyspace.types.packed import Packed
 from respkv.data.keyspace.types.streams.stream import Stream
-from respkv.data.keyspace.types.values import Container, Unloaded, Value, copy_value
+from respkv.data.keyspace.types.values import Container, Unloaded, Value, copy_value, type_name
 from respkv.data.keyspace.watch.recent_changes import (
     CHANGES_KEPT,
     UNCHANGED,
@@ -537,6 +538,8 @@ class Keyspace:
             self.notify(NEW, b"new", new_key, db)  # otherwise `set` emits the event
         self._unlink(self.database.located(key))
         self.store(db, new_key, value, deadline_ms)
+        if self.context.semantics >= RENAMED_LIST_SEMANTICS and type_name(value) == "list":
+            self.deliveries.move(self.db_index, key, db, new_key, deadline_ms)
         if not is_cached:
             self.databases[db].cache.unload(new_key)
 

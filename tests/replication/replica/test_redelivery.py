@@ -462,6 +462,26 @@ def test_a_return_after_a_change(cluster, change, check, reply):
 
 
 @pytest.mark.parametrize(
+    ("changes", "db", "key", "jobs"),
+    [
+        (f"RENAME {QUEUE} paused", 0, "paused", [b"2", b"1"]),
+        (f"RENAMENX {QUEUE} a|MOVE a 3", 3, "a", [b"2", b"1"]),
+        (f"EVAL return(redis.call('RENAME',KEYS[1],'b')) 1 {QUEUE}", 0, "b", [b"2", b"1"]),
+        (f"RENAME {QUEUE} paused|RPOP paused", 0, "paused", [b"1"]),
+        (f"SET {QUEUE} text KEEPTTL|RENAME {QUEUE} text|DEL text", 0, QUEUE, [b"1"]),
+    ],
+)
+def test_a_job_follows_its_list_to_another_key(cluster, changes, db, key, jobs):
+    node = cluster.followers()[0]
+    take(node, "1", "2")
+    node.pipeline(f"EXPIRE {QUEUE} 100", *changes.split("|"))
+    replies = lose(cluster, node).pipeline(f"SELECT {db}", f"LRANGE {key} 0 -1", f"TTL {key}")
+    assert replies[1] == jobs
+    assert 90 < replies[2] < 100
+    assert key == QUEUE or items(cluster.leader()) == []
+
+
+@pytest.mark.parametrize(
     ("before", "after", "ttl"),
     [
         ("EXPIRE {} 100", "PING", range(90, 100)),
