@@ -181,6 +181,12 @@ class Database:
         except RecordLost as loss:
             return loss.key
 
+    def check_name(self, position: int) -> None:
+        """Raise `RecordLost` if `key_at` has no name for a position."""
+        loss = self.cache.head_at(position).loss()
+        if loss is not None and loss.key is None:
+            raise loss
+
     def item_at(self, position: int) -> tuple[bytes, Value]:
         """Return the key and the value at a position below `size()`."""
         cached = self.cache.by_position.get(position)

@@ -86,7 +86,13 @@ def all_keys(keyspace: Keyspace) -> list[bytes]:
 
 
 def _existing(keyspace: Keyspace, positions: list[int]) -> list[bytes]:
-    return _unexpired(keyspace, positions, [keyspace.database.key_at(at) for at in positions])
+    """Raises `RecordLost` rather than omit an unexpired key whose name is lost."""
+    database = keyspace.database
+    keys = [database.key_at(at) for at in positions]
+    for at, key in enumerate(keys):
+        if key is None and not 0 <= database.deadlines.at(positions[at]) < keyspace.now_ms:
+            database.check_name(positions[at])
+    return _unexpired(keyspace, positions, keys)
 
 
 def _unexpired(

@@ -39,8 +39,9 @@ class KeyWalk:
         expired_before_ms: int = 0,
         inspect: Inspect | None = None,
         needs_values: bool = False,
+        skips_lost_names: bool = False,
     ) -> None:
-        """Without `needs_values`, `inspect` may get `Unloaded` ones, and no lost key."""
+        """Without `needs_values`, `inspect` may get `Unloaded` ones, also for lost values."""
         database = self._database = keyspace.databases[db]
         self._store = keyspace.backing.store
         self.hold: FileHold | None = None  # set by `Database.drop`
@@ -50,6 +51,7 @@ class KeyWalk:
         self._checks_expiry = database.may_have_expired(expired_before_ms)
         self._inspect = inspect
         self._needs_values = needs_values
+        self._skips_lost_names = skips_lost_names
         self._loss: RecordLost | None = None  # that a removal has met; the next step raises it
         self._found: list[bytes] = []  # not yet reported
         self._skipped: set[int] = set()  # positions ahead, to which a new or visited key has moved
@@ -75,7 +77,7 @@ class KeyWalk:
 
         Raises:
             TryAgain: the keyspace has been replaced or deleted.
-            RecordLost: a needed value is lost.
+            RecordLost: a name or a needed value is lost.
         """
         yield 0
         self._check_open()
@@ -155,10 +157,13 @@ class KeyWalk:
                 key, value = database.item_at(position)
             else:
                 head = database.cache.head_at(position)
-                key, value = None if head.loss() else head.key, head.value
-            if key is None or not self._inspect(key, value, deadline_ms >= 0):
+                key, value = head.key if head.has_name() else None, head.value
+            if key is not None and not self._inspect(key, value, deadline_ms >= 0):
                 return
-        if key is not None and not (
+        if key is None:
+            if not self._skips_lost_names:
+                database.check_name(position)
+        elif not (
             self._checks_expiry and has_only_expired_fields(database.expiring_hash(key), now_ms)
         ):
             self._found.append(key)

@@ -370,7 +370,7 @@ class Keyspace:
         return self._existing(key) is not None
 
     def listed(self, key: bytes) -> Value | None:
-        """Like `glance`, for a scan that has met an intact key: it is no access, hit or miss."""
+        """Like `glance`, for a scan that has met a key: it is no access, hit or miss."""
         cached = self._existing(key)
         return None if cached is None else cached.value
 

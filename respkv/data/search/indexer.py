@@ -63,7 +63,7 @@ class Walk:
     def __init__(self, keyspace: Keyspace) -> None:
         self.total = keyspace.databases[0].size()
         self.visited = 0
-        self._walk = KeyWalk(keyspace, 0)
+        self._walk = KeyWalk(keyspace, 0, skips_lost_names=True)  # searches fail meanwhile
         self._steps: Iterator[Step] | None = None
 
     def advance(self, indexes: list[LocalIndex]) -> Step:

@@ -47,7 +47,6 @@ def test_a_damaged_record_costs_only_its_key(server, damaged, way_out) -> None:
     path = restart_damaged(server, damaged)
     with Client(server.port) as client:
         assert client.call("SAVE") == b"OK"
-        assert set(client.call("SCAN", "0")[1]) - {b"key"} == {b"other"}
         assert is_lost(client.call("GET", "key"))
         assert client.call("GET", "other") == b"intact"
         server.wait(lambda: f"alarm data_damaged: {path}" in server.log_text())
@@ -57,6 +56,31 @@ def test_a_damaged_record_costs_only_its_key(server, damaged, way_out) -> None:
     server.kill()
     server.start()
     assert server.ask(b"GET key") == (b"$3\r\nnew\r\n" if "SET" in way_out else b"$-1\r\n")
+    assert "Traceback" not in server.log_text()
+
+
+@pytest.mark.parametrize("others", [0, 6_000], ids=["at once", "in steps"])
+@pytest.mark.parametrize("damaged", [b"<value>", b"key<"], ids=["value", "name"])
+def test_a_list_of_keys_never_omits_a_lost_one(server, damaged, others) -> None:
+    with Client(server.port) as client:
+        client.pipeline(*[f"SET n{number} x" for number in range(others)], "SAVE")
+    restart_damaged(server, damaged)
+    scan = "SCAN 0 COUNT 10000 MATCH"
+    with Client(server.port) as client:
+        for line in (
+            f"{scan} [ko]*",
+            "KEYS [ko]*",
+            "EVAL return(redis.call('KEYS','[ko]*')) 0",
+            "MULTI|SET written 1|KEYS [ko]*|EXEC",
+            f"{scan} o* TYPE string",
+        ):
+            reply = str(client.pipeline(*line.split("|"))[-1])
+            if damaged == b"key<":
+                assert "DAMAGED The value of a key whose name is unreadable" in reply
+            else:
+                assert ("b'other'" in reply, "b'key'" in reply) == (True, "TYPE" not in line)
+        assert str(client.pipeline(f"{scan} k* TYPE string")[0]).startswith("DAMAGED")
+        assert client.pipeline("DEL key", f"{scan} [ko]* TYPE string") == [1, [b"0", [b"other"]]]
     assert "Traceback" not in server.log_text()
 
 

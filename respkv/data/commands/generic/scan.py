@@ -28,7 +28,7 @@ from respkv.data.keyspace.iteration import (
 from respkv.data.keyspace.key_walk import KeyWalk
 from respkv.data.keyspace.keyspace import Keyspace
 from respkv.data.keyspace.scan_generations import GENERATIONS
-from respkv.data.keyspace.types.values import Value, type_name
+from respkv.data.keyspace.types.values import Unloaded, Value, type_name
 from respkv.data.wire.reply import ArrayInParts, Reply, SteppedReply
 from respkv.data.wire.streamed_reply import LONG_ITEMS
 
@@ -160,6 +160,9 @@ def scan_incrementally(
     """Return the page with these positions, whose next cursor is `cursor`."""
 
     def has_type(key: bytes, value: Value, has_deadline: bool) -> bool:
+        is_lost = isinstance(value, Unloaded) and value.loss is not None
+        if is_lost and not options.select([key]):  # otherwise `type_name` raises
+            return False
         return type_name(value).lower() == options.type_name
 
     walk = walk_keys(keyspace, start, end, None if options.type_name is None else has_type)
@@ -194,5 +197,5 @@ def _any_key(walk: KeyWalk) -> Steps[bytes | None]:
 
 
 def _type_at(keyspace: Keyspace, key: bytes) -> str:
-    value = None if keyspace.database.loss_of(key) else keyspace.listed(key)
+    value = keyspace.listed(key)
     return "" if value is None else type_name(value).lower()
