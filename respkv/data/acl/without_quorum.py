@@ -22,6 +22,26 @@ _NAMES: Final = frozenset(
     SCRIPT|KILL FUNCTION|KILL FUNCTION|STATS SHUTDOWN
     """.split()
 )
+_CHANGES: Final = frozenset(
+    b"""
+    CONFIG|SET CONFIG|REWRITE CONFIG|RESETSTAT CLIENT|KILL CLIENT|PAUSE CLIENT|UNPAUSE CLIENT|UNBLOCK
+    """.split()
+)
+ONLY_LOCAL: Final = (
+    b"TRYAGAIN no leader has confirmed this login, so the command was not run. Without a leader, "
+    b"send it from the node's own host, through 127.0.0.1 or the Unix socket"
+)
+
+
+def changes_node(command: Command, argv: Argv) -> bool:
+    """Return whether a call changes the node's options or other clients.
+
+    Without a confirmed ACL, only `default` on the node's own host may do that: an operator may
+    need it to restore the quorum, as with a new certificate.
+    """
+    if command.name == b"RESPKV.CONFIG":
+        return argv[1].upper() != b"SHARED"
+    return command.name in _CHANGES
 
 
 def allowed_without_quorum(command: Command, argv: Argv) -> bool:

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from respkv.data.acl.without_quorum import allowed_without_quorum, needs_current_acl
+from respkv.data.acl.without_quorum import allowed_without_quorum, changes_node, needs_current_acl
 from respkv.data.commands.common.glob import matcher
 from respkv.data.commands.table import ADMIN, CONNECTION, INDEXED, INTERNAL, NO_AUTH, WRITE, Command
 from respkv.data.wire.run import Argv
@@ -77,17 +77,19 @@ def needs_acl(session: Session, node: Node, command: Command, argv: Argv) -> boo
         session.permissions is not None
         or needs_current_acl(command, argv)
         or (node.users.acl_unverified and not allowed_without_quorum(command, argv))
-        or (command.flags & CONNECTION != 0 and _is_privileged(node, command, argv))
+        or (command.flags & CONNECTION != 0 and _is_privileged(session, node, command, argv))
     )
 
 
-def _is_privileged(node: Node, command: Command, argv: Argv) -> bool:
-    """Return whether a command would give an outdated login of `default` the data or a secret."""
+def _is_privileged(session: Session, node: Node, command: Command, argv: Argv) -> bool:
+    """Return whether a command would give an outdated login of `default` data, a secret or control."""
     if not node.has_peers:  # it misses no change
         return False
     if command.name == b"CONFIG|GET":
         secrets = [name.encode() for name in node.config.visible_secrets()]
         return any([matcher(each.lower())(name) for name in secrets for each in argv[2:]])
+    if not session.socket.is_local and changes_node(command, argv):
+        return True
     return command.name in (b"DEBUG", b"MIGRATE")
 
 

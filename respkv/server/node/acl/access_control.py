@@ -28,7 +28,7 @@ from respkv.data.acl.user import (
     unrestricted_rules,
     user_of,
 )
-from respkv.data.acl.without_quorum import allowed_without_quorum
+from respkv.data.acl.without_quorum import ONLY_LOCAL, allowed_without_quorum, changes_node
 from respkv.data.commands.table import NO_AUTH, SCRIPT, Argv, Command, resolve, resolve_logged
 from respkv.data.keyspace.cluster_wide.users import Users
 from respkv.data.wire.reply import Reply
@@ -601,7 +601,8 @@ class AccessControl:
         if command.name == b"CONFIG|GET":
             client.login.sees_secrets = client.login.acl_state == CURRENT
         if client.login.acl_state == UNSURE and not allowed_without_quorum(command, argv):
-            raise CommandError(NOT_CURRENT)
+            works_locally = user is None and changes_node(command, argv) and not self.acl_unverified
+            raise CommandError(ONLY_LOCAL if works_locally else NOT_CURRENT)
         if user is None:
             return
         if self.acl_unverified and client.login.limited_user and command.flags & SCRIPT:

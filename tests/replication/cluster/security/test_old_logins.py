@@ -98,3 +98,19 @@ def test_debug_migrate_and_secrets_need_a_confirmed_acl(cluster) -> None:
     assert not {b"old", b"secret"} & set(client.pipeline("CONFIG GET *")[0])
     assert client.pipeline("RESPKV.CONFIG LOCAL timeout 70")[0] == b"OK"
     assert call(node, "CONFIG GET timeout", "old") == [b"timeout", b"70"]
+
+
+def test_only_the_own_host_changes_a_node_without_a_confirmed_acl(cluster) -> None:
+    node = cluster.nodes[-1]
+    remote, local = logged_in(node, "old"), logged_in(node, "old")
+    assert remote.pipeline("CLIENT CAPA remote") == [b"OK"]
+    changes = ["CONFIG SET loglevel warning", "RESPKV.CONFIG LOCAL timeout 70", "CONFIG RESETSTAT"]
+    assert remote.pipeline("PING", *changes, "CLIENT KILL ID 999")[1:] == [b"OK"] * 3 + [0]
+    cluster.cut(node)
+    cluster.advance(5)
+    others = "CLIENT KILL TYPE normal", "CLIENT PAUSE 10", "CLIENT UNBLOCK 1", "CONFIG REWRITE"
+    for line in (*changes, *others):
+        assert "from the node's own host" in str(remote.pipeline(line)[0])
+    assert "EXECABORT" in str(remote.pipeline("MULTI", others[0], "EXEC")[-1])
+    assert remote.pipeline("CLIENT SETNAME a", "CONFIG GET timeout")[1] == [b"timeout", b"70"]
+    assert local.pipeline(*changes) == [b"OK"] * 3
