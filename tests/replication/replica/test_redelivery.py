@@ -1,9 +1,13 @@
 """`redeliver-keys`: a popped job returns to its list unless its client is known to have it."""
 
+import re
+from contextlib import suppress
+
 import pytest
 
 from respkv.data.keyspace.snapshots.state import dump_state, load_state, state_digest
 from tests.harness.client import Client
+from tests.harness.process import ServerProcess
 from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster, SimulatedServer
 from tests.harness.wait import wait_until
 
@@ -425,6 +429,25 @@ def test_a_long_pipeline_keeps_only_its_last_jobs(cluster):
     worker_at(node).pipeline(*[f"BRPOP {QUEUE} 0"] * 50)
     cluster.advance(0.3)
     assert items(lose(cluster, node)) == [b"%d" % each for each in reversed(range(18, 50))]
+
+
+@pytest.mark.system
+def test_a_long_pipeline_loses_no_job_that_its_client_has_not_received(tmp_path):
+    jobs = [b"%03d" % number + bytes(20_000) for number in range(999)]  # more than TCP buffers
+    with ServerProcess(tmp_path / "data") as server, Client(server.port) as worker:
+        with Client(server.port) as client:
+            client.call("LPUSH", QUEUE, *jobs)
+            worker.send_all(*[f"BRPOP {QUEUE} 0"] * len(jobs))
+            server.wait(lambda: re.search(rb"omem=[3-9]\d{6}", client.call("CLIENT", "LIST")))
+        server.kill()
+        received = set()
+        with suppress(ConnectionError):
+            while isinstance(reply := worker.reply(), list):
+                received.add(reply[1])
+        server.start()
+        with Client(server.port) as client:
+            server.wait(lambda: b"redelivery_unconfirmed:0" in client.call("INFO", "stats"))
+            assert len(received.union(items(client))) == len(jobs)
 
 
 @pytest.mark.parametrize("is_leader", [False, True])

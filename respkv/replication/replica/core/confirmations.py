@@ -16,7 +16,9 @@ from respkv.replication.replica.client import Client, Pop
 from respkv.replication.replica.core.base import ReplicaBase, internal_command
 from respkv.replication.replica.outages import DELAYED_MS, STALL_MS
 
-PIPELINED_MAX: Final = 32  # unconfirmed pops of one connection; older ones count as proven
+PIPELINED_MAX: Final = (
+    32  # unconfirmed pops of a connection; TCP's acknowledgement proves older ones
+)
 SILENT_MS: Final = 3_000  # from TCP's acknowledgement of the reply: the worker's time to copy it
 SUSPECT_MS: Final = 3_000  # a close so near to a failure may be the client's reaction to it
 LOST_MS: Final = 2_000  # a node that is absent for less may only lag
@@ -96,9 +98,8 @@ class Confirmations:
         elif _has_no_delivery(replica, pops[-1]):
             del self._held[pops.pop().token]
         elif len(pops) >= PIPELINED_MAX:
-            oldest = pops.pop(0).token
-            del self._held[oldest]
-            self._prove(oldest)
+            first_kept = pops[len(pops) - PIPELINED_MAX + 1]
+            self.client_spoke(replica, client, min(first_kept.offset, client.received_bytes()))
         pop = self._held[token] = Pop(client, token, client.next_reply_offset())
         pops.append(pop)
 
@@ -137,7 +138,7 @@ class Confirmations:
     ) -> None:
         """Forget a client, and so return what it has not got. `was_unheard`: during a stall."""
         is_suspect = (client.blocking_calls > 1 or was_unheard) and not replica.is_sole_voter
-        unreceived = [pop.token for pop in client.pops or [] if pop.is_unreceived]
+        unreceived = {pop.token for pop in client.pops or [] if pop.is_unreceived}
         for token in self._release(replica, client, written_bytes):
             if token in unreceived:
                 continue
@@ -277,10 +278,13 @@ class Confirmations:
         """Return the deliveries that this node must return, and prove those of silent clients."""
         raft = replica.raft
         orphans: list[bytes] = []
+        received: dict[Client, int] = {}  # one system call each, for however many pops
         for token, delivery in replica.keyspace.deliveries.by_token.items():
             pop = self._held.get(token)
             if pop is not None:
-                self._check_silence(replica, pop, delivery)
+                if pop.client not in received:
+                    received[pop.client] = pop.client.received_bytes()
+                self._check_silence(replica, pop, delivery, received[pop.client])
                 continue
             if delivery.client and replica.log_clock.now_ms() < delivery.taken_ms + SEAL_MS:
                 continue
@@ -292,13 +296,15 @@ class Confirmations:
                 orphans.append(token)
         return orphans
 
-    def _check_silence(self, replica: ReplicaBase, pop: Pop, delivery: Delivery) -> None:
+    def _check_silence(
+        self, replica: ReplicaBase, pop: Pop, delivery: Delivery, received_bytes: int
+    ) -> None:
         """Take silence after the reply as proof, unless a failure may be holding up the client."""
         now_ms, client, end = replica.runtime.monotonic_ms(), pop.client, _end_of(pop, delivery)
         if pop.received_ms:
             if now_ms - pop.received_ms >= SILENT_MS and not self._is_near_failure(replica, now_ms):
-                self.client_spoke(replica, client, min(end, client.received_bytes()))
-        elif client.received_bytes() >= end:
+                self.client_spoke(replica, client, min(end, received_bytes))
+        elif received_bytes >= end:
             pop.received_ms, pop.is_unreceived = now_ms, False
         elif replica.log_clock.now_ms() - delivery.taken_ms >= SILENT_MS:
             pop.is_unreceived = True  # so TCP's timeout returns the job
