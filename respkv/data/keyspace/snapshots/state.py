@@ -37,8 +37,10 @@ def state_digest_chunks(keyspace: Keyspace) -> Iterator[bytes]:
     hashes = StringHasher()
     yield _header(keyspace)
     for section in SECTIONS:
-        is_feed = section.dump is _dump_feed
-        yield from feed_chunks(keyspace.feed, hashes) if is_feed else section.dump(keyspace)
+        if section.dump is _dump_feed:
+            yield from feed_chunks(keyspace.feed, hashes)
+        elif section.dump is not _dump_terms:  # an election changes no data
+            yield from section.dump(keyspace)
     for db, database in keyspace.databases.items():
         yield from chunk_format.packed_chunks(db, database, hashes)
 
@@ -195,6 +197,10 @@ def _dump_scans(keyspace: Keyspace) -> Iterable[bytes]:
     return keyspace.scans.dump() if keyspace.context.semantics >= SCAN_SEMANTICS else ()
 
 
+def _dump_terms(keyspace: Keyspace) -> Iterator[bytes]:
+    return keyspace.terms.dump()
+
+
 def _dump_requests(keyspace: Keyspace) -> Iterator[bytes]:
     return keyspace.requests.dump()
 
@@ -293,7 +299,7 @@ SECTIONS: Final = (
     Section(b"Y", _dump_scans, lambda keyspace, chunk: keyspace.scans.load(chunk)),
     Section(
         b"A",
-        lambda keyspace: keyspace.terms.dump(),
+        _dump_terms,
         lambda keyspace, chunk: keyspace.terms.load(chunk),
         is_inherited=False,
     ),
