@@ -54,7 +54,7 @@ class Delivery:
         for element in self.resident:
             self.payload_bytes += len(element)
 
-    def moved(self, db: int, key: bytes) -> "Delivery":
+    def moved(self, db: int, key: bytes) -> Delivery:
         """Return a copy for another list; a checkpoint may still read this one."""
         copy = Delivery(db, key, self.is_left, self.resident, self.taken_ms)
         copy.client, copy.ticket, copy.spilled = self.client, self.ticket, self.spilled
