@@ -1,6 +1,6 @@
 """Reads the type, TTL and size of many keys, without reading their values."""
 
-from typing import Any, Final, TypedDict
+from typing import Any, Final, NotRequired, TypedDict
 
 from redis.exceptions import ResponseError
 
@@ -20,6 +20,7 @@ class KeyDetails(TypedDict):
     type: str | None  # "none" if the key does not exist
     ttl_ms: int | None  # -1 if the key does not expire
     memory_bytes: int | None
+    etag: NotRequired[str | None]  # on request; also null if the value is too large
 
 
 async def key_details(nodes: Nodes, keys: list[bytes]) -> list[KeyDetails]:

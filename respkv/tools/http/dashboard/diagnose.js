@@ -5,6 +5,7 @@ import { ask, draw, h, s, toast } from "./lib/dom.js";
 import { addressOf, bytes, count, duration, latency, moment, plural, quoted, rate, typeName, unescape, visible } from "./lib/format.js";
 import { nodeOf } from "./lib/live.js";
 import { button, chip, choice, column, empty, table } from "./lib/parts.js";
+import { pollOnce } from "./lib/poll.js";
 
 export const title = "Diagnose";
 
@@ -42,7 +43,7 @@ async function fetchThreshold() {
 async function poll(own, route) {
   if (!own.isConnected) return;
   if (!document.hidden) {
-    loaded[route] = await request(`diagnose/${route}`).then((data) => ({ data }), (error) => ({ error }));
+    loaded[route] = await pollOnce(`diagnose/${route}`).then((data) => ({ data }), (error) => ({ error }));
     update();
   }
   if (loaded[route]?.error?.status !== 403) setTimeout(poll, PERIOD_MS, own, route);
@@ -196,11 +197,11 @@ function top() {
   const missing = Object.entries(report.missing_nodes).map(([node, why]) => `${node} ${why}.`);
   return [
     h("p", { class: "missing" }, missing.length > 0 && `Left out: ${missing.join(" ")}`),
-    ...tables.flatMap(([name, { question, title, columns, rows, note }], at) => {
+    ...tables.flatMap(([name, { question, title, columns, rows, note, is_measuring: isMeasuring }], at) => {
       const isHalf = tables.some(([other, each]) => other !== name && each.question === question);
       const head = columns.map(([, heading, unit]) => column(heading, unit in NUMBERS ? "number" : ""));
       const body = rows.map((row) => h("tr", null, columns.map(([field, , unit]) => cell(row, field, unit))));
-      const shown = rows.length ? table(`Rows: ${title}`, head, body) : h("p", { class: "hint" }, "Nothing to show.");
+      const shown = rows.length ? table(`Rows: ${title}`, head, body) : !isMeasuring && h("p", { class: "hint" }, "Nothing to show.");
       const section = h("section", { class: `card of-top${isHalf ? " half" : ""}`, "aria-label": title }, h("header", null, h("h3", null, title), h("p", { class: "hint" }, note)), shown);
       return question === tables[at - 1]?.[1].question ? [section] : [h("h2", { class: "question" }, question), section];
     }),

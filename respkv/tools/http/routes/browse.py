@@ -5,8 +5,10 @@ import time
 from typing import Annotated, Final, TypedDict
 
 from fastapi import APIRouter, Body, Query, Request
+from redis.exceptions import ResponseError
 
 from respkv.data.commands.common.scan_cursor import cursor_after, decode_cursor
+from respkv.tools.http.backend import store
 from respkv.tools.http.backend.client import Nodes
 from respkv.tools.http.backend.key_details import Key, KeyDetails, key_details
 from respkv.tools.http.codec.values import from_base64, text_or_base64
@@ -22,6 +24,7 @@ FIRST_ROWS_ENOUGH: Final = 1000
 ROWS_ENOUGH: Final = 20_000
 SCAN_SECONDS: Final = 0.3
 DETAILS_MAX: Final = 200  # keys per request
+TAGGED_BYTES_MAX: Final = 4 << 20  # per request; an ETag takes a read of the whole value
 _GLOB_CHARACTER: Final = re.compile(rb"[\\*?\[\]]")
 
 router = APIRouter(prefix="/browse", tags=["diagnose"], responses=problems(400, 401, 403, 503))
@@ -116,13 +119,31 @@ def _leaderless(overview: Overview) -> set[int]:
 
 @router.post("/details", openapi_extra={"parameters": [DB_OPTION]})
 async def details(
-    request: Request, keys: Annotated[list[Key], Body(max_length=DETAILS_MAX)]
+    request: Request, keys: Annotated[list[Key], Body(max_length=DETAILS_MAX)], etags: bool = False
 ) -> list[KeyDetails]:
-    """Return the type, TTL and memory usage of each key. A binary key is `{"base64": ...}`."""
+    """Return the type, TTL and memory usage of each key. A binary key is `{"base64": ...}`.
+
+    `etags` adds the ETag of each value, as far as the values fit in 4 MiB of memory.
+    """
     try:
         names = [
             key.encode() if isinstance(key, str) else from_base64(key["base64"]) for key in keys
         ]
     except KeyError, ValueError:
         raise Problem(400, 'Each key must be a Unicode string or {"base64": "..."}') from None
-    return await key_details(_observer_of(request), names)
+    nodes, room = _observer_of(request), TAGGED_BYTES_MAX
+    found = await key_details(nodes, names)
+    for name, each in zip(names, found, strict=True) if etags else ():
+        each["etag"] = None
+        if (size := each["memory_bytes"]) and size <= room:
+            room -= size
+            each["etag"] = await _etag(nodes, name)
+    return found
+
+
+async def _etag(nodes: Nodes, key: bytes) -> str | None:
+    try:
+        stored = await store.read(nodes, key)
+    except ResponseError:
+        return None  # the user may not read all of it, or the node refuses the reply's size
+    return stored.tag if stored else None

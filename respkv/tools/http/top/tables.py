@@ -43,6 +43,7 @@ class Table(TypedDict):
     columns: list[list[str]]
     rows: list[Row]
     is_sample: bool
+    is_measuring: bool  # it is too early to conclude anything from a lack of rows
     note: str
 
 
@@ -58,7 +59,9 @@ class Report(TypedDict):
     tables: dict[str, Table]
 
 
-def table(name: str, rows: list[Row], is_sample: bool, note: str) -> Table:
+def table(
+    name: str, rows: list[Row], is_sample: bool, note: str, is_measuring: bool = False
+) -> Table:
     """Return a table with the first of these rows, whose bytes become printable text."""
     question, title, columns = _TABLES[name]
     return Table(
@@ -73,6 +76,7 @@ def table(name: str, rows: list[Row], is_sample: bool, note: str) -> Table:
             for row in (rows if name == "nodes" else rows[:ROWS_MAX])
         ],
         is_sample=is_sample,
+        is_measuring=is_measuring,
         note=note,
     )
 

@@ -26,6 +26,7 @@ PAUSE_FACTOR: Final = 4  # it pauses this many times as long as a page took
 SEARCH_PAUSE_FACTOR: Final = 20  # the same for RESPKV.LARGEST, during which a node never rests
 RESCAN_SECONDS: Final = 5.0
 QUEUE_SECONDS: Final = 1.0  # between two measurements of the queues
+SAMPLE_MS_MIN: Final = 1000  # a node begins to sample when it is first asked
 _RULES: Final = {
     "slow": "+slowlog|get",
     "clients": "+client|list",
@@ -192,10 +193,11 @@ class View:
             queues = [row | {"blocked": None} for row in queues]
         largest = largest_of(scan.ranking.largest + self._found.largest)
         ranked = f"{note}; also each node's largest" if is_sample and self._found.largest else note
+        is_early = self._finished is None
         return {
-            "prefixes": table("prefixes", scan.prefixes(), is_sample, note),
-            "largest": table("largest", largest, is_sample, ranked),
-            "queues": table("queues", queues, is_sample, self._queue_error or ranked),
+            "prefixes": table("prefixes", scan.prefixes(), is_sample, note, is_early),
+            "largest": table("largest", largest, is_sample, ranked, is_early),
+            "queues": table("queues", queues, is_sample, self._queue_error or ranked, is_early),
         }
 
     async def _search_largest(self, leaders: list[NodeRow]) -> None:
@@ -288,4 +290,8 @@ def _busiest(kind: str, reports: Reports) -> Table:
     totals = {figure: sum([row[figure] for row in rows]) or 1 for figure in figures}
     rows.sort(key=lambda row: -sum([row[figure] / totals[figure] for figure in figures]))
     sampled_ms = max([report[b"sampled-ms"] for _, report in reports], default=0)
+    if not reports:
+        return table(kind, rows, True, "No node has reported")
+    if sampled_ms < SAMPLE_MS_MIN:
+        return table(kind, rows, True, "Measuring ...", is_measuring=True)
     return table(kind, rows, True, f"A sample of the last {sampled_ms / 1000:.0f} s")

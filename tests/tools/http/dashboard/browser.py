@@ -62,6 +62,14 @@ def assert_well_formed(page: Page) -> None:
     assert page.evaluate("document.documentElement.scrollWidth <= innerWidth"), page.url
 
 
+def set_latency(page: Page, latency_ms: int) -> None:
+    """Delay the reply to each later request."""
+    session = page.context.new_cdp_session(page)
+    session.send("Network.enable")
+    unlimited = {"offline": False, "downloadThroughput": -1, "uploadThroughput": -1}
+    session.send("Network.emulateNetworkConditions", {"latency": latency_ms, **unlimited})
+
+
 def log_in(page: Page, password: str, user: str = "") -> None:
     page.get_by_label("User").fill(user)
     page.get_by_label("Password").fill(password)

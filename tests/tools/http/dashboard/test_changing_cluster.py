@@ -10,7 +10,7 @@ from playwright.sync_api import expect
 
 from respkv.tools.admin.dev_state import control_path, send_request
 from tests.harness.certificates import Authority
-from tests.harness.dev_cluster import DevCluster
+from tests.harness.dev_cluster import DevCluster, respkv
 from tests.harness.local_cluster import LocalNode
 from tests.harness.ports import listening_port
 from tests.harness.wait import wait_until
@@ -111,6 +111,31 @@ def test_members_change_and_the_verdict_and_the_buttons_stay_true(browser, tmp_p
             button(page, f"Start :{third}").click()
             expect(button(page, f"Pause :{third}")).to_be_enabled()
             assert states(cluster) == ["stopped", "running", "running"]
+
+
+def test_a_found_key_follows_a_split(browser):
+    with dev_page(browser) as (cluster, page):
+        rows, found = page.locator(".partitions tbody tr"), page.locator(".ring .under")
+        with redis.Redis(port=cluster.port) as client:
+            slot = client.execute_command("CLUSTER", "KEYSLOT", "bar")
+
+        def partition():
+            for row in rows.all_inner_texts():
+                number, slots, *_ = row.split("\t")
+                ranges = re.findall(r"(\d+)–(\d+)", slots)
+                if any(int(first) <= slot <= int(last) for first, last in ranges):
+                    return number
+            return None
+
+        box(page, "Key").fill("bar")
+        button(page, "Find").click()
+        before, doubled = partition(), 2 * rows.count()
+        expect(found).to_have_text([f"partition {before}", f"slot {slot}"])
+        done = respkv("cluster", "partitions", str(doubled), "--port", str(cluster.port))
+        assert done.returncode == 0, done.stderr
+        expect(rows).to_have_count(doubled)
+        wait_until(lambda: partition() not in (before, None))
+        expect(found).to_have_text([f"partition {partition()}", f"slot {slot}"])
 
 
 def test_the_leader_of_four_replicated_nodes_is_marked_and_removed_in_true_words(browser, tmp_path):

@@ -16,11 +16,14 @@ from tests.tools.http.dashboard.browser import (
     HTML,
     PAGES,
     assert_well_formed,
+    box,
+    button,
     dashboard,
     figure,
     open_page,
     region,
     run,
+    set_latency,
 )
 from tests.tools.http.dashboard.tour import HEADLINES, add_sample_data, visit_pages
 
@@ -68,6 +71,58 @@ def test_every_page_opens_and_fits_a_phone(page, client):
     for _ in visit_pages(page, "healthy"):
         assert_well_formed(page)
     client.delete(*[key for key in client.scan_iter(count=1000) if b"dev-writer" not in key])
+
+
+def test_the_buttons_of_the_nodes_fit_the_narrowest_phone(page):
+    page.set_viewport_size({"width": 320, "height": 640})
+    expect(page.locator(".dev-node .pill").first).to_be_visible()
+    for name in "Overview", "Nodes":
+        open_page(page, name)
+        expect(page.get_by_role("button", name="Pause")).to_have_count(3)
+        expect(button(page, "Rebalance")).to_have_count(int(name == "Nodes"))
+        assert page.locator(".buttons button").evaluate_all(
+            """(all) => all.filter((each) => {
+                const card = each.closest(".card");
+                const edge = card.getBoundingClientRect().right - parseFloat(getComputedStyle(card).paddingRight);
+                return each.getBoundingClientRect().right > edge;
+            }).map((each) => each.ariaLabel)"""
+        ) == []  # fmt: skip
+        assert_well_formed(page)
+
+
+@pytest.mark.parametrize("key", ["Tab", "Shift+Tab"])
+def test_no_bar_covers_a_focused_chart(page, key):
+    charts = page.locator(".plot")
+    for height in 560, 640, 720:
+        page.set_viewport_size({"width": 390, "height": height})
+        (charts.first if key == "Tab" else charts.last).focus()
+        for _ in range(charts.count() - 1):
+            page.keyboard.press(key)
+            chart, top, bottom = (
+                page.locator(each).bounding_box() for each in (".plot:focus", ".top", "nav")
+            )
+            assert top["height"] <= chart["y"] <= bottom["y"] - chart["height"]
+
+
+def test_every_poll_works_with_replies_slower_than_its_period(page, cluster):
+    set_latency(page, 1300)
+    page.reload()
+    name = f":{cluster.ports[2]}"
+    expect(button(page, f"Kill {name}")).to_be_enabled()
+    acknowledged = page.locator(".score p").first
+    for _ in range(2):
+        expect(acknowledged).not_to_have_text(acknowledged.inner_text())
+    expect(page.locator(".ring .dot").first).to_be_visible()
+    expect(page.get_by_text("Collecting data")).to_have_count(0)
+    button(page, f"Pause {name}").click()
+    button(page, f"Start {name}").click()
+    expect(button(page, f"Pause {name}")).to_be_enabled()
+    expect(page.locator("#state")).to_have_text("healthy")
+    open_page(page, "Nodes")
+    expect(button(page, f"Drain {name}")).to_be_visible()
+    open_page(page, "Diagnose")
+    expect(region(page, "Hot keys")).to_contain_text("A sample of the last")
+    expect(page.get_by_text("Loading …")).to_have_count(0)
 
 
 def test_the_overview_shows_the_age_of_the_backup(page, cluster):
@@ -139,7 +194,7 @@ def test_keys_values_and_names_stay_text_and_bytes_survive_an_edit(page, client)
         open_page(page, "Data")
         page.get_by_label("Filter keys").fill("<img")
         page.get_by_role("link", name=HTML).click()
-        text = page.locator("textarea")
+        text = box(page, "Value")
         expect(text).to_have_value(re.compile(r"\\r\\n\\x00\\\\x41\\xff\\xc3$"))
         text.press("Control+End")
         text.press_sequentially("!")

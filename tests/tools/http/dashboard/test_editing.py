@@ -246,15 +246,179 @@ def test_an_edit_of_a_list_item_never_hits_the_item_that_took_its_index(data_pag
     box(pane, "Value of 1").fill("B")
     stored.lpop("jobs")
     button(pane, "Save").click()
-    expect(box(pane, "Value of 0")).to_have_value("B")
-    assert stored.lrange("jobs", 0, -1) == [b"b", b"c"]
-    button(pane, "Save").click()
-    expect(button(pane, "Discard")).to_have_count(0)
+    expect(pane.get_by_role("group", name="Stored now").locator("pre")).to_have_text("c")
+    expect(box(pane, "Value of 0")).to_have_value("b")
+    button(pane, "Discard").click()
+    expect(box(pane, "Value of 1")).to_have_value("c")
     button(pane, "Remove 1").click()
     stored.lpush("jobs", "new")
     confirm(data_page, "Remove")
     expect(data_page.get_by_role("alert")).to_contain_text("Not removed")
-    assert stored.lrange("jobs", 0, -1) == [b"new", b"B", b"c"]
+    assert stored.lrange("jobs", 0, -1) == [b"new", b"b", b"c"]
+
+
+def test_an_edit_does_not_move_to_an_equal_item(data_page, stored):
+    stored.rpush("l", "a", "pending", "b", "pending")
+    pane = open_key(data_page, "l")
+    box(pane, "Value of 1").fill("mine")
+    stored.lset("l", 1, "theirs")
+    button(pane, "Reload").click()
+    expect(pane.get_by_role("group", name="Stored now")).to_contain_text("theirs")
+    button(pane, "Save").click()
+    expect(pane.get_by_role("alert")).to_contain_text("Not saved")
+    assert stored.lrange("l", 0, -1) == [b"a", b"theirs", b"b", b"pending"]
+
+
+def test_an_edit_keeps_its_index_on_another_page(data_page, stored):
+    items = [b"retry" if index in (3, 150) else b"%d" % index for index in range(250)]
+    stored.rpush("l", *items)
+    pane = open_key(data_page, "l")
+    box(pane, "Value of 3").fill("mine")
+    button(pane, "Next").click()
+    expect(box(pane, "Value of 150")).to_have_value("retry")
+    button(pane, "Save").click()
+    expect(button(pane, "Discard")).to_have_count(0)
+    assert stored.lrange("l", 0, -1) == [*items[:3], b"mine", *items[4:]]
+
+
+def test_an_edit_is_refused_once_the_page_has_removed_an_earlier_item(data_page, stored):
+    stored.rpush("l", "a", "b", "same", "same")
+    pane = open_key(data_page, "l")
+    box(pane, "Value of 0").fill("before")
+    box(pane, "Value of 2").fill("behind")
+    button(pane, "Remove 1").click()
+    confirm(data_page, "Remove")
+    expect(pane.get_by_role("group", name="Stored now")).to_contain_text("same")
+    box(pane, "Value of 2").press("Enter")
+    expect(pane.get_by_role("alert")).to_contain_text("Not saved")
+    box(pane, "Value of 0").press("Enter")
+    expect(button(pane, "Discard")).to_have_count(1)
+    assert stored.lrange("l", 0, -1) == [b"before", b"same", b"same"]
+
+
+@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("kind", ["list", "zset"])
+def test_an_edit_changes_only_its_own_row_and_only_from_its_old_value(
+    data_page, stored, kind, seed
+):
+    """Values repeat, while the user edits and pages, and another client writes."""
+    rng = random.Random(f"{kind}{seed}")
+    common = ["1", "2", "3"]  # so each page has a rare value about once
+    values = [rng.choice(common if rng.random() < 0.1 else ["0"]) for _ in range(250)]
+    for first in 0, 100, 200:
+        values[first + rng.randrange(50)] = "4"
+
+    def read() -> dict[str, str]:
+        if kind == "list":
+            return {str(at): each.decode() for at, each in enumerate(stored.lrange("k", 0, -1))}
+        found = stored.zrange("k", 0, -1, withscores=True)
+        return {name.decode(): f"{score:.0f}" for name, score in found}
+
+    def disturb(name: str) -> None:
+        value = rng.choice([*common, "4"])
+        if kind == "zset":
+            writes = [f"ZADD k {value} {name}", f"ZREM k {name}", "ZPOPMIN k"]
+        else:
+            writes = [f"LSET k {min(int(name), 200)} {value}", f"LPUSH k {value}", "LPOP k"]
+            writes += ["RPOP k", f"LREM k 1 {value}"]
+        stored.execute_command(*rng.choice(writes).split())
+
+    def show(step: str) -> dict[str, str]:
+        """Press a button, and return the page once it is shown with the unsaved edits."""
+        nonlocal first
+        if step:
+            button(pane, step).click()
+        first = {"Next": first + 100, "Previous": first - 100}.get(step, first)
+        page = dict([*read().items()][first : first + 100])
+        typed = {name: text for name, (_, text) in edits.items()}
+        wanted = sorted([f"Value of {name}", text] for name, text in (page | typed).items())
+        script = "(all) => all.map((box) => [box.ariaLabel, box.value])"
+        wait_until(lambda: sorted(pane.locator("td textarea").evaluate_all(script)) == wanted)
+        return page
+
+    if kind == "list":
+        stored.rpush("k", *values)
+    else:
+        stored.zadd("k", {f"m{at}": value for at, value in enumerate(values)})
+    pane, first = open_key(data_page, "k"), 0
+    edits: dict[str, tuple[str, str]] = {}  # by row: the old value, and the typed one
+    page = show("")
+    for turn in range(10, 18):
+        rare = [name for name, value in page.items() if value == "4" and name not in edits]
+        name = rng.choice(rare or [each for each in page if each not in edits])
+        edits[name] = page[name], str(turn)
+        box(pane, f"Value of {name}").fill(str(turn))
+        for _ in range(rng.randrange(3)):
+            if rng.random() < 0.5:
+                disturb(name)
+            show(rng.choice(["Reload", *["Next"] * (first < 200), *["Previous"] * (first > 0)]))
+        while len(edits) > rng.randrange(2):
+            name = rng.choice([*edits])
+            if rng.random() < 0.3:
+                disturb(name)
+            (old, typed), before = edits.pop(name), read()
+            row = pane.locator("tr", has=box(data_page, f"Value of {name}"))
+            button(row, "Save").click()
+            if before.get(name) == old:
+                before[name] = typed
+            else:
+                expect(row.get_by_role("alert")).to_contain_text("Not saved")
+                expect(row.get_by_role("group")).to_contain_text(before.get(name, "no longer"))
+                button(row, "Discard").click()
+            expect(button(row, "Discard")).to_have_count(0)
+            assert read() == before
+        page = show("Reload")
+
+
+@pytest.mark.parametrize(
+    ("old", "label", "write", "now"),
+    [
+        ("SET k 1", "Value", "RPUSH k a b", "a list of 2 items"),
+        ("SET k 1", "Value", "SETRANGE k 299999 x", "a string of 300 KB, which is too large"),
+        ("SET k 1", "Value", "PFADD k a", "a hyperloglog of about 1 element"),
+        ("HSET k f 1", "Value of f", "SET k abc", "a string of 3 B"),
+        ("RPUSH k 1", "Value of 0", "SADD k a", "a set of 1 member"),
+        ("JSON.SET k $ 1", "Document", "ZADD k 1 a", "a zset of 1 member"),
+    ],
+)
+def test_a_refused_edit_says_what_the_key_is_now(data_page, stored, old, label, write, now):
+    stored.execute_command(*old.split())
+    pane = open_key(data_page, "k")
+    box(pane, label).fill("22")
+    stored.delete("k")
+    stored.execute_command(*write.split())
+    before = stored.dump("k") if "PFADD" not in write else None  # counting changes its bytes
+    for _ in range(2):
+        button(pane, "Save").click()
+        expect(pane.get_by_role("alert")).to_contain_text("Not saved")
+        expect(pane.get_by_role("group", name="Stored now")).to_contain_text(f"is now {now}")
+    expect(pane.get_by_role("group", name="Stored now").get_by_role("button")).to_have_count(0)
+    assert before in (stored.dump("k"), None)
+    button(pane, "Discard").click()
+    expect(pane).not_to_contain_text("is now")
+
+
+def test_an_entry_of_a_stream_gets_several_fields(data_page, stored):
+    pane = region(data_page, "Value")
+    button(data_page, "New").click()
+    pane.get_by_label("Type").select_option("stream")
+    box(pane, "Key").fill("k")
+    for action in "Create", "Add":
+        box(pane, "Field").fill("a")
+        box(pane, "Value").fill(action)
+        for _ in range(3):
+            button(pane, "More fields").click()
+        expect(box(pane, "Field 4")).to_be_focused()
+        box(pane, "Field 2").fill("empty")
+        box(pane, "Value 4").fill("C:\\temp")
+        button(pane, action).click()
+        expect(pane.get_by_role("alert")).to_have_text("Field 4 has a value, but no name.")
+        box(pane, "Field 4").fill("path")
+        button(pane, action).click()
+        expect(pane.locator("tbody tr").first).to_contain_text(action)
+    assert [[*fields.items()] for _, fields in stored.xrange("k")] == [
+        [(b"a", action), (b"empty", b""), (b"path", b"C:\\temp")] for action in (b"Create", b"Add")
+    ]
 
 
 @pytest.mark.parametrize(

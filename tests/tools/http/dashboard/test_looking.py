@@ -8,11 +8,14 @@ import pytest
 import redis
 from playwright.sync_api import expect
 
+from tests.harness.http_server import HttpServer
+from tests.harness.process import ServerProcess
 from tests.tools.http.dashboard.browser import (
     assert_well_formed,
     box,
     button,
     confirm,
+    dashboard,
     open_key,
     open_page,
     region,
@@ -62,8 +65,8 @@ def test_a_long_queue_is_read_at_both_ends_and_at_an_index(data_page, stored):
     expect(rows.last).to_contain_text('job-199999"')
     button(pane, "Previous").click()
     expect(rows.first).to_contain_text('job-199800"')
-    for index, number in (-1, 199_999), (150, 150):
-        box(pane, "Index").fill(str(index))
+    for index, number in ("-1", 199_999), ("150,000", 150_000), ("-1,000 ", 199_000), ("150", 150):
+        box(pane, "Index").fill(index)
         button(pane, "Go").click()
         expect(rows.first).to_contain_text(f'job-{number}"')
     rows.first.locator("summary").click()
@@ -89,6 +92,32 @@ def test_a_stream_is_read_at_both_ends_and_at_an_id(data_page, stored):
     box(pane, "Entry ID").fill("7")
     button(pane, "Go").click()
     expect(ids).to_have_count(7)
+
+
+@pytest.mark.parametrize("width", [320, 390])
+@pytest.mark.parametrize("write", ["XADD k * {} 1", "HSET k {} 1", "SADD k {}", "ZADD k 1 {}"])
+def test_a_long_name_leaves_the_remove_button_on_a_phone(data_page, stored, write, width):
+    stored.execute_command(*write.format("long_name_" * 10).split())
+    data_page.set_viewport_size({"width": width, "height": 800})
+    pane = open_key(data_page, "k")
+    place = pane.get_by_role("button", name="Remove").bounding_box()
+    assert place["x"] + place["width"] <= width
+    assert pane.locator(".scroll").evaluate("(table) => table.scrollWidth <= table.clientWidth")
+
+
+def test_hot_keys_say_that_they_are_being_measured(browser, tmp_path):
+    with (
+        ServerProcess(tmp_path / "data") as node,
+        HttpServer(node.port) as http,
+        dashboard(browser, http.address) as page,
+    ):
+        first = page.request.get(f"{http.address}/diagnose/top").json()
+        page.route("**/diagnose/top", lambda route: route.fulfill(json=first))  # hold that moment
+        open_page(page, "Diagnose")
+        expect(region(page, "Hot keys")).to_have_text("Hot keysMeasuring ...")
+        expect(region(page, "Largest keys")).not_to_contain_text("Nothing to show")
+        page.unroute("**/diagnose/top")
+        expect(region(page, "Hot keys")).to_contain_text(re.compile(r"last [1-9]\d* sNothing"))
 
 
 @pytest.mark.parametrize("kind", ["hash", "set", "zset"])

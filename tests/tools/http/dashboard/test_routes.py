@@ -35,6 +35,14 @@ def test_a_prefix_is_literal_and_may_be_binary(http):
     assert found["memory_bytes"] > len("value")
 
 
+def test_details_have_the_etags_of_values_that_are_cheap_to_read(http):
+    for argv in ["HSET", "small", "a", 1], ["SETRANGE", "large", 5_000_000, "x"]:
+        http.post("/command", json=argv).raise_for_status()
+    found = http.post("/browse/details?etags=true", json=["large", "small", "missing"]).json()
+    etag = http.get("/kv/small").headers["ETag"].strip('"')
+    assert [each["etag"] for each in found] == [None, etag, None]
+
+
 def test_bad_input_is_refused(http):
     for path in "browse?cursor=x", "history?seconds=3601", "history?after=nan", "browse?other=1":
         assert http.get(path).status_code == 400, path

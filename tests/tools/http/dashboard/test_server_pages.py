@@ -16,6 +16,7 @@ from tests.tools.http.dashboard.browser import (
     HTML,
     box,
     button,
+    confirm,
     dashboard,
     figure,
     log_in,
@@ -88,7 +89,7 @@ def test_a_user_has_only_their_own_permissions_until_they_are_deleted(browser, p
         open_page(page, "Data")
         expect(page.get_by_role("row", name="scores")).to_contain_text("no permission")
         page.get_by_role("link", name="motd").click()
-        expect(page.locator("textarea")).to_have_value(HTML)
+        expect(box(page, "Value")).to_have_value(HTML)
         run(page, "DEL motd")
         expect(page.get_by_role("log")).to_contain_text("NOPERM")
         client.acl_deluser("ada")
@@ -107,6 +108,13 @@ def test_a_user_who_may_write_but_not_run_scripts_sees_what_editing_needs(browse
         pane = open_key(page, "motd")
         expect(pane).to_contain_text("Editing needs EVAL, which your user may not run")
         expect(box(pane, "Value")).not_to_be_editable()
+        button(open_key(page, "scores"), "Delete").click()
+        expect(page.get_by_role("dialog")).to_be_visible()
+        client.zincrby("scores", 1, "ada")
+        button(page.get_by_role("dialog"), "Delete").click()
+        expect(page.get_by_role("dialog")).to_contain_text("it has changed since it was shown")
+        confirm(page, "Delete")
+        wait_until(lambda: not client.exists("scores"))
     client.acl_deluser("bob")
 
 

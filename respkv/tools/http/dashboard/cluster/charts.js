@@ -1,11 +1,11 @@
 // The charts of the cluster, and the history from `/history` that they show.
 
-import { request } from "../lib/api.js";
 import { chart } from "../lib/chart.js";
 import { h } from "../lib/dom.js";
 import { bytes, latency, rate } from "../lib/format.js";
 import { live, shortened } from "../lib/live.js";
 import { choice } from "../lib/parts.js";
+import { pollOnce } from "../lib/poll.js";
 
 const RANGES = [[60, "1 min"], [300, "5 min"], [900, "15 min"], [3600, "1 h"]];
 
@@ -26,7 +26,7 @@ export async function fetchHistory(redraw) {
   if (own.isFetching || own.fetchedFor === live.overview) return;
   Object.assign(own, { isFetching: true, fetchedFor: live.overview });
   const after = own.points.at(-1)?.time ?? 0;
-  const added = await request(`history?seconds=${own.seconds}&after=${after}`).catch(() => null);
+  const added = await pollOnce(`history?seconds=${own.seconds}&after=${after}`).catch(() => null);
   own.isFetching = false;
   if (!added) return; // the next overview tries again
   const [first] = added.points;

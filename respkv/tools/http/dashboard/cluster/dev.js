@@ -5,30 +5,24 @@ import { ask, h, toast } from "../lib/dom.js";
 import { count } from "../lib/format.js";
 import { live } from "../lib/live.js";
 import { button, chip } from "../lib/parts.js";
+import { polled } from "../lib/poll.js";
 
 const HOST = "127.0.0.1";
-const PERIOD_MS = 900; // the page is redrawn every second
+const OVERVIEW_AGE_MS = 900; // an overview that arrives this soon after a start may be older than it
 const START_MS = 30000; // after this, a node that does not answer is no longer shown as starting
 
-const polls = new Map(); // by route: the latest `data`, and when it was `asked` for
+const supervisor = polled("dev/nodes");
+const testWriter = polled("dev/writer"); // it runs only while it is being polled
 const pending = new Map(); // by port: the `action` in progress, and for a start, when it was `done`
 
 /** Return a route's latest response, and fetch the next one if that is due. */
 function poll(route, redraw) {
-  const own = polls.get(route) ?? { asked: 0 };
-  polls.set(route, own);
-  if (Date.now() - own.asked < PERIOD_MS || !mayRun("cluster|meet")) return own.data;
-  const asked = (own.asked = Date.now());
-  request(route).then(
-    (data) => {
-      if (asked !== own.asked) return;
-      own.data = data;
-      redraw();
-    },
-    () => {}, // keep the previous response, and try again
-  );
-  return own.data;
+  if (mayRun("cluster|meet")) route.refresh(redraw);
+  return route.data;
 }
+
+/** Return why the state of the processes is unknown. */
+const obstacle = () => (mayRun("cluster|meet") ? (supervisor.error?.message ?? "Loading …") : "This needs the ACL rule +cluster|meet");
 
 /** The supervisor's numbers stay when members come and go, so a process is found by its address. */
 const processOf = (node, processes) => processes?.find((each) => node.host === HOST && each.port === node.port);
@@ -46,7 +40,7 @@ async function control(node, action, redraw) {
     const process = processOf(node, data);
     const verb = action === "start" ? { paused: "resume", running: "" }[process.state] ?? "start" : action;
     if (verb) Object.assign(process, await post(`dev/nodes/${process.node}/${verb}`));
-    polls.set("dev/nodes", { data, asked: Date.now() });
+    supervisor.set(data);
     if (action === "start") pending.set(node.port, { action, done: Date.now() });
   } catch (error) {
     toast(error.message, "bad");
@@ -57,14 +51,14 @@ async function control(node, action, redraw) {
 
 /** Return the buttons that stop a node, or start it again. They keep their places, and so the focus. */
 export function devButtons(node, redraw) {
-  const processes = poll("dev/nodes", redraw);
+  const processes = poll(supervisor, redraw);
   const state = processOf(node, processes)?.state;
   if (processes && !state) return h("p", { class: "hint", "data-id": "by-hand" }, "Not started by the dev-cluster");
   const done = pending.get(node.port)?.done;
-  if (done && (state !== "running" || (node.up && live.at > done + PERIOD_MS) || Date.now() > done + START_MS)) pending.delete(node.port);
+  if (done && (state !== "running" || (node.up && live.at > done + OVERVIEW_AGE_MS) || Date.now() > done + START_MS)) pending.delete(node.port);
   const doing = pending.get(node.port);
   const order = (action, text, title, isPossible) =>
-    button(text, () => isPossible && control(node, action, redraw), { title, "aria-label": `${text} ${node.name}`, "aria-disabled": String(!isPossible) });
+    button(text, () => isPossible && control(node, action, redraw), { title: processes ? title : obstacle(), "aria-label": `${text} ${node.name}`, "aria-disabled": String(!isPossible) });
   const isStarting = doing?.action === "start";
   return h(
     "div",
@@ -82,7 +76,7 @@ function role(node) {
 }
 
 export function devPanel(redraw) {
-  const writer = poll("dev/writer", redraw); // it runs only while it is being polled
+  const writer = poll(testWriter, redraw);
   return h(
     "section",
     { class: "card dev", "aria-label": "Fault injection" },

@@ -5,36 +5,31 @@ import { ask, h, toast } from "../lib/dom.js";
 import { bytes, plural } from "../lib/format.js";
 import { live, nodeOf, shortened } from "../lib/live.js";
 import { chip } from "../lib/parts.js";
+import { polled } from "../lib/poll.js";
 
-const PERIOD_MS = 900; // the page is redrawn every second
-
-let members = null; // the latest response of /cluster/nodes
-let asked = 0; // Infinity while a request is in flight, and after a denial
+const list = polled("cluster/nodes");
+let members = null; // its latest response
 let total = 0; // peak number of moving partitions, for the progress bar
 
-function setMembers(response) {
-  members = response;
-  total = response.moving && Math.max(total, response.moving);
+function noteMembers() {
+  members = list.error ? null : list.data; // a dialog must not state consequences from an outdated list
+  if (members) total = members.moving && Math.max(total, members.moving);
 }
 
-/** Fetch the member list, at most once per period, and then call `changed`. */
-export async function askMembers(changed) {
-  if (!live.overview.can_grow || !mayRun("cluster|meet") || Date.now() - asked < PERIOD_MS) return;
-  asked = Infinity;
-  try {
-    setMembers(await request("cluster/nodes"));
-  } catch (error) {
-    members = null; // a dialog must not state consequences from an outdated list
-    if (error.status === 403) return;
-  }
-  asked = Date.now();
-  changed();
+/** Fetch the member list if that is due, and then call `changed`. */
+export function askMembers(changed) {
+  if (!live.overview.can_grow || !mayRun("cluster|meet")) return;
+  list.refresh(() => {
+    noteMembers();
+    changed();
+  });
 }
 
 async function submit(path, options) {
   try {
     const response = await (options ? request(path, options) : post(path));
-    if (response.members) setMembers(response);
+    if (response.members) list.set(response);
+    noteMembers();
   } catch (error) {
     toast(shortened(error.message), "bad");
   }

@@ -5,6 +5,7 @@ import { draw, h } from "../lib/dom.js";
 import { bytes, count, moment, plural, rate, visible } from "../lib/format.js";
 import { live, shortened } from "../lib/live.js";
 import { chip, column, table } from "../lib/parts.js";
+import { pollOnce } from "../lib/poll.js";
 import { chartSection, fetchHistory } from "./charts.js";
 import { devPanel } from "./dev.js";
 import { hero, operationCard, problemCard, tiles } from "./health.js";
@@ -16,6 +17,7 @@ export const title = "Overview";
 let ring = null; // the response of /cluster/ring, refetched when members or partitions change
 let ringOf = "";
 let owner = null; // the result of the latest key lookup
+let lookups = 0;
 
 export function enter(main) {
   main.replaceChildren(h("div", { class: "page live" }));
@@ -50,7 +52,8 @@ async function askRing(main) {
   ringOf = of;
   const page = main.firstChild;
   try {
-    ring = await request("cluster/ring");
+    const found = await pollOnce("cluster/ring");
+    if (ringOf === of || !ring) ring = found;
     if (page.isConnected) update(main); // the user may have switched pages
   } catch {
     ringOf = ""; // retry on the next update
@@ -59,9 +62,11 @@ async function askRing(main) {
 
 function ringCard(overview, main) {
   const leaders = new Map(overview.partitions.map((row) => [row.partition, row.leader]));
-  const node = live.nodes.find((other) => other.id === leaders.get(owner?.partition));
+  // A key keeps its slot, but a split gives the slot to another partition.
+  const partition = overview.partitions.find((row) => row.slots.some(([first, last]) => first <= owner?.slot && owner.slot <= last))?.partition;
+  const node = live.nodes.find((other) => other.id === leaders.get(partition));
   const middle = owner?.key
-    ? [node ? node.name : "no leader", `partition ${owner.partition}`, `slot ${owner.slot}`]
+    ? [node ? node.name : "no leader", `partition ${partition ?? "?"}`, `slot ${owner.slot}`]
     : [plural(live.nodes.length, "node"), plural(overview.partitions.length, "partition")];
   return h(
     "section",
@@ -73,7 +78,7 @@ function ringCard(overview, main) {
       h("input", { name: "key", placeholder: "Find a key's leader", "aria-label": "Key", autocomplete: "off", spellcheck: "false" }),
       h("button", null, "Find"),
     ),
-    drawRing(ring, leaders, live.nodes, owner?.partition, middle),
+    drawRing(ring, leaders, live.nodes, partition, middle),
     h("div", { class: "legend" }, live.nodes.map(chip)),
     h("p", { class: "hint", role: "status" }, ownerSentence(node)),
   );
@@ -89,14 +94,9 @@ async function findOwner(event, main) {
   event.preventDefault();
   const page = main.firstChild;
   const key = event.target.elements.key.value;
-  if (!key) owner = null;
-  else {
-    try {
-      owner = { ...(await request(`cluster/owner/?of=${inPath(key)}`)), key };
-    } catch (error) {
-      owner = { error: error.message };
-    }
-  }
+  const own = ++lookups;
+  const found = key ? await request(`cluster/owner/?of=${inPath(key)}`).then(({ slot }) => ({ key, slot }), (error) => ({ error: error.message })) : null;
+  if (own === lookups) owner = found;
   if (page.isConnected) update(main);
 }
 

@@ -40,7 +40,8 @@ async function readStream(run, key, { newest, oldest } = { newest: "+" }, { limi
   return { rows, previous: hasNewer ? { oldest: `(${rows[0][0]}` } : undefined, next: hasOlder ? { newest: `(${rows.at(-1)[0]}` } : undefined };
 }
 
-const BY_INDEX = { last: (limit) => -limit, jump: { label: "Index", pattern: "-?[0-9]{1,15}", position: Number } };
+const INDEX = " *-?([0-9]{1,15}|[0-9]{1,3}(,[0-9]{3}){1,4}) *"; // also as the pager prints it
+const BY_INDEX = { last: (limit) => -limit, jump: { label: "Index", pattern: INDEX, position: (text) => Number(text.replaceAll(",", "")) } };
 
 // `inputs` are the labels of a new row's name and value. `search` replaces `read` while there is a search text.
 export const COLLECTIONS = {
@@ -69,6 +70,7 @@ export const COLLECTIONS = {
     member: "entry",
     columns: ["Entry", "Fields"],
     inputs: { name: "Field", value: "Value" },
+    hasManyFields: true,
     read: readStream,
     last: () => ({ oldest: "-" }),
     jump: { label: "Entry ID", pattern: "[0-9]+(-[0-9]+)?", position: (id) => ({ newest: id }) },

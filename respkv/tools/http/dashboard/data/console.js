@@ -1,8 +1,8 @@
 // The command console: input and replies in the syntax of redis-cli.
 
 import { command, commandIn, mayRun } from "../lib/api.js";
-import { ask, h } from "../lib/dom.js";
-import { quoted, unescape } from "../lib/format.js";
+import { ask, h, toast } from "../lib/dom.js";
+import { isCharacter, plural, quoted, unescape } from "../lib/format.js";
 
 const LINES_MAX = 200;
 // Commands that need confirmation, with their consequence.
@@ -26,22 +26,47 @@ const DANGEROUS = [
   [/^(cluster )?failover /, "Leadership moves to another node. Commands wait until it has taken over."],
   [/^(replicaof |slaveof |cluster reset |respkv\.)/, "This can change the cluster's members or data, without the checks of the respkv command line."],
 ];
+// They end a wait of earlier commands, so they do not queue behind them.
+const URGENT = /^(script kill|function kill|client unpause) /;
 
 const typed = []; // command history, preserved across page switches
 const docs = new Map();
 
-/** Split a line into arguments: "with \n escapes", 'literal' or bare. Returns null if a quote is unbalanced. */
+function unquote(text) {
+  for (const [whole, digits] of text.matchAll(/\\(?:u\{([0-9a-f]+)\}|.)/gis)) {
+    if (digits && !isCharacter(digits)) throw new Error(`${whole} is not a Unicode character`);
+  }
+  return unescape(text);
+}
+
+/**
+ * Split a trimmed line into arguments: "with \n escapes", 'literal' or bare. Throws an error for the user if it
+ * is malformed. As in redis-cli, no space outside ASCII separates, or one pasted key could become two.
+ */
 export function words(line) {
   const found = [];
-  const word = /\s*(?:"((?:\\.|[^"\\])*)"|'((?:\\'|[^'])*)'|([^\s"']\S*))(?=\s|$)/sy;
-  const end = line.trimEnd().length;
-  while (word.lastIndex < end) {
+  const word = /[ \t]*(?:"((?:\\.|[^"\\])*)"|'((?:\\'|[^'])*)'|([^ \t"'][^ \t]*))(?=[ \t]|$)/sy;
+  while (word.lastIndex < line.length) {
     const match = word.exec(line);
-    if (!match) return null;
+    if (!match) throw new Error("Unbalanced quotes, or no space after a closing quote");
     const [, double, single, plain] = match;
-    found.push(double !== undefined ? unescape(double) : single !== undefined ? single.replaceAll("\\'", "'") : plain);
+    found.push(double !== undefined ? unquote(double) : single !== undefined ? single.replaceAll("\\'", "'") : plain);
   }
   return found;
+}
+
+/** Return one command for each line that is not blank. Throws like `words`, so that none runs if one is malformed. */
+function commandsIn(text) {
+  const lines = text.split("\n").map((line) => /[^ \t](?:.*[^ \t])?/s.exec(line)?.[0]);
+  return lines.flatMap((line, index) => {
+    if (!line) return [];
+    try {
+      const argv = words(line);
+      return [{ line, argv, start: `${argv.join(" ").toLowerCase()} ` }];
+    } catch (error) {
+      throw lines.length > 1 ? new Error(`Line ${index + 1}: ${error.message}. Nothing was run`) : error;
+    }
+  });
 }
 
 /** Return a reply as redis-cli prints it. */
@@ -77,11 +102,12 @@ async function summary(name) {
   return docs.get(name);
 }
 
-/** Return the console, which shares the page's `database()`. `onChange` is called after each command. */
+/** Return the console, which shares the page's `database()`. `onChange` is called after the commands of each input. */
 export function makeConsole({ database, selectDatabase, onChange }) {
   const log = h("div", { class: "log", role: "log", tabindex: "0", "aria-label": "Replies" });
   const hint = h("p", { class: "hint" });
-  const input = h("input", { "aria-label": "Command", placeholder: "SET balance 100", autocomplete: "off", autocapitalize: "off", spellcheck: "false" });
+  const input = h("textarea", { "aria-label": "Command", rows: 1, placeholder: "SET balance 100", autocomplete: "off", autocapitalize: "off", spellcheck: "false" });
+  const waiting = []; // the commands that are not yet answered, by input
   let at = typed.length;
 
   const print = (...lines) => {
@@ -95,19 +121,13 @@ export function makeConsole({ database, selectDatabase, onChange }) {
     if (!(await selectDatabase(Number(db)))) throw new Error("The database was not changed");
     return "OK";
   };
-  const run = async (event) => {
-    event.preventDefault();
-    const line = input.value.trim();
-    if (!line) return;
-    const argv = words(line);
-    if (!argv) return print(h("pre", { class: "bad" }, "Unbalanced quotes, or no space after a closing quote"));
-    const start = `${argv.join(" ").toLowerCase()} `;
+
+  /** Run one command; resolve to "done", "failed" or "cancelled". */
+  async function execute({ line, argv, start }) {
     const [, consequence] = DANGEROUS.find(([pattern]) => pattern.test(start)) ?? [];
-    if (consequence && !(await ask(`Run ${argv[0].toUpperCase()}?`, consequence, "Run", line))) return input.focus();
+    if (consequence && !(await ask(`Run ${argv[0].toUpperCase()}?`, consequence, "Run", line))) return "cancelled";
     typed.push(line);
     at = typed.length;
-    input.value = "";
-    hint.textContent = "";
     const answer = h("pre", null, "…");
     print(h("p", null, database() > 0 && `[${database()}] `, line), answer);
     try {
@@ -117,11 +137,55 @@ export function makeConsole({ database, selectDatabase, onChange }) {
       answer.textContent = error.message;
     }
     log.scrollTop = log.scrollHeight;
-    return onChange();
-  };
+    return answer.className ? "failed" : "done";
+  }
+
+  function giveBack(commands) {
+    if (!commands.length) return;
+    const text = `${plural(commands.length, "command")} not run`;
+    input.value = [...commands.map(({ line }) => line), input.value].filter(Boolean).join("\n");
+    if (log.isConnected) print(h("pre", { class: "bad" }, `${text}. Run continues with the lines below.`));
+    else toast(`${text}, because you have left the console`, "bad");
+  }
+
+  /**
+   * Run the waiting commands one at a time, in order. A failure ends its input, because the lines after it may
+   * depend on it. No command runs in another database than it was entered for.
+   */
+  async function drain() {
+    let db = database();
+    while (waiting.length) {
+      const [commands] = waiting;
+      const outcome = log.isConnected && database() === db ? await execute(commands[0]) : "cancelled";
+      const isSelect = outcome !== "cancelled" && commands.shift().start.startsWith("select ");
+      if (isSelect) db = database();
+      if (outcome === "done" && commands.length) continue;
+      const endsAll = outcome === "cancelled" || (outcome === "failed" && isSelect);
+      giveBack(waiting.splice(0, endsAll ? waiting.length : 1).flat());
+      if (outcome === "cancelled") input.focus();
+      onChange();
+    }
+  }
+
+  function run(event) {
+    event.preventDefault();
+    let commands;
+    try {
+      commands = commandsIn(input.value);
+    } catch (error) {
+      return print(h("pre", { class: "bad" }, error.message));
+    }
+    if (!commands.length) return undefined;
+    [input.value, hint.textContent] = ["", ""];
+    if (commands.length === 1 && URGENT.test(commands[0].start)) return execute(commands[0]);
+    return waiting.push(commands) === 1 ? drain() : undefined;
+  }
+
   input.onkeydown = (event) => {
+    if (event.isComposing) return;
+    if (event.key === "Enter" && !event.shiftKey) run(event);
     const step = { ArrowUp: -1, ArrowDown: 1 }[event.key];
-    if (!step || !typed.length) return;
+    if (!step || !typed.length || input.value.includes("\n")) return;
     event.preventDefault();
     at = Math.min(typed.length, Math.max(0, at + step));
     input.value = typed[at] ?? "";

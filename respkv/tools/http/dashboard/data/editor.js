@@ -5,6 +5,7 @@ import { draw, h } from "../lib/dom.js";
 import { indentedJson, readable } from "../lib/format.js";
 import { button } from "../lib/parts.js";
 import { textBox } from "./box.js";
+import { MOVED } from "./edits.js";
 
 /**
  * Return an editor of `value`. `store(old, typed)` resolves as `applyEdit` does, and `reload` should call
@@ -14,26 +15,30 @@ import { textBox } from "./box.js";
  * a refused edit may be appended, but never overwrites.
  */
 export function editor(label, value, { store, append, reload, present = (text) => text, ...options }) {
-  const box = textBox(label, { ...options, onInput: redraw, onEnter: () => isDirty() && save(stored) });
+  const box = textBox(label, { ...options, onInput: redraw, onEnter: () => isDirty() && save(basis()) });
   const below = h("div", { class: "below" });
   let stored; // the value on which the edit is based
   let clean; // its text
   let other; // the stored value if it differs, and null if it is gone
+  let replacement; // what the key is now, in words, if this editor cannot show it
+  let hasMoved = false; // the item is known to have left its index
   let failure = "";
   let isSaving = false;
 
   const isDirty = () => !box.holds(clean);
+  const basis = () => (hasMoved ? MOVED : stored);
 
   function reset(now) {
-    [stored, clean, other, failure] = [now, present(now), undefined, ""];
+    [stored, clean, other, hasMoved, failure] = [now, present(now), undefined, false, ""];
     if (!box.holds(clean)) box.show(clean);
   }
 
-  /** Take note of the value that is stored now, or of null if there is none. */
-  function update(now) {
+  /** Take note of the value that is stored now, or of null if there is none, or only a `replacement`. */
+  function update(now, replacedBy) {
     if (isSaving) return;
+    replacement = replacedBy;
     if (now !== null && (!isDirty() || box.holds(present(now)))) reset(now);
-    else other = now === stored ? undefined : now;
+    else other = now === basis() ? undefined : now;
     redraw();
   }
 
@@ -46,7 +51,7 @@ export function editor(label, value, { store, append, reload, present = (text) =
       const { outcome, now } = await write(old, typed);
       if (outcome !== "done") failure = "Not saved: this was changed concurrently. Your text is kept.";
       else if (box.holds(typed)) reset(now);
-      else [stored, clean, other] = [now, present(now), undefined]; // the user has typed on
+      else if (write === store) [stored, clean, other] = [now, present(now), undefined]; // the user has typed on
       if (outcome === "changed") other = now;
     } catch (error) {
       failure = error.message;
@@ -75,11 +80,13 @@ export function editor(label, value, { store, append, reload, present = (text) =
   }
 
   function conflict() {
+    const group = (...content) => h("div", { class: "other", role: "group", "aria-label": "Stored now", "data-id": "other" }, content);
+    if (replacement) return group(h("h3", null, "Stored now"), h("p", { class: "hint" }, `The key is now ${replacement}.`));
     const content = other === null ? h("p", { class: "hint" }, "It no longer exists.") : h("pre", { tabindex: "0" }, readable(present(other)));
     const keep = append
       ? button("Append as a new item", () => save(other ?? stored, async (now, typed) => ({ ...(await append(typed)), now })), { disabled: isSaving })
       : button(other === null ? "Store it again" : "Overwrite", () => save(other), { class: "danger", disabled: isSaving });
-    return h("div", { class: "other", role: "group", "aria-label": "Stored now", "data-id": "other" }, h("h3", null, "Stored now", append && " at this index"), content, keep);
+    return group(h("h3", null, "Stored now", append && " at this index"), content, keep);
   }
 
   function redraw() {
@@ -96,7 +103,7 @@ export function editor(label, value, { store, append, reload, present = (text) =
           { class: "row end", "data-id": "buttons" },
           mayIndent && button("Indent JSON", indent, { "data-id": "indent" }),
           hasEdit && button("Discard", discard, { class: "quiet", "data-id": "discard", disabled: isSaving }),
-          button("Save", () => save(stored), { class: "main", "data-id": "save", disabled: !hasEdit || isSaving }),
+          button("Save", () => save(basis()), { class: "main", "data-id": "save", disabled: !hasEdit || isSaving }),
         ),
     );
     if (hadFocus && !document.activeElement.matches(".below :enabled")) box.area.focus();
@@ -105,5 +112,5 @@ export function editor(label, value, { store, append, reload, present = (text) =
   reset(value);
   redraw();
   const element = h("div", { class: "editor" }, box.element, below);
-  return { element, area: box.area, isDirty, update, stored: () => stored };
+  return { element, area: box.area, isDirty, update, basis, stored: () => stored, noteMove: () => (hasMoved = true) };
 }

@@ -1,6 +1,11 @@
 // The edits of each type. Each is one script, which changes nothing unless the key still has the type,
 // and the row the value, that the user saw.
 
+export const TEXT_BYTES_MAX = 256 * 1024; // longer values are read-only
+
+/** The old value of a list item whose index has changed. It matches nothing, not even an equal item. */
+export const MOVED = Symbol("moved");
+
 // Lua, with the row's `name` and the `new` value. `read` is the row's value, or false if it is missing.
 const EDITS = {
   string: { read: "call('GET', key)", save: "call('SET', key, new, 'KEEPTTL')" },
@@ -22,7 +27,7 @@ const EDITS = {
   },
   set: { read: "call('SISMEMBER', key, name) == 1 and ''", add: "call('SADD', key, name)", remove: "call('SREM', key, name)" },
   zset: { read: "call('ZSCORE', key, name)", save: "call('ZADD', key, new, name)", remove: "call('ZREM', key, name)" },
-  stream: { read: "false", add: "call('XADD', key, '*', name, new)", remove: "call('XDEL', key, name)" }, // entries never change
+  stream: { read: "false", add: "call('XADD', key, '*', name, new, unpack(ARGV, 5))", remove: "call('XDEL', key, name)" }, // entries never change
 };
 
 export const EDITABLE_KINDS = Object.keys(EDITS);
@@ -32,7 +37,7 @@ const writeOf = (kind, action) => EDITS[kind]?.[action] ?? (action === "add" ? E
 const scriptOf = (kind, action) => `local key, call, seen, name, old, new = KEYS[1], redis.call, unpack(ARGV)
 if call('TYPE', key).ok ~= seen then return {'replaced'} end
 local now = ${EDITS[kind].read}
-if (now and '=' .. now or '') ~= old then return {'changed', now} end
+if (now and '=' .. now or '') ~= old then return {'changed', now and #now <= ${TEXT_BYTES_MAX} and now, now and #now} end
 ${writeOf(kind, action)}
 return {'done', ${action === "save" ? EDITS[kind].read : "false"}}`;
 
@@ -44,13 +49,15 @@ export function commandsOf(kind, action) {
 
 /**
  * Apply an action to the row `name`, if its value is `old` (null: there is no such row), and the key's TYPE
- * is `seenType`. Return the `outcome` ("done", "changed" or "replaced") and the row's value `now`.
+ * is `seenType`. `more` are the further fields and values of a stream's entry. Return the `outcome` ("done",
+ * "changed" or "replaced") and the row's value `now`, which is undefined if it has changed and is too long.
  */
-export async function applyEdit(run, key, { kind, seenType, action, name = "", old = null, value = "" }) {
+export async function applyEdit(run, key, { kind, seenType, action, name = "", old = null, value = "", more = [] }) {
   const marker = `removed ${crypto.getRandomValues(new Uint32Array(4)).join(" ")}`;
+  const expected = old === MOVED ? "moved" : old === null ? "" : `=${old}`;
   try {
-    const [outcome, now = null] = await run("EVAL", scriptOf(kind, action), 1, key, seenType, name, old === null ? "" : `=${old}`, action === "remove" ? marker : value);
-    return { outcome, now };
+    const [outcome, now = null, length] = await run("EVAL", scriptOf(kind, action), 1, key, seenType, name, expected, action === "remove" ? marker : value, ...more);
+    return { outcome, now: length > TEXT_BYTES_MAX ? undefined : now };
   } catch (error) {
     error.message = error.message.replace(/ script: [0-9a-f]{40}, on @user_script:\d+\.$/, "");
     throw error;

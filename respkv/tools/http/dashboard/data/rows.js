@@ -5,6 +5,7 @@ import { count, indentedJson, readable, visible } from "../lib/format.js";
 import { button, column } from "../lib/parts.js";
 import { COLLECTIONS } from "./collections.js";
 import { editor } from "./editor.js";
+import { TEXT_BYTES_MAX } from "./edits.js";
 import { addForm } from "./forms.js";
 
 const PAGE_ROWS = 100;
@@ -12,7 +13,6 @@ const PAGE_BYTES = 4e6; // a page of large rows has fewer
 const SEARCHED_ROWS_MIN = 10;
 const SHORT = 120; // characters; a longer text is folded
 const DEBOUNCE_MS = 200;
-export const TEXT_BYTES_MAX = 256 * 1024; // longer values are read-only
 
 let serial = 0;
 
@@ -44,48 +44,40 @@ function folded(text, neighbours, editing) {
   return h("details", { ontoggle }, h("summary", null, excerpt(text, neighbours)), content);
 }
 
-/** Return a row. The `name` of a list's row changes if its item moves while it is being edited. */
-function makeRow(key, kind, [name, value], neighbours) {
+/**
+ * Return a row. It keeps its `name` for life. In a list that is the index: equal items cannot be told apart,
+ * so an edit never follows its value to another index. `onShift` is called when later items may have moved up.
+ */
+function makeRow(key, kind, [name, value], neighbours, onShift) {
   const { member, columns, hasScores } = COLLECTIONS[kind];
-  const row = { name, value, isRemoved: false, isDirty: () => !row.isRemoved && Boolean(row.editor?.isDirty()), rename };
-  const nameCell = h("td", { class: kind === "list" ? "index" : "name" });
-  const drop = button("Remove", remove, { class: "quiet", disabled: !key.may(kind, "remove") });
+  const row = { name, value, isRemoved: false, isDirty: () => !row.isRemoved && Boolean(row.editor?.isDirty()) };
+  const label = visible(String(name).slice(0, SHORT));
+  const drop = button("Remove", remove, { class: "quiet", "aria-label": `Remove ${label}`, disabled: !key.may(kind, "remove") });
   const near = (part) => neighbours.map((other) => other?.[part]);
 
-  function rename(newName) {
-    row.name = newName;
-    const label = visible(String(newName).slice(0, SHORT));
-    nameCell.replaceChildren(folded(String(newName), near(0)));
-    drop.ariaLabel = `Remove ${label}`;
-    if (row.editor) row.editor.area.ariaLabel = `Value of ${label}`;
-  }
-
   async function remove() {
-    const seen = { name: row.name, old: kind === "stream" ? null : (row.editor?.stored() ?? value) };
+    const old = kind === "stream" ? null : (row.editor?.basis() ?? value);
     const further = kind === "stream" ? "Consumers that have not read it never will." : "Removing the last one deletes the key.";
-    if (!(await ask(`Remove this ${member}?`, `It is deleted permanently. ${further}`, "Remove", visible(kind === "list" ? seen.old : seen.name)))) return;
-    try {
-      const { outcome } = await key.edit({ kind, action: "remove", ...seen });
-      if (outcome === "done") row.isRemoved = true;
-      else toast(`Not removed: the ${member} was changed concurrently. Showing what is stored now`, "bad");
-    } catch (error) {
-      toast(error.message, "bad");
-    }
+    if (!(await ask(`Remove this ${member}?`, `It is deleted permanently. ${further}`, "Remove", visible(kind === "list" ? (row.editor?.stored() ?? value) : name)))) return;
+    const { outcome, error } = await key.edit({ kind, action: "remove", name, old }).catch((failure) => ({ error: failure }));
+    row.isRemoved ||= outcome === "done";
+    if (kind === "list" && (outcome === "done" || (error && !(error.status < 500)))) onShift();
+    if (outcome !== "done") toast(error?.message ?? `Not removed: the ${member} was changed concurrently. Showing what is stored now`, "bad");
     key.reload();
   }
 
   function valueCell() {
     if (kind === "stream") return value.map(([field, content], at) => h("div", { class: "field" }, h("pre", null, `${visible(field)}: `), folded(content, near(1).map((fields) => fields?.[at]?.[1]))));
     if (value.length <= TEXT_BYTES_MAX) {
-      const store = (old, typed) => key.edit({ kind, action: "save", name: row.name, old, value: typed });
+      const store = (old, typed) => key.edit({ kind, action: "save", name, old, value: typed });
       const append = kind === "list" && ((typed) => key.edit({ kind, action: "add", value: typed }));
-      row.editor = editor("", value, { store, append, reload: key.reload, isNumber: hasScores, isLarge: value.length > SHORT, isReadOnly: !key.may(kind, "save") });
+      row.editor = editor(`Value of ${label}`, value, { store, append, reload: key.reload, isNumber: hasScores, isLarge: value.length > SHORT, isReadOnly: !key.may(kind, "save") });
     }
     return folded(value, near(1), row.editor?.element);
   }
 
+  const nameCell = h("td", { class: kind === "list" ? "index" : "name" }, folded(String(name), near(0)));
   row.element = h("tr", { "data-id": `row${++serial}` }, nameCell, columns.length > 1 && h("td", null, valueCell()), h("td", { class: "acts" }, drop));
-  rename(name);
   return row;
 }
 
@@ -110,21 +102,15 @@ export function rowTable(key, kind) {
     rows = rows.filter((row) => !row.isRemoved);
     const edited = rows.filter((row) => row.isDirty());
     const kept = new Map(rows.map((row) => [row.name, row]));
-    for (const row of kind === "list" ? edited : []) {
-      const places = found.filter(([, value]) => value === row.editor.stored());
-      if (places.length !== 1 || places[0][0] === row.name) continue;
-      if (kept.get(row.name) === row) kept.delete(row.name);
-      row.rename(places[0][0]);
-      kept.set(row.name, row);
-    }
     const page = found.map(([name, value], at) => {
       const row = kept.get(name);
       const isInline = row?.editor && Math.max(row.value.length, value.length) <= SHORT;
-      if (row && (row.isDirty() || isInline || kind === "stream" || row.value === value)) {
+      if (row && (row.isDirty() || isInline || (kind === "stream" ? JSON.stringify(row.value) === JSON.stringify(value) : row.value === value))) {
         row.editor?.update(value);
         return row;
       }
-      const made = makeRow(key, kind, [name, value], [found[at - 1], found[at + 1]]);
+      const onShift = () => rows.filter((other) => other.name >= name).forEach((other) => other.editor?.noteMove());
+      const made = makeRow(key, kind, [name, value], [found[at - 1], found[at + 1]], onShift);
       if (row?.editor?.stored() === value) made.element.querySelector("td:nth-child(2) > details")?.setAttribute("open", ""); // just saved
       return made;
     });
@@ -177,12 +163,12 @@ export function rowTable(key, kind) {
   return {
     element: h("div", { class: "value" }, adding.element, collection.search && search, pager, status, table),
     isDirty: () => adding.isDirty() || rows.some((row) => row.isDirty()),
-    /** Show the current page anew. `facts` is null if the key is gone. */
-    async update(facts) {
+    /** Show the current page anew. `facts` is null if the key is gone, or has a `replacement`. */
+    async update(facts, replacement) {
       if (!facts) {
         loads++;
         merge([]);
-        for (const row of rows) row.editor.update(null);
+        for (const row of rows) row.editor.update(null, replacement);
         return drawPager({ rows: [] });
       }
       size = facts.size;

@@ -1,6 +1,6 @@
 // An open key: its type, size and TTL, and a body that suits its type.
 //
-// A body has an `element`, `update(facts)`, and perhaps `isDirty()`. It lasts while the key keeps its
+// A body has an `element`, `update(facts, replacement)`, and perhaps `isDirty()`. It lasts while the key keeps its
 // type, so that reloading the key never drops an unsaved edit.
 
 import { asArgument, commandIn, deniedCommands, pairs, post } from "../lib/api.js";
@@ -9,9 +9,10 @@ import { bytes, count, duration, indentJson, plural, readable, typeName, visible
 import { button, facts as factList } from "../lib/parts.js";
 import { textBox } from "./box.js";
 import { COLLECTIONS } from "./collections.js";
+import { deleteKey } from "./deletion.js";
 import { editor } from "./editor.js";
-import { applyEdit, commandsOf, EDITABLE_KINDS } from "./edits.js";
-import { rowTable, TEXT_BYTES_MAX } from "./rows.js";
+import { applyEdit, commandsOf, EDITABLE_KINDS, TEXT_BYTES_MAX } from "./edits.js";
+import { rowTable } from "./rows.js";
 import { consumerGroups } from "./streams.js";
 
 const ACTIONS = ["add", "save", "remove"];
@@ -19,12 +20,18 @@ const WRITES = [...new Set(["DEL", "EXPIRE", "PERSIST", ...EDITABLE_KINDS.flatMa
 
 // --- reading: each function returns the `content` in words, and what the body needs --------------------
 
-async function readString({ run, name }) {
+/** The `etag` is a hash of the whole value, or null if that is too large to read for this. */
+const detailsOf = async ({ db, name }) => (await post(`browse/details?db=${db}&etags=true`, [asArgument(name)]))[0];
+
+async function readString(key) {
+  const { run, name } = key;
   const size = await run("STRLEN", name);
   if (size > TEXT_BYTES_MAX) return { body: largeText, content: bytes(size), value: await run("GETRANGE", name, 0, 4095) };
   const value = await run("GET", name);
   const distinct = value?.startsWith("HYLL") ? await run("PFCOUNT", name).catch(() => null) : null;
-  return distinct === null ? { body: text, content: bytes(size), value } : { body: hyperLogLog, kind: "hyperloglog", content: `about ${plural(distinct, "element")}` };
+  if (distinct === null) return { body: text, content: bytes(size), value };
+  const { etag } = await detailsOf(key); // PFCOUNT stores its result in the value
+  return { body: hyperLogLog, kind: "hyperloglog", content: `about ${plural(distinct, "element")}`, etag };
 }
 
 async function readDocument({ run, name }) {
@@ -39,20 +46,26 @@ async function readBloom({ run, name }) {
 
 async function readCollection({ run, name }, kind) {
   const size = await run(COLLECTIONS[kind].size, name);
-  return { body: kind === "stream" ? stream : rowTable, content: plural(size, COLLECTIONS[kind].member), size };
+  const groups = kind === "stream" ? await run("XINFO", "GROUPS", name).then(String, () => null) : null; // the ETag has only the entries
+  return { body: kind === "stream" ? stream : rowTable, content: plural(size, COLLECTIONS[kind].member), size, groups };
 }
 
 const READERS = { string: readString, json: readDocument, bloom: readBloom };
 
-/** Return the facts about a key, or null if it does not exist. */
-async function describe(key) {
-  const [{ type, ttl_ms: ttl, memory_bytes: memory }] = await post(`browse/details?db=${key.db}`, [asArgument(key.name)]);
+/** Return the facts about a key, or null if it does not exist. The ETag is read first, so it hides no later change. */
+async function describe(key, attempts = 3) {
+  const { type, ttl_ms: ttl, memory_bytes: memory, etag } = await detailsOf(key);
   if (type === null) throw new Error("You have no permission to read this key.");
   if (type === "none") return null;
   const kind = typeName(type);
   const read = COLLECTIONS[kind] ? readCollection : READERS[kind];
-  const found = read ? await read(key, kind) : { body: () => note("This type cannot be shown here."), content: "unknown size" };
-  return found.value === null ? null : { type, kind, ttl, memory, ...found };
+  try {
+    const found = read ? await read(key, kind) : { body: () => note("This type cannot be shown here."), content: "unknown size" };
+    return found.value === null ? null : { type, kind, ttl, memory, etag, ...found };
+  } catch (error) {
+    if (attempts > 1 && error.message.includes("WRONGTYPE")) return describe(key, attempts - 1); // it was replaced meanwhile
+    throw error;
+  }
 }
 
 // --- bodies ------------------------------------------------------------------------------------------
@@ -65,7 +78,7 @@ function text(key, kind, { value }) {
   const store = (old, typed) => key.edit({ kind, action: "save", old, value: typed });
   const options = { store, reload: key.reload, isLarge: true, isReadOnly: !key.may(kind, "save") };
   const editing = kind === "json" ? editor("Document", value, { ...options, present: indentJson }) : editor("Value", value, options);
-  return { ...editing, update: (facts) => editing.update(facts?.value ?? null) };
+  return { ...editing, update: (facts, replacement) => editing.update(facts?.value ?? null, replacement) };
 }
 
 function largeText(_, kind) {
@@ -106,14 +119,16 @@ export function openKey(db, name, { onChange, onGone }) {
   let denied = new Set();
   let facts; // undefined until they are loaded
   let shown = null; // the body, and the facts for which it was made
+  let seen = null; // the facts of the value that the body last showed
   let failure = "";
   let loads = 0;
+  let isDeleting = false;
   const key = {
     db,
     name,
     run: commandIn(db),
     may: (kind, action) => !commandsOf(kind, action).some((command) => denied.has(command)),
-    edit: (edit) => applyEdit(key.run, name, { seenType: facts?.type ?? "none", ...edit }),
+    edit: (edit) => applyEdit(key.run, name, { seenType: facts ? shown.facts.type : "none", ...edit }),
     reload() {
       onChange();
       return load();
@@ -121,6 +136,7 @@ export function openKey(db, name, { onChange, onGone }) {
   };
   const isDirty = () => Boolean(shown?.body.isDirty?.());
   const fits = () => facts && shown?.facts.kind === facts.kind && shown.facts.body === facts.body;
+  const replacement = () => facts && !fits() && `a ${facts.kind} of ${facts.content}${facts.body === largeText ? ", which is too large to edit here" : ""}`;
 
   async function load() {
     const own = ++loads;
@@ -132,7 +148,8 @@ export function openKey(db, name, { onChange, onGone }) {
         shown = facts && { facts, body: facts.body(key, facts.kind, facts) };
         content.replaceChildren(shown?.body.element ?? "");
       }
-      await shown?.body.update(fits() ? facts : null);
+      await shown?.body.update(fits() ? facts : null, replacement());
+      if (own === loads && fits()) seen = facts;
     } catch (error) {
       if (own === loads) failure = error.message;
     }
@@ -144,20 +161,15 @@ export function openKey(db, name, { onChange, onGone }) {
     key.reload();
   }
 
-  /** Ask about the key as it is now, and not as it was shown. */
   async function remove() {
-    try {
-      const now = await describe(key);
-      if (!now) return key.reload();
-      const hasChanged = ["kind", "content", "value"].some((fact) => now[fact] !== facts?.[fact]);
-      const consequence = `This ${now.kind} of ${now.content} is deleted from every replica${now.kind === "stream" ? ", with its consumer groups" : ""}. Only a backup can bring it back.`;
-      if (!(await ask("Delete this key?", [consequence, hasChanged && h("strong", null, "Warning: it has changed since it was shown.")], "Delete", visible(name)))) return load();
-      await key.run("DEL", name);
+    if (isDeleting) return;
+    isDeleting = true;
+    const isDeleted = await deleteKey(key, seen, () => describe(key), !denied.has("EVAL")).catch((error) => toast(error.message, "bad"));
+    isDeleting = false;
+    if (isDeleted) {
       shown = null;
-      return onGone();
-    } catch (error) {
-      return toast(error.message, "bad");
-    }
+      onGone();
+    } else key.reload();
   }
 
   async function expire(event) {
@@ -198,7 +210,7 @@ export function openKey(db, name, { onChange, onGone }) {
       failure && h("p", { class: "notice down", role: "alert" }, failure),
       facts === undefined && !failure && h("p", { class: "wait" }, "Loading …"),
       facts === null && h("p", { class: "hint" }, "This key does not exist."),
-      facts && shown && !fits() && h("p", { class: "notice degraded" }, "The key was replaced. Discard your edit to see its new value."),
+      facts && shown && !fits() && h("p", { class: "notice degraded" }, `The key is now ${replacement()}. Discard your edit to see it.`),
     );
   }
 

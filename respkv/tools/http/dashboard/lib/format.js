@@ -100,11 +100,16 @@ export function placeOf(address) {
   }
 }
 
+/** Return whether the digits of a `\u{...}` name a character that UTF-8 can encode. */
+export function isCharacter(digits) {
+  const code = parseInt(digits, 16);
+  return digits.length <= 6 && (code < 0xd800 || (code > 0xdfff && code <= 0x10ffff));
+}
+
 /** Like `unescape`, but throw an error for an escape that would not be stored as it is written. */
 export function unescapeStrictly(text) {
   for (const [whole, known, code] of text.matchAll(/\\(?:([\\nrt"]|x[0-9a-fA-F]{2})|u\{([0-9a-fA-F]{1,6})\}|.?)/gs)) {
-    const number = parseInt(code, 16);
-    if (!known && !(number < 0xd800 || (number > 0xdfff && number <= 0x10ffff))) throw new Error(`${whole} is not an escape. Write a backslash as \\\\`);
+    if (!known && !(code && isCharacter(code))) throw new Error(`${whole} is not an escape. Write a backslash as \\\\`);
   }
   return unescape(text);
 }
