@@ -75,6 +75,16 @@ function role(node) {
   return node.leads > 0 && h("span", { class: "pill ok" }, total > 1 ? `leads ${node.leads} of ${total}` : "leader");
 }
 
+/** A node that was removed while it was paused can only exit once it runs again. */
+function removedNodes(redraw) {
+  const isMember = (process) => live.nodes.some((node) => processOf(node, [process]));
+  const frozen = (poll(supervisor, redraw) ?? []).filter((process) => process.state === "paused" && !isMember(process));
+  return frozen.map(({ port }) => {
+    const node = { name: `:${port}`, host: HOST, port, up: false };
+    return h("div", { class: "dev-node", "data-id": `removed-${port}` }, h("p", { class: "hint" }, `${node.name} is removed, but still paused`), devButtons(node, redraw));
+  });
+}
+
 export function devPanel(redraw) {
   const writer = poll(testWriter, redraw);
   return h(
@@ -87,6 +97,7 @@ export function devPanel(redraw) {
       h("p", null, "A test writer runs while this page is open. Kill a node: no acknowledged write is lost."),
     ),
     live.nodes.map((node) => h("div", { class: "dev-node", "data-id": node.id }, h("div", { class: "row" }, chip(node), role(node)), devButtons(node, redraw))),
+    removedNodes(redraw),
     writer &&
       h(
         "div",
