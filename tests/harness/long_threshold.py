@@ -27,12 +27,12 @@ def lowered_threshold(lowered: bool, items: int = 2) -> Iterator[None]:
 
 def _set_threshold(items: int) -> None:
     """Set the threshold to `items`; 0 restores the product's values."""
-    for module, name in _places(len(sys.modules)):
+    for module, name in places(len(sys.modules)):
         setattr(module, name, items or _NAMES[name])
 
 
 @lru_cache(1)
-def _places(_imported: int) -> list[tuple[ModuleType, str]]:
+def places(_imported: int) -> list[tuple[ModuleType, str]]:
     """Return where the thresholds are; searched again after each import."""
     modules = [module for path, module in list(sys.modules.items()) if path.startswith("respkv.")]
     return [(module, name) for module in modules for name in _NAMES if name in vars(module)]

@@ -74,11 +74,10 @@ class Searches:
     def running(self) -> Iterator[None]:
         self.world.after(self._cluster.end - (HEAL_SECONDS - 2) * SECOND, self._stop_clients)
         with ExitStack() as stack:
-            if key_walk.__file__.endswith(".py"):  # compiled code has inlined these limits
-                stack.enter_context(lowered_threshold(self._rng.random() < 0.5))
-                for name, value, modules in SMALL_LIMITS:
-                    for module in modules if self._rng.random() < 0.5 else ():
-                        stack.enter_context(patch.object(module, name, value))
+            stack.enter_context(lowered_threshold(self._rng.random() < 0.5))
+            for name, value, modules in SMALL_LIMITS:
+                for module in modules if self._rng.random() < 0.5 else ():
+                    stack.enter_context(patch.object(module, name, value))
             yield
 
     def _stop_clients(self) -> None:
