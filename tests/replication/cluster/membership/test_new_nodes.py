@@ -60,6 +60,16 @@ def test_a_new_node_owns_no_slots_and_names_the_next_steps():
         assert "create the cluster first" in str(node.call("ACL", "SETUSER", "app", "on"))
 
 
+@pytest.mark.parametrize("line", ["DELSLOTS 1", "DELSLOTSRANGE 0 1", "FLUSHSLOTS"])
+def test_a_new_node_says_how_to_take_slots_back(line):
+    with NewNodes(count=1) as cluster:
+        (node,) = cluster.nodes
+        assert node.call("CLUSTER", "ADDSLOTS", "0", "1") == b"OK"
+        assert "CLUSTER RESET forgets its slots" in str(node.call("CLUSTER", *line.split()))
+        assert node.pipeline("CLUSTER RESET", "CLUSTER ADDSLOTSRANGE 1 16383") == [b"OK"] * 2
+        assert "CLUSTERDOWN" in str(node.call("GET", "a"))
+
+
 def test_a_lone_node_serves_once_it_has_all_slots_and_keeps_earlier_settings():
     with NewNodes(count=1) as cluster:
         (node,) = cluster.nodes
