@@ -29,6 +29,7 @@ GROUPS = {
         "listings": "tests.replication.cluster.routing.listings",
         "waves": "tests.replication.latency.waves",
         "pipelines": "tests.simulation.whole_pipelines",
+        "local-reads": "tests.simulation.local_reads",
         "undos": "tests.simulation.undos",
         "data": "tests.simulation.data",
         "upgrades": "tests.simulation.upgrades",

@@ -89,3 +89,4 @@ ONE_RANGE_SEMANTICS: Final = 11  # a new cluster gives each leader one range of 
 CLUSTER_RDB_SEMANTICS: Final = 11  # by default, a save in cluster mode writes an RDB file
 TERM_HISTORY_SEMANTICS: Final = 11  # the state has the index at which each recent term began
 RENAMED_LIST_SEMANTICS: Final = 11  # deliveries follow their list in RENAME and MOVE
+LOCAL_READ_SEMANTICS: Final = 11  # leases are shorter, and followers may ask for them

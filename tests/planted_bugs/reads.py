@@ -127,7 +127,7 @@ BUGS = [
     PlantedBug(
         "lease read on a leader that lags behind its commit index",
         "replication/replica/core/reads.py",
-        [(" and self.applied_index >= self.raft.commit_bound", "")],
+        [("self.applied_index >= horizon or ", "self.leading_term or ")],
         test="tests/server/node/replicated/test_confirmed_reads.py::"
         "test_a_lease_read_waits_for_a_write_that_a_follower_has_acknowledged",
     ),
@@ -140,7 +140,12 @@ BUGS = [
     PlantedBug(
         "lease read of uncommitted script writes",
         "replication/replica/core/reads.py",
-        [("self.serving and not self.is_ahead and self.applied", "self.serving and self.applied")],
+        [
+            (
+                "            and not self.is_ahead\n            and self.log_clock",
+                "            and self.log_clock",
+            )
+        ],
         profile="clocks",
         share="scripts",
     ),

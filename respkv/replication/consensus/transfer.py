@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Final
 
 IDLE: Final = 0
-CATCHING_UP: Final = 1  # the target lacks entries, or the caller is not prepared
+CATCHING_UP: Final = 1  # the target lacks entries, a follower has a lease, or the caller prepares
 # From here on nothing is appended: the target wins only if its log is not shorter than the others'.
 DRAINING: Final = 2  # TIMEOUT_NOW is due, once the entries in flight allow it
 ELECTING: Final = 3  # TIMEOUT_NOW is sent
@@ -46,11 +46,15 @@ class Transfer:
         if self.state <= CATCHING_UP:
             self.state, self.target, self._ticks = CATCHING_UP, target, 0
 
+    def postpone(self) -> None:
+        """Stay in CATCHING_UP for a reason that ends by itself, without timing out."""
+        self._ticks = 0
+
     def drain(self, withholds_notices: bool, has_uncommitted: bool) -> bool:
         """Go on to DRAINING, as the target has caught up; return whether to send TIMEOUT_NOW."""
         prepare = self._prepare
         if self.state == CATCHING_UP and prepare is not None and not prepare():
-            self._ticks = 0
+            self.postpone()
             return False
         self.state = DRAINING
         is_in_flight = withholds_notices or (self._awaits_commits and has_uncommitted)

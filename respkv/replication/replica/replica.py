@@ -123,7 +123,8 @@ class Replica(ProposalPath):
         assert self.synced_index <= raft.commit_index  # a rebuild sets only `applied_index` back
         assert self.applied_term <= raft.log.last_term
         assert raft.term_at(self.applied_index) in (0, self.applied_term)
-        assert all([index > self.applied_index for index, _ in self._when_applied])
+        if self._when_applied and not self.keyspaces_replaced:  # a snapshot may skip their entries
+            assert self._when_applied[0][0] > self.applied_index
         assert self._own_applied is None
         assert (self._forwarder is not None) == self.routing.forwards_writes
         assert (state.replay is not None) == (state.value == PARTIAL)
@@ -757,7 +758,7 @@ class Replica(ProposalPath):
             self.sweep()
 
     def call_when_applied(self, index: int, call: Callable[[], None]) -> None:
-        """Invoke `call` between the committed entry `index` and the next."""
+        """Invoke `call` after the committed entry `index`; if a snapshot skips it, after the next."""
         insort(self._when_applied, (index, call), key=itemgetter(0))
         if index > self.raft.commit_index:
             self.request_replication_progress()  # otherwise the next heartbeat brings the commit

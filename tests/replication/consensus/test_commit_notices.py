@@ -55,10 +55,9 @@ def test_read_indexes_cover_what_a_follower_has_committed() -> None:
     assert [group.members[each].reads[-1][1] for each in (1, 3)] == [index, index]
 
 
-@pytest.mark.parametrize("case", ["five voters", "lease", "new voter", "learner"])
+@pytest.mark.parametrize("case", ["five voters", "new voter", "learner"])
 def test_the_leader_does_not_vouch(case) -> None:
     group = led(5 if case == "five voters" else 3, spares=1)
-    group[1].offers_lease = case == "lease"
     if case == "new voter":
         group[1].propose_configuration(Configuration([1, 2], []))
     elif case == "learner":

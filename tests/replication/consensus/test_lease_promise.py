@@ -18,8 +18,9 @@ from tests.replication.consensus.group import Group
 def test_the_promise_outlasts_a_rejection_from_a_later_term(kind):
     group = Group(3)
     group.elect(1)
-    group[1].offer_lease()
-    group.settle_with_ticks(1, 1)
+    group[1].use_lease()
+    group[1].read_index(1000)
+    group.settle()
     voter, term = group[3], group[1].term
     request = Message(VOTE, 2, 3, term + 1, index=voter.last_index, log_term=term)
     voter.restrict(STOPPING)

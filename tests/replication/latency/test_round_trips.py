@@ -42,7 +42,7 @@ def ms(round_trips: float, syncs: float):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("count", "consistency", "follower_trips"),
-    [(3, "readindex", 0), (5, "readindex", 1), (3, "lease", 1)],
+    [(3, "readindex", 0), (5, "readindex", 1), (3, "lease", 0)],
     ids=["three", "five", "lease"],
 )
 def test_a_lone_request_takes_the_physical_limit(count, consistency, follower_trips) -> None:
@@ -95,11 +95,11 @@ def test_a_script_that_publishes_takes_a_second_round_trip_at_a_follower() -> No
         assert zones.time_ms(zones.followers()[0], script) == ms(2, 1)
 
 
-def test_lease_reads_need_no_round_trip_while_followers_write() -> None:
+def test_lease_reads_need_no_round_trip_while_followers_write_other_keys() -> None:
     with Zones("--read-consistency", "lease") as zones:
         leader = zones.leader()
         zones.time_ms(leader, "GET a")
-        writers = zones.spawn(lambda: zones.closed_loop(9, 3, "SET a 1"))
+        writers = zones.spawn(lambda: zones.closed_loop(9, 3, "SET b 1"))
         for _ in range(20):
             assert zones.time_ms(leader, "GET a") == ms(0, 0)
             zones.advance(0.007)

@@ -73,7 +73,7 @@ class SimulatedNode(Machine):
                 cluster.size
             ),
             "cluster-partitions": f"{cluster.layout.initial}",
-            "read-consistency": "lease" if cluster.faults.leases else "readindex",
+            "read-consistency": cluster.faults.read_consistency(number),
         }
         options = cluster.options.given | ({} if cluster.is_standalone else options)
         super().__init__(cluster, number, options)

@@ -25,7 +25,7 @@ class InternalClient(Client):
         user: bytes = b"",
     ) -> None:
         super().__init__()
-        self.db = db
+        self.db, self.is_internal = db, True
         if user:
             self.principal = on_behalf_of(user)
         self._answered = answered

@@ -12,7 +12,6 @@ from respkv.replication.consensus.election_timer import (
 from respkv.replication.consensus.messages import PRE_VOTE, TIMEOUT_NOW
 from respkv.replication.consensus.raft import FOLLOWER, LEADER
 from respkv.replication.consensus.restrictions import STOPPING
-from respkv.replication.replica.core.reads import LEASE_MS
 from tests.replication.consensus.group import Group
 
 LONG = 50
@@ -89,7 +88,7 @@ def test_a_leadership_transfer_may_take_the_whole_timeout() -> None:
 @pytest.mark.parametrize("timeouts", [*itertools.product((ELECTION_TIMEOUT_TICKS, LONG), repeat=3)])
 def test_no_mix_of_timeouts_elects_a_leader_within_a_lease(timeouts: tuple[int, ...]) -> None:
     group = group_with(*timeouts)
-    group[1].offer_lease()
+    group[1].use_lease()
     group[1].read_index(5000)
     group.settle()
     assert group[1].read_rounds.lease_from_ms == 5000
@@ -99,4 +98,4 @@ def test_no_mix_of_timeouts_elects_a_leader_within_a_lease(timeouts: tuple[int, 
     group[3].restrict(STOPPING)
     ticks = ticks_until_another_leads(group)
     assert ticks == PROMISE_TICKS
-    assert (ticks - 1) * TICK_MS > LEASE_MS  # the first tick may come at once
+    assert (ticks - 1) * TICK_MS > group[1].lease_ms  # the first tick may come at once

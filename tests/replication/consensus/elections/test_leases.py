@@ -22,7 +22,7 @@ def leased() -> Group:
     """Return a group in which member 1 leads and holds a lease."""
     group = Group(3)
     group.elect(1)
-    group[1].offer_lease()
+    group[1].use_lease()
     group[1].read_index(BEGAN_MS)
     group.settle()
     assert group[1].read_rounds.lease_from_ms == BEGAN_MS
@@ -32,7 +32,7 @@ def leased() -> Group:
 def test_a_lease_starts_when_its_heartbeat_round_began() -> None:
     group = Group(3)
     group.elect(1)
-    group[1].offer_lease()
+    group[1].use_lease()
     group[1].read_index(BEGAN_MS)
     group[1].read_index(BEGAN_MS + 50)
     group.deliver(HEARTBEAT)
