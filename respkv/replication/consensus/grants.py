@@ -9,8 +9,6 @@ class Grants:
 
     def __init__(self) -> None:
         self.holders: list[Progress] = []  # exactly those with `lease_ticks`
-        # By follower: the ticks at which a quorum had an entry, and only its receipt was missing.
-        self.delayed_ticks: dict[int, int] = {}
 
     def add(self, progress: Progress, floor: int) -> None:
         """Begin or renew a lease, which counts once the follower's log reaches `floor`."""
@@ -24,13 +22,11 @@ class Grants:
             index = min(index, holder.receipt)
         return index
 
-    def tick(self, majority_index: int) -> bool:
+    def tick(self) -> bool:
         """Count a tick of each lease; return whether one has ended."""
         count = len(self.holders)
         for holder in self.holders:
             holder.lease_ticks -= 1
-            if holder.receipt < majority_index:
-                self.delayed_ticks[holder.peer] = self.delayed_ticks.get(holder.peer, 0) + 1
         self.holders = [holder for holder in self.holders if holder.lease_ticks]
         return len(self.holders) < count
 

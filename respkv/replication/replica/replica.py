@@ -48,6 +48,7 @@ from respkv.replication.replica.client import Client
 from respkv.replication.replica.core.base import ReplicaParts
 from respkv.replication.replica.core.confirmations import Confirmations
 from respkv.replication.replica.core.forwarding import Forwarder, may_forward
+from respkv.replication.replica.core.holder_watch import HolderWatch
 from respkv.replication.replica.core.keyspace_state import PARTIAL, SPECULATIVE, UNDOING
 from respkv.replication.replica.core.late_writes import drop_late_writes
 from respkv.replication.replica.core.lost_scripts import count_lost_leader
@@ -90,6 +91,7 @@ class Replica(ProposalPath):
         raft, runtime = parts.raft, parts.runtime
         self.snapshot_index = raft.log.base_index  # a durable snapshot covers up to here
         self._snapshot_peers: list[int] = []
+        self._holder_watch = HolderWatch(raft, runtime)
         self.keyspaces_replaced = 0  # by a snapshot or a rebuild
         self.after_entry: Callable[[], None] | None = None  # within a wave, `is_ahead` still holds
         self._stored: list[Entry] = []  # the next entries to apply, read from the WAL; last first
@@ -254,6 +256,8 @@ class Replica(ProposalPath):
             self._compact_memory()
         self._log_expiry()
         self._continue_proposing()
+        if self.raft.grants.holders:
+            self._holder_watch.watch()
         self.state.update_reads(self.is_sole_voter and self.serving)
         self._time_read = False
 

@@ -75,6 +75,9 @@ class Runtime(Clock):
         if seconds >= self.spike_seconds:
             self.on_spike(event, seconds)
 
+    def note_holder_wait(self, peer: int, waited_ms: int) -> None:
+        """Record that entries which a quorum had have just waited for a holder of a lease."""
+
     def monotonic_us(self) -> int:
         """Like `monotonic_ms`, in microseconds."""
         raise NotImplementedError

@@ -14,6 +14,7 @@ from respkv.replication.replica.outages import Intervals
 from respkv.replication.replica.peer_clocks import PeerClocks
 from respkv.replication.replica.runtime import Runtime
 from respkv.server.runtime.history import SPAN_SECONDS_MIN, SPANS_MAX, History
+from respkv.server.runtime.holder_waits import HolderWaits
 from respkv.server.runtime.loop import Loop
 
 SEAL_MS: Final = 10  # time without a write, after which the last batch is sealed
@@ -44,6 +45,7 @@ class NodeRuntime(Runtime):
         self.syncs = 0  # number of WAL syncs
         self.sync_seconds = 0.0  # total duration of those syncs
         self.sync_spans = History(SPANS_MAX)  # the end and the milliseconds of the slow ones
+        self.holder_waits: dict[int, HolderWaits] = {}  # by node number
         self.turn_seconds = 0.0  # delay before the end of each turn, to throttle writes
         self.seals = False  # once the WAL is open: seal it with an empty batch when idle
         self._call_soon: Callable[[Callable[[], object]], object] = loop.call_soon
@@ -66,6 +68,12 @@ class NodeRuntime(Runtime):
     def runnable_ms(self) -> int:
         """Return for how long the event loop has run, or has waited for a CPU."""
         return 0
+
+    def note_holder_wait(self, peer: int, waited_ms: int) -> None:
+        """Keep the wait for INFO and RESPKV.TOP."""
+        if peer not in self.holder_waits:
+            self.holder_waits[peer] = HolderWaits(self)
+        self.holder_waits[peer].add(waited_ms)
 
     # --- stopping ----------------------------------------------------------------------------
 

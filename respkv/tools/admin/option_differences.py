@@ -10,7 +10,7 @@ from respkv.tools.admin.survey import Survey
 from respkv.tools.remote.client import ErrorReply, RespClient
 
 # INFO has these, with underscores, so they are compared without the permission for CONFIG GET.
-_IN_INFO: Final = ("appendfsync", "maxclients", "maxmemory", "maxmemory-policy", "read-consistency")
+_IN_INFO: Final = ("appendfsync", "maxclients", "maxmemory", "maxmemory-policy")
 
 
 def read_options(client: RespClient) -> dict[str, str]:

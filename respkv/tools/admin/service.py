@@ -1,11 +1,12 @@
 """Finds out from INFO whether nodes that are healthy also serve their clients."""
 
+from collections import Counter
 from collections.abc import Callable
 from typing import Final
 
 from respkv.replication.cluster.info_parser import RECENT_SECONDS, parse_info_value
 from respkv.tools.admin.formatting import plural
-from respkv.tools.admin.health import Fields, Problem
+from respkv.tools.admin.health import Fields, Problem, members_in
 from respkv.tools.admin.survey import Survey
 
 CONNECTIONS_ADVICE: Final = (
@@ -14,6 +15,7 @@ CONNECTIONS_ADVICE: Final = (
 )
 NEARLY_FULL_SHARE: Final = 0.9  # of maxclients
 PAUSE_MS_MIN: Final = 1000  # a shorter one is over before anybody reads of it
+HOLDER_WAIT_MS_MIN: Final = 100  # within one second; a holder that fails causes more
 _RECENTLY: Final = f"in the last {RECENT_SECONDS} s"
 _MORE_MAXMEMORY: Final = (
     "raise it with CONFIG SET maxmemory, or find keys to delete with respkv top"
@@ -82,12 +84,31 @@ def service_warnings(survey: Survey) -> list[Problem]:
         "slow subscribers on {nodes} have unread messages, and may be disconnected",
         "find them with respkv top; let them read faster, or raise client-output-buffer-limit",
     )
+    found += _slow_holders(survey)
     return found + _finding(
         survey,
         lambda fields: _recent(fields, "evicted_keys"),
         f"keys were evicted at maxmemory on {{nodes}} {_RECENTLY}",
         f"nothing, if this is a cache. Otherwise {_MORE_MAXMEMORY}",
     )
+
+
+def _slow_holders(survey: Survey) -> list[Problem]:
+    peaks_ms: Counter[str] = Counter()
+    for fields in survey.infos.values():
+        for number, member in members_in(fields).items():
+            follower = parse_info_value(fields.get(f"follower_{number}", ""))
+            peaks_ms[member["id"]] += int(follower.get("lease_wait_peak_ms", 0))
+    return [
+        {
+            "what": f"{survey.addresses[at]} has delayed writes as the holder of a read lease, "
+            f"by up to {min(peak_ms, 1000):,} ms a second {_RECENTLY}",
+            "do": "check its CPU and its link to the leader. If it stays slow or is distant, "
+            "restart it with read-consistency readindex",
+        }
+        for at, peak_ms in peaks_ms.most_common()
+        if peak_ms >= HOLDER_WAIT_MS_MIN and at in survey.addresses
+    ]
 
 
 def _finding(survey: Survey, measure: Callable[[Fields], int], what: str, do: str) -> list[Problem]:

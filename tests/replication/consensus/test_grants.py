@@ -67,7 +67,6 @@ def test_a_lost_holder_delays_a_commit_for_the_whole_promise_and_no_longer(group
     assert group[1].commit_index < index
     group.settle_with_ticks(1, 1)
     assert group[1].commit_index == index
-    assert group[1].grants.delayed_ticks == {2: SHORT_PROMISE_TICKS}
 
 
 def test_a_heartbeat_reply_replaces_a_lost_receipt(group) -> None:

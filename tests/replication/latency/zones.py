@@ -14,22 +14,27 @@ LIMIT_MS = ROUND_TRIP_MS + SYNC_MS  # no durable write can be faster
 SCRIPT = "EVAL \"return redis.call('INCR', KEYS[1])\" 1 count"
 
 
-def add_delays(cluster: SimulatedCluster) -> None:
+def add_delays(
+    cluster: SimulatedCluster, round_trip_ms: float = ROUND_TRIP_MS, sync_ms: float = SYNC_MS
+) -> None:
     """Slow down all links and disks, once the metadata group has written its first entries."""
     cluster.advance(2)
     for node in cluster.nodes:
-        node.machine.sync_us = (SYNC_MS * MILLISECOND, SYNC_MS * MILLISECOND)
+        node.machine.sync_us = (round(sync_ms * MILLISECOND), round(sync_ms * MILLISECOND))
         node.machine.quick_syncs = 0
         for peer in cluster.nodes:
-            cluster.delay(node, peer, ROUND_TRIP_MS / 2000)
+            cluster.delay(node, peer, round_trip_ms / 2000)
 
 
 class Zones(SimulatedReplicatedCluster):
     """The times that it reports leave out the round trip between a client and its node."""
 
+    round_trip_ms: float = ROUND_TRIP_MS
+    sync_ms: float = SYNC_MS
+
     def __enter__(self) -> Self:
         super().__enter__()
-        add_delays(self)
+        add_delays(self, self.round_trip_ms, self.sync_ms)
         self._idle: dict[SimulatedNode, list[InlineClient]] = {node: [] for node in self.nodes}
         self._client_ms = 0.0
         self._client_ms = self.time_ms(self.nodes[0], "PING")

@@ -1,8 +1,10 @@
-"""Six incidents on three real nodes: the top row of `respkv top` names each cause."""
+"""Incidents on three real nodes: the top row of `respkv top` names each cause."""
 
 import contextlib
 import json
 import os
+import re
+import signal
 import subprocess
 import sys
 import threading
@@ -12,6 +14,7 @@ import pytest
 import redis
 
 import respkv
+from tests.harness.local_replicated import LocalReplicated
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
@@ -105,6 +108,27 @@ def test_a_slow_disk(follower, slow_disks):
     assert sum(row["waits_ms"].values()) == row["total_ms"] >= 400
     events = {event[0] for event in client.execute_command("LATENCY", "LATEST")}
     assert {"aof-fsync-always", "commit"} <= events
+
+
+def test_a_frozen_holder_of_a_lease(tmp_path):
+    with LocalReplicated(tmp_path, "--read-consistency", "local") as nodes:
+        leader, (holder, other) = nodes.leader(), nodes.followers()
+
+        def delays_a_write():
+            holder.call("GET", "flag")
+            holder.process.send_signal(signal.SIGSTOP)
+            try:
+                other.call("SET", "order", "1")
+            finally:
+                holder.process.send_signal(signal.SIGCONT)
+            return re.search(rb"lease_wait_peak_ms=\d{3}", leader.call("INFO", "respkv"))
+
+        wait_until(delays_a_write)
+        report = json.loads(run_top(leader, "--json"))
+    address = f"127.0.0.1:{holder.port}"
+    assert any(each["what"].startswith(f"{address} has delayed") for each in report["warnings"])
+    waits = [row["waits_ms"] for row in report["tables"]["slow"]["rows"] if "SET" in row["command"]]
+    assert any(each.get(f"holder {address}", 0) >= 50 for each in waits), waits
 
 
 def test_a_hot_key_and_a_busy_client(cluster, follower):

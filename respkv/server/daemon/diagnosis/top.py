@@ -77,6 +77,7 @@ def _slow(session: ClientSession, has_arguments: bool, has_clients: bool) -> dic
     requests = [*recorder.slow_requests(), *map(recorder.timed, waiting[:ROWS_MAX])]
     now_ms, now = node.runtime.now_ms(), node.command_stats.clock()
     running = [[now_ms, int(1000 * (now - task.since))] for task in node.script_control.running()]
+    members = node.mode.view.nodes
     return {
         b"requests": [
             [
@@ -89,6 +90,11 @@ def _slow(session: ClientSession, has_arguments: bool, has_clients: bool) -> dic
             for call, *rest in filter(None, requests)
         ],
         b"sync-spans": node.runtime.sync_spans.items(),
+        b"holder-spans": [
+            [members[number].node_id.encode(), waits.spans.items()]
+            for number, waits in node.runtime.holder_waits.items()
+            if number in members
+        ],
         b"script-spans": recorder.script_spans.items() + running,
         b"command-spans": recorder.command_spans.items(),
     }

@@ -82,7 +82,9 @@ OWN: Final = {
     "respkv_scrub_passes": ("counter", "scrub_passes_total", "Completed checks of the data files"),
     "respkv_damage_found": ("counter", "damage_found_total", "Damage found in the data files"),
     "respkv_damage_repairs": ("counter", "damage_repairs_total", "Repairs of damaged data"),
-    "lease_reads": ("counter", "lease_reads_total", "Reads served under a leader lease"),
+    "lease_reads": ("counter", "lease_reads_total", "Reads served locally under a lease"),
+    "lease_fallbacks": ("counter", "lease_fallbacks_total", "Reads that could not use a lease"),
+    "lease_holders": ("gauge", "lease_holders", "Followers that hold a lease from this node"),
     "peer_queue_bytes": ("gauge", "peer_queue_bytes", "Bytes queued for the slowest peer"),
     "publications_sent": ("counter", "publications_sent_total", "Pub/sub messages sent to peers"),
     "publications_received": (
@@ -203,6 +205,15 @@ def add_own(page: Page, fields: dict[str, str], info: str) -> None:
             page.add(
                 "gauge", "respkv_raft_lag_seconds", parts["lag_seconds"], silence_help, peer=peer
             )
+            if "lease" in parts:  # a node of 0.9.0 has none
+                _add_holder(page, peer, parts)
+
+
+def _add_holder(page: Page, peer: str, parts: dict[str, str]) -> None:
+    help_text = "1 while a follower holds a lease"
+    page.add("gauge", "respkv_lease_held", parts["lease"], help_text, peer=peer)
+    seconds, help_text = int(parts["lease_wait_ms"]) / 1000, "Time that writes waited for a holder"
+    page.add("counter", "respkv_lease_wait_seconds_total", seconds, help_text, peer=peer)
 
 
 def _add_health(page: Page, fields: dict[str, str]) -> None:

@@ -1,9 +1,11 @@
 """Divides the time of slow requests among its causes.
 
 A node measures a request's execution, and its waits in the inbox. The rest is time in flight, whose
-cause may be on another node. It goes to the slow scripts, fsyncs and commands that overlap it.
+cause may be on another node. It goes to the slow scripts, waits for holders of leases, fsyncs and
+commands that overlap it.
 """
 
+from collections import Counter
 from itertools import chain, zip_longest
 from typing import Any, Final
 
@@ -62,16 +64,22 @@ def _divided(overview: Overview, reports: Reports, own: NodeRow, request: Any) -
     end_ms, total_ms, *_, work_ms, measured = request
     bounds = {reason.decode(): waited_ms for reason, waited_ms in measured}
     scripts, commands, disks = [0], [0], []
+    holders: Counter[str] = Counter()
+    addresses = {node["id"].encode(): address_of(node) for node in overview["nodes"]}
     for node, report in reports:
         end = end_ms + _offset_ms(node) - _offset_ms(own)
-        disks.append(sum(_overlaps(report, b"sync-spans", end, total_ms)[:SYNCS_MAX]))
+        disks.append(sum(_overlaps(report.get(b"sync-spans"), end, total_ms)[:SYNCS_MAX]))
+        for node_id, spans in report.get(b"holder-spans", ()):
+            if node_id in addresses:
+                holders[f"holder {addresses[node_id]}"] += sum(_overlaps(spans, end, total_ms))
         if node is own or (node["leads"] and len(overview["partitions"]) == 1):
-            scripts.append(sum(_overlaps(report, b"script-spans", end, total_ms)))
-            commands.append(sum(_overlaps(report, b"command-spans", end, total_ms)))
+            scripts.append(sum(_overlaps(report.get(b"script-spans"), end, total_ms)))
+            commands.append(sum(_overlaps(report.get(b"command-spans"), end, total_ms)))
     executed = bounds.get("execution", 0)
     bounds["script"] = max(max(scripts) - executed, 0)
     # Earlier causes win. A slow script makes writers wait for admission, so it comes first.
     bounds["admission"] = bounds.pop("admission", 0)
+    bounds.update(holders.most_common())
     # A quorum leaves out the slowest disks, unless nodes are down.
     followers = max([len(each["followers"]) for each in overview["partitions"]], default=0)
     spare = max(followers // 2 - sum([not node["up"] for node in overview["nodes"]]), 0)
@@ -86,9 +94,9 @@ def _divided(overview: Overview, reports: Reports, own: NodeRow, request: Any) -
     return dict(sorted(waits.items(), key=lambda each: -each[1]))
 
 
-def _overlaps(report: dict[bytes, Any], kind: bytes, end_ms: int, length_ms: int) -> list[int]:
+def _overlaps(spans: list[list[int]] | None, end_ms: int, length_ms: int) -> list[int]:
     start_ms = end_ms - length_ms
-    overlaps = [min(end, end_ms) - max(end - ms, start_ms) for end, ms in report.get(kind, ())]
+    overlaps = [min(end, end_ms) - max(end - ms, start_ms) for end, ms in spans or ()]
     return sorted([each for each in overlaps if each > 0], reverse=True)
 
 
