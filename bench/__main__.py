@@ -46,6 +46,8 @@ from bench.http_api.large_values import large_values
 from bench.http_api.request_rate import request_rate
 from bench.json_documents import json_documents
 from bench.large import huge_commands
+from bench.latency.reads import ROWS as READ_ROWS
+from bench.latency.reads import reads
 from bench.latency.scenarios import latency
 from bench.overload.rows import ROWS as OVERLOAD_ROWS
 from bench.overload.scenario import MODES, SIZES, overload
@@ -68,7 +70,7 @@ from tests.harness.reference_programs import (
     reference_server,
 )
 
-LATENCY = "latency"
+LATENCY, READS = NEED_DELAYS = "latency", "reads"
 SCENARIOS = {
     **APPLICATIONS,
     "cpu": unit_cpu,
@@ -105,11 +107,12 @@ SCENARIOS = {
     "overload": overload,
     "proxy": proxy,
     LATENCY: latency,
+    READS: reads,
 }
-ROWS = {"overload": list(OVERLOAD_ROWS), "proxy": list(PROXY_ROWS)}
+ROWS = {"overload": list(OVERLOAD_ROWS), "proxy": list(PROXY_ROWS), READS: READ_ROWS}
 # The other scenarios measure one node, a tool, or only CPU time.
 WITH_DELAYS = [
-    LATENCY, "applications-replicated", "applications-cluster", "cluster", "lost-writes",
+    *NEED_DELAYS, "applications-replicated", "applications-cluster", "cluster", "lost-writes",
 ]  # fmt: skip
 DEFAULT_WITH_DELAYS = [LATENCY, "applications-replicated"]
 # Set for the run inside the network namespace, to the directory of the installed builds
@@ -169,7 +172,7 @@ def _add_delay_options(parser: argparse.ArgumentParser) -> None:
         type=_positive,
         nargs="+",
         default=Bench.rates,
-        help=f"requests a second in {LATENCY} (default: %(default)s)",
+        help=f"requests a second in {LATENCY}; {READS} takes the highest (default: %(default)s)",
     )
 
 
@@ -180,9 +183,9 @@ def _scenario_names(
         if wrong := [name for name in only or () if name not in WITH_DELAYS]:
             parser.error(f"no delays for {', '.join(wrong)}; choose from {', '.join(WITH_DELAYS)}")
         return only or DEFAULT_WITH_DELAYS
-    if LATENCY in (only or ()):
-        parser.error(f"{LATENCY}: set the delays, such as --rtt-ms 1 --sync-ms 1.5")
-    return only or [name for name in SCENARIOS if name != LATENCY]
+    if needing := [name for name in only or () if name in NEED_DELAYS]:
+        parser.error(f"{', '.join(needing)}: set the delays, such as --rtt-ms 1 --sync-ms 1.5")
+    return only or [name for name in SCENARIOS if name not in NEED_DELAYS]
 
 
 def _run_in_namespace(unshare: list[str], folder: Path, workloads: Iterable[str]) -> int:
@@ -209,7 +212,7 @@ def _add_cpu_options(parser: argparse.ArgumentParser) -> None:
 
 def _add_row_options(parser: argparse.ArgumentParser) -> None:
     group = parser.add_argument_group(
-        "options of overload and proxy", "comma-separated; default: all"
+        "options of overload, proxy and reads", "comma-separated; default: all"
     )
     group.add_argument(
         "--rows",

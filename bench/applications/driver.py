@@ -63,9 +63,12 @@ def replay(
     until_snapshot: bool = False,
     *,
     open_loop: OpenLoop | None = None,
+    watch: Watch = nullcontext,
 ) -> Measurement:
     """Send a workload as `run_units` does, and delete its data afterwards."""
-    measurement = run_units(nodes, prepared, seconds, until_snapshot, open_loop=open_loop)
+    measurement = run_units(
+        nodes, prepared, seconds, until_snapshot, open_loop=open_loop, watch=watch
+    )
     flush(nodes)
     return measurement
 

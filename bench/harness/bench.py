@@ -30,7 +30,7 @@ class Bench:
     bursts: int = 40  # in a round, for each build, workload and number of clients
     appendfsync: str = "everysec"
     tls: bool = False
-    rows: Collection[str] = ()  # of bench/overload and bench/proxy; empty for all
+    rows: Collection[str] = ()  # of the scenarios overload, proxy and reads; empty for all
     # For bench/overload; empty for all:
     modes: Collection[str] = ()
     sizes: Collection[str] = ()

@@ -6,16 +6,22 @@ from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 
-from bench.applications.driver import OpenLoop, replay
-from bench.applications.scenarios import REPLICATED
+from bench.applications.driver import OpenLoop, Watch, replay
 from bench.applications.units import Prepared, prepare_streams
 from bench.applications.workloads import Unit
 from bench.harness.bench import Bench
 from bench.harness.driver import Run
 from bench.harness.processes import Build
-from bench.harness.three_nodes import NODES, RespNodes, cluster_directory, running_nodes
+from bench.harness.redis_nodes import RedisNodes
+from bench.harness.three_nodes import (
+    NODES,
+    ReplicatedNodes,
+    RespNodes,
+    cluster_directory,
+    running_nodes,
+)
 
-CONNECTIONS = 378  # of an open loop; a multiple of its streams, and well below 1,024 descriptors
+CONNECTIONS = 378  # of an open loop; a multiple of the zones, and well below 1,024 descriptors
 KEYS = 20_000
 VALUE_BYTES = 100
 # Like a lock's script, it reads and then writes. Its condition always holds.
@@ -26,6 +32,11 @@ Request = Callable[[Random], Unit]
 
 def _key(rng: Random) -> bytes:
     return b"key:%d" % rng.randrange(KEYS)
+
+
+def read(rng: Random) -> Unit:
+    """Return a GET of a random key."""
+    return [[b"GET", _key(rng)]]
 
 
 def write(rng: Random) -> Unit:
@@ -57,22 +68,26 @@ class Latencies:
 class Mix:
     """Kinds of requests, of which each zone sends equal shares."""
 
-    def __init__(self, path: Path, kinds: Sequence[Request]) -> None:
+    def __init__(self, path: Path, kinds: Sequence[Request], units: int = KEYS) -> None:
         self._streams = [kind for kind in kinds for _ in range(NODES)]
-        self._prepared: Prepared = prepare_streams(self._streams, path, CONNECTIONS, KEYS)
+        self._prepared: Prepared = prepare_streams(self._streams, path, CONNECTIONS, units)
 
-    def send(self, bench: Bench, nodes: RespNodes, rate: int) -> Latencies:
+    def send(
+        self, bench: Bench, nodes: RespNodes, rate: int, watch: Watch = contextlib.nullcontext
+    ) -> Latencies:
         """Send `rate` requests a second at random times."""
         path = self._prepared.path.with_suffix(".latencies")
         loop = OpenLoop(rate, len(self._streams), bench.rng.getrandbits(31), path)
-        run, *_ = replay(nodes, self._prepared, bench.seconds, open_loop=loop)
+        run, *_ = replay(nodes, self._prepared, bench.seconds, open_loop=loop, watch=watch)
         return Latencies(run, loop.latencies())
 
 
 @contextlib.contextmanager
-def deployed(bench: Bench, build: Build) -> Iterator[RespNodes]:
-    """Run three nodes in replicated mode, or a peer's primary with two replicas."""
+def deployed(bench: Bench, build: Build, *options: str) -> Iterator[RespNodes]:
+    """Run three nodes in replicated mode with these options, or a peer's primary with two replicas."""
     with cluster_directory(bench.scratch) as home:
-        nodes = (REPLICATED.peer if build.is_redis else REPLICATED.respkv)(build, home)
+        nodes = (
+            RedisNodes(build, home) if build.is_redis else ReplicatedNodes(build, home, *options)
+        )
         with running_nodes(nodes):
             yield nodes

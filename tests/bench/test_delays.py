@@ -39,10 +39,7 @@ from pathlib import Path
 from bench.harness import delays
 from bench.harness.bench import Bench
 from bench.harness.processes import Build
-from bench.latency.loads import Mix, deployed, write
-
-def read(rng):
-    return [[b"GET", b"key"]]
+from bench.latency.loads import Mix, deployed, read, write
 
 scratch, build = Path(sys.argv[1]), Build("respkv", sys.argv[2], False)
 bench = Bench([build], None, scratch, 1, 1, 1, random.Random(0), print)
