@@ -230,6 +230,9 @@ class Client:
     def count_error(self, error: CommandError) -> None:
         """Count an error that is nested in a transaction's reply."""
 
+    def count_refused(self, argv: Argv) -> None:
+        """Count a write that does not run as rejected, and no longer as a call."""
+
     def describe(self) -> str:
         """Return the name and the host by which an operator finds the client; empty if unknown."""
         return ""

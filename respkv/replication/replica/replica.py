@@ -953,6 +953,7 @@ class Replica(ProposalPath):
                     reply = execute(handler, client, argv)
                 elif batch.state == REFUSED:
                     reply = refusal_of(argv, batch.refusal)
+                    client.count_refused(argv)
                 else:
                     reply = self._redirection(client, argv)
                 self._blocked.finish_reblocking(client, reply)

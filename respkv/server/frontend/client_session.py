@@ -16,7 +16,7 @@ from typing import Final
 
 from respkv.base.errors import CommandError, RelayedError
 from respkv.data.acl.user import User
-from respkv.data.commands.table import resolve
+from respkv.data.commands.table import INTERNAL, SCRIPT, WRITE, command_of, resolve
 from respkv.data.keyspace.positions.requests import unwrapped
 from respkv.data.wire.reply import Reply
 from respkv.data.wire.run import Argv
@@ -83,6 +83,14 @@ class ClientSession(Session):
         self.node.stats.count_error(error)
         if error.text.endswith(NOT_CURRENT) and not isinstance(error, RelayedError):
             self.refuse_rest()  # its later commands in flight get this error too
+
+    def count_refused(self, argv: Argv) -> None:
+        command = command_of(unwrapped(argv))
+        # The others were counted under another name: EVALSHA, for one, has become EVAL.
+        if command is not None and command.flags & (WRITE | SCRIPT | INTERNAL) == WRITE:
+            self.node.command_stats.retract(command.display_name)
+            self.node.count_rejected(command)
+            self.activity.commands -= 1
 
     def push(self, message: bytes) -> None:
         if self.held_pushes is not None:

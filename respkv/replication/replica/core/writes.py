@@ -218,9 +218,11 @@ class WritePath(ReadPath):
         if not refusal and need is not None:
             refusal = self._memory_refusal(need)
             if refusal and command.inner is not None:  # an earlier attempt may have run
+                client.count_refused(argv)
                 self._submit_read(client, recaller(ONCE_REFUSAL % (need.name, need.advice)), [argv])
                 return True
         if refusal:
+            client.count_refused(argv)
             self.answer(client, CommandError(refusal))
             self._note_refusal(client, argv, refusal)
         return bool(refusal)

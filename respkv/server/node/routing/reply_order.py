@@ -8,6 +8,7 @@ from respkv.base.errors import CommandError, SlotMoved, Unblocked
 from respkv.data.commands.common.blocking import unblock_reply
 from respkv.data.keyspace.keyspace import Watched
 from respkv.data.wire.reply import OK, OK_RESP, Reply, is_error
+from respkv.data.wire.run import Argv
 from respkv.data.wire.streamed_reply import Encoded, encode_or_begin
 from respkv.replication.replica.client import BlockedCallHandle, Client, Item
 from respkv.replication.replica.core.blocked_call import BlockedClientCall
@@ -127,6 +128,10 @@ class PartitionClient(Client):
     def count_error(self, error: CommandError) -> None:
         """Count an error inside the reply to a transaction."""
         self.connection.count_error(error)
+
+    def count_refused(self, argv: Argv) -> None:
+        """Count a write that does not run."""
+        self.connection.count_refused(argv)
 
     def count_script_calls(self, calls: int) -> None:
         """Count the commands that the connection's scripts have called."""

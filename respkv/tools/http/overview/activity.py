@@ -16,7 +16,6 @@ MONITORING_COMMANDS: Final = frozenset(
 COMMAND_KINDS: Final = ("read", "write", "other")
 EVICTED: Final = "evicted keys"  # no error code has a space
 _REDIRECTS: Final = ("MOVED", "ASK")  # clients follow them, so they do not count as errors
-_NO_ROOM: Final = ("OOM", "MISCONF")  # a write that gets one is among the `calls`, but has not run
 _TIMERS: Final = {  # the INFO fields with the count and the total time
     "read_wait": ("reads_waited", "read_wait_seconds"),
     "write_wait": ("writes_waited", "write_wait_seconds"),
@@ -76,8 +75,6 @@ class Activity:
         increase = Activity()
         increase.calls, increase.usec = self.calls - before.calls, self.usec - before.usec
         increase.errors = self.errors - before.errors
-        refused = sum([increase.errors[code] for code in _NO_ROOM])
-        increase.calls -= Counter(write=refused)
         increase.evictions = max(self.evictions - before.evictions, 0)
         for name, histogram in self._histograms.items():
             increase._histograms[name] = histogram - before._histograms[name]

@@ -2,8 +2,9 @@
 
 import pytest
 
+from respkv.replication.cluster.info_parser import parse_info_value
 from tests.harness.client import InlineClient
-from tests.harness.simulated import SimulatedReplicatedCluster
+from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
 
 ABORTED = "EXECABORT Transaction discarded because of: "
@@ -43,6 +44,23 @@ def test_exec_at_maxmemory_is_aborted(group: SimulatedReplicatedCluster) -> None
     group.leader().call("CONFIG", "SET", "maxmemory", "1")
     group.advance(1)
     assert client("EXEC").startswith(ABORTED + "OOM")
+
+
+@pytest.mark.parametrize("place", ["leader", "follower", "cluster"])
+def test_a_write_at_maxmemory_counts_only_as_rejected(place: str) -> None:
+    with SimulatedCluster() if place == "cluster" else SimulatedReplicatedCluster() as nodes:
+        if place == "cluster":
+            node = nodes.nodes[0]
+            key = nodes.key_led_by(node).decode()
+        else:
+            node, key = nodes.leader() if place == "leader" else nodes.followers()[0], "key"
+        client = InlineClient(node)
+        client.pipeline(f"SET {key} 1", "CONFIG SET maxmemory 1")
+        nodes.advance(1)
+        writes = [f"INCR {key}", f"INCR {key}", f"RESPKV.ONCE client 1 INCR {key}"]
+        assert [reply[:3] for reply in client.pipeline(*writes)] == ["OOM"] * 3
+        stats = parse_info_value(node.info("commandstats")["cmdstat_incr"])
+        assert [stats[name] for name in ("calls", "rejected_calls")] == ["0", "3"]
 
 
 @pytest.mark.parametrize("is_at_leader", [True, False])
