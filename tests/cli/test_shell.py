@@ -16,7 +16,7 @@ from respkv.cli.shell.session import Session
 from respkv.tools.remote.client import Unreachable
 from respkv.tools.remote.target import Target
 from tests.harness.dev_cluster import environment, respkv
-from tests.harness.local_cluster import LocalCluster
+from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.process import Process, ServerProcess
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
@@ -256,6 +256,20 @@ def test_a_session_follows_redirects_and_outlives_its_node(tmp_path, kind):
             with pytest.raises(Unreachable, match="was meant for"):
                 run(unmoved, "SHUTDOWN")
             wait_until(lambda: [run(unmoved, f"GET {key}") for key in "abcdef"] == ["1"] * 6)
+
+
+@pytest.mark.system
+def test_a_node_that_lists_too_few_members_does_not_hide_the_others(tmp_path):
+    with LocalReplicated(tmp_path) as cluster, connect(cluster.nodes[0].port) as session:
+        run(session, "SET key 1")
+        cluster.nodes[0].kill()
+        alone = LocalNode(tmp_path / "alone", "--cluster-enabled", "no")
+        alone.port = cluster.nodes[0].port
+        alone.peers = f"127.0.0.1:{alone.port}"
+        with alone:
+            wait_until(lambda: b"myself" in alone.call("RESPKV.CLUSTER", "NODES"))
+            assert run(session, "EXISTS key") == "0"
+        wait_until(lambda: run(session, "GET key") == "1")
 
 
 @pytest.mark.system

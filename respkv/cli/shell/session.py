@@ -286,4 +286,5 @@ class Session:
         members = [] if reply.error else parse_members(reply.text.decode(), self.address[0])
         if must_be_known and {m.id for m in members}.isdisjoint([m.id for m in self._members]):
             raise Unreachable("no node of this deployment responds")
-        self._members = members or self._members
+        # A node that was down, or has lost its data, may list too few, so none is ever dropped.
+        self._members = [*{(m.id, m.address): m for m in [*members, *self._members]}.values()]
