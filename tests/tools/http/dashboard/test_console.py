@@ -26,7 +26,7 @@ def test_each_pasted_line_is_one_command(data_page, stored, between):
     expect(box(data_page, "Command")).to_have_value("GET keepme")
 
 
-@pytest.mark.parametrize("space", ["\xa0", "\u2028", "\u3000"])
+@pytest.mark.parametrize("space", ["\xa0", "\u3000"])
 def test_an_unusual_space_does_not_divide_a_key(data_page, stored, space):
     stored.mset({"a": 1, "b": 1, f"a{space}b{space}": 1})
     run(data_page, f"DEL a{space}b{space}")
@@ -40,6 +40,7 @@ def test_an_unusual_space_does_not_divide_a_key(data_page, stored, space):
         (r'SET k "\u{110000}"', r"\u{110000} is not a Unicode character"),
         (r'SET k "\u{d800}"', r"\u{d800} is not a Unicode character"),
         ('SET a 1\nSET k "two\nlines"', "Line 2: Unbalanced quotes"),
+        *[(f"MSET a 1{end}GET b c", "unusual line break") for end in "\v\f\x85\u2028\u2029"],
     ],
 )
 def test_malformed_input_is_an_error_and_runs_nothing(data_page, stored, text, error):

@@ -21,6 +21,7 @@ CHANGES = {  # all but the last three keep the type and the size
     "group": ("XADD k * a 1", "XGROUP CREATE k workers 0"),
     "json": ("JSON.SET k $ [1]", "JSON.SET k $[0] 2"),
     "ttl": ("SET k a EX 1000", "PERSIST k"),
+    "renewed": ("SET k a EX 1000", "EXPIRE k 1001"),
     "type": ("RPUSH k a 1", "DEL k; HSET k a 1"),
     "bloom": ("BF.ADD k a", "BF.ADD k b"),
     "hyperloglog": ("PFADD k a", "PFADD k b"),

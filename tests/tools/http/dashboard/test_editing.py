@@ -296,6 +296,22 @@ def test_an_edit_is_refused_once_the_page_has_removed_an_earlier_item(data_page,
     assert stored.lrange("l", 0, -1) == [b"before", b"same", b"same"]
 
 
+def test_an_edit_is_refused_while_the_removal_of_an_earlier_item_is_unanswered(data_page, stored):
+    stored.rpush("l", "a", "same", "same")
+    pane, held = open_key(data_page, "l"), []
+    box(pane, "Value of 1").fill("mine")
+    button(pane, "Remove 0").click()
+    with data_page.expect_request("**/command*"):
+        data_page.route("**/command*", lambda route: held.append(route), times=1)
+        confirm(data_page, "Remove")
+    wait_until(lambda: pane.is_visible() and held)
+    response = held[0].fetch()
+    box(pane, "Value of 1").press("Enter")
+    expect(pane.get_by_role("alert")).to_contain_text("Not saved")
+    held[0].fulfill(response=response)
+    assert stored.lrange("l", 0, -1) == [b"same", b"same"]
+
+
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("kind", ["list", "zset"])
 def test_an_edit_changes_only_its_own_row_and_only_from_its_old_value(

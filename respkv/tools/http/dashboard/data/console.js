@@ -2,7 +2,7 @@
 
 import { command, commandIn, mayRun } from "../lib/api.js";
 import { ask, h, toast } from "../lib/dom.js";
-import { isCharacter, plural, quoted, unescape } from "../lib/format.js";
+import { isCharacter, plural, quoted, unescape, visible } from "../lib/format.js";
 
 const LINES_MAX = 200;
 // Commands that need confirmation, with their consequence.
@@ -50,6 +50,9 @@ export function words(line) {
     const match = word.exec(line);
     if (!match) throw new Error("Unbalanced quotes, or no space after a closing quote");
     const [, double, single, plain] = match;
+    // The box shows no break there, so it is unclear whether one command is meant, or two.
+    const [lineBreak] = plain?.match(/[\v\f\x85\u2028\u2029]/) ?? [];
+    if (lineBreak) throw new Error(`${visible(lineBreak)} is an unusual line break. Replace it, or put the argument in quotes`);
     found.push(double !== undefined ? unquote(double) : single !== undefined ? single.replaceAll("\\'", "'") : plain);
   }
   return found;

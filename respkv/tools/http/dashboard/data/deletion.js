@@ -8,8 +8,7 @@ const CHANGED = "Warning: it has changed since it was shown.";
 const UNCHECKED = "Warning: its whole value could not be compared, so other clients may have written to it.";
 
 function differs(seen, now) {
-  if (!seen || seen.ttl < 0 !== now.ttl < 0) return true;
-  return ["kind", "content", "size", "value", "groups", "etag"].some((fact) => seen[fact] !== now[fact]);
+  return !seen || ["kind", "content", "size", "value", "groups", "etag", "deadline"].some((fact) => seen[fact] !== now[fact]);
 }
 
 function confirm(key, { kind, content }, warning) {

@@ -5,7 +5,7 @@ import { count, indentedJson, readable, visible } from "../lib/format.js";
 import { button, column } from "../lib/parts.js";
 import { COLLECTIONS } from "./collections.js";
 import { editor } from "./editor.js";
-import { TEXT_BYTES_MAX } from "./edits.js";
+import { MOVED, TEXT_BYTES_MAX } from "./edits.js";
 import { addForm } from "./forms.js";
 
 const PAGE_ROWS = 100;
@@ -47,19 +47,23 @@ function folded(text, neighbours, editing) {
 /**
  * Return a row. It keeps its `name` for life. In a list that is the index: equal items cannot be told apart,
  * so an edit never follows its value to another index. `onShift` is called when later items may have moved up.
+ * `removing` has the list's rows whose removal is in flight, which an edit of a later item would arrive behind.
  */
-function makeRow(key, kind, [name, value], neighbours, onShift) {
+function makeRow(key, kind, [name, value], neighbours, onShift, removing) {
   const { member, columns, hasScores } = COLLECTIONS[kind];
   const row = { name, value, isRemoved: false, isDirty: () => !row.isRemoved && Boolean(row.editor?.isDirty()) };
   const label = visible(String(name).slice(0, SHORT));
   const drop = button("Remove", remove, { class: "quiet", "aria-label": `Remove ${label}`, disabled: !key.may(kind, "remove") });
   const near = (part) => neighbours.map((other) => other?.[part]);
+  const unlessMoving = (old) => ([...removing].some((other) => other.name <= name) ? MOVED : old);
 
   async function remove() {
-    const old = kind === "stream" ? null : (row.editor?.basis() ?? value);
+    const old = kind === "stream" ? null : unlessMoving(row.editor?.basis() ?? value);
     const further = kind === "stream" ? "Consumers that have not read it never will." : "Removing the last one deletes the key.";
     if (!(await ask(`Remove this ${member}?`, `It is deleted permanently. ${further}`, "Remove", visible(kind === "list" ? (row.editor?.stored() ?? value) : name)))) return;
+    if (kind === "list") removing.add(row);
     const { outcome, error } = await key.edit({ kind, action: "remove", name, old }).catch((failure) => ({ error: failure }));
+    removing.delete(row);
     row.isRemoved ||= outcome === "done";
     if (kind === "list" && (outcome === "done" || (error && !(error.status < 500)))) onShift();
     if (outcome !== "done") toast(error?.message ?? `Not removed: the ${member} was changed concurrently. Showing what is stored now`, "bad");
@@ -69,7 +73,7 @@ function makeRow(key, kind, [name, value], neighbours, onShift) {
   function valueCell() {
     if (kind === "stream") return value.map(([field, content], at) => h("div", { class: "field" }, h("pre", null, `${visible(field)}: `), folded(content, near(1).map((fields) => fields?.[at]?.[1]))));
     if (value.length <= TEXT_BYTES_MAX) {
-      const store = (old, typed) => key.edit({ kind, action: "save", name, old, value: typed });
+      const store = (old, typed) => key.edit({ kind, action: "save", name, old: unlessMoving(old), value: typed });
       const append = kind === "list" && ((typed) => key.edit({ kind, action: "add", value: typed }));
       row.editor = editor(`Value of ${label}`, value, { store, append, reload: key.reload, isNumber: hasScores, isLarge: value.length > SHORT, isReadOnly: !key.may(kind, "save") });
     }
@@ -89,6 +93,7 @@ export function rowTable(key, kind) {
   const status = h("p", { class: "hint", role: "status" });
   const search = h("input", { type: "search", placeholder: `Search the ${collection.member}s: text, or a pattern`, "aria-label": `Search the ${collection.member}s`, autocomplete: "off", spellcheck: "false" });
   const table = h("div", { class: "scroll" }, h("table", { class: "members" }, h("thead", null, h("tr", null, [...collection.columns, ""].map((name) => column(name)))), body));
+  const removing = new Set();
   let rows = [];
   let position;
   let searched = ""; // the text to which `position` belongs
@@ -110,7 +115,7 @@ export function rowTable(key, kind) {
         return row;
       }
       const onShift = () => rows.filter((other) => other.name >= name).forEach((other) => other.editor?.noteMove());
-      const made = makeRow(key, kind, [name, value], [found[at - 1], found[at + 1]], onShift);
+      const made = makeRow(key, kind, [name, value], [found[at - 1], found[at + 1]], onShift, removing);
       if (row?.editor?.stored() === value) made.element.querySelector("td:nth-child(2) > details")?.setAttribute("open", ""); // just saved
       return made;
     });

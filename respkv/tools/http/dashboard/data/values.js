@@ -58,10 +58,11 @@ async function describe(key, attempts = 3) {
   if (type === null) throw new Error("You have no permission to read this key.");
   if (type === "none") return null;
   const kind = typeName(type);
+  const deadline = ttl < 0 ? -1 : await key.run("PEXPIRETIME", key.name).catch(() => null); // it shows that a lock was renewed
   const read = COLLECTIONS[kind] ? readCollection : READERS[kind];
   try {
     const found = read ? await read(key, kind) : { body: () => note("This type cannot be shown here."), content: "unknown size" };
-    return found.value === null ? null : { type, kind, ttl, memory, etag, ...found };
+    return found.value === null ? null : { type, kind, ttl, deadline, memory, etag, ...found };
   } catch (error) {
     if (attempts > 1 && error.message.includes("WRONGTYPE")) return describe(key, attempts - 1); // it was replaced meanwhile
     throw error;
