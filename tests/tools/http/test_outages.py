@@ -110,3 +110,30 @@ def test_it_follows_the_members_and_ignores_a_stranger_at_the_old_address(tmp_pa
             assert http.ask(KEYS[0], "PUT", {"value": 2})[0] == 503
             new.launch()
             wait_served(http)
+
+
+@both_modes
+def test_one_stranger_does_not_replace_the_deployment_but_a_rebuild_does(tmp_path, deployment):
+    with deployment(tmp_path) as cluster, HttpServer(cluster.nodes[0].port) as http:
+        store(http)
+        for node in cluster.nodes:
+            node.kill()
+        stranger = ServerProcess(tmp_path / "stranger")
+        stranger.port = cluster.nodes[0].port
+        with stranger:
+            wait_until(lambda: "another deployment" in str(http.ask("/health/ready")))
+            wait_until(lambda: http.get("/status")["state"] == "down")
+            with ThreadPoolExecutor(len(KEYS)) as clients:
+                assert {status for status, _ in clients.map(http.ask, KEYS)} == {503}
+            assert "All keys are available" not in http.get("/status")["reason"]
+            for node in cluster.nodes[1:]:
+                node.launch()
+            wait_served(http)
+        for node in cluster.nodes[1:]:
+            node.kill()
+        for node in cluster.nodes:
+            node.directory.rename(node.directory.with_suffix(".lost"))
+            node.launch()
+        wait_until(lambda: {http.ask(key)[0] for key in KEYS} == {404})
+        wait_until(lambda: http.ask("/health/ready")[0] == 200)
+        http.wait_healthy()

@@ -36,6 +36,7 @@ class NodeFinder:
         self.own_node = self.current = seeds[0]
         self.members: list[Address] = []
         self.is_ready = True  # `current` was, when it was last probed
+        self.stranger: Address | None = None  # the own node, while it serves another deployment
         self._cluster_id = ""
         self._own_member: list[Address] = []  # the own node's entry in `members`, once it is known
         self._pool = Pool(None, tls)
@@ -66,6 +67,14 @@ class NodeFinder:
                 raise AtMaxclients(AT_MAXCLIENTS) from None
             raise
         fields = parse_info(reply.decode(errors="replace"))
+        if address == self.own_node:
+            self.stranger = address if self._is_stranger(fields) else None
+        if self.current == self.stranger:
+            # Requests must rather fail at a member that is down than reach another deployment.
+            others = [
+                each for each in self.members if each not in (self.own_node, *self._own_member)
+            ]
+            self.current = others[0] if others else self.own_node
         if fields.get("cluster_id") and self._is_ours(fields):
             self._cluster_id = fields["cluster_id"]
             listed = [parse_address(each, address[0]) for each in fields["members"].split()]
@@ -120,8 +129,9 @@ class NodeFinder:
         answers = {address: probe.result() for probe, address in probes.items()}
         if ours := [address for address, fields in answers.items() if self._is_ours(fields)]:
             self.current = ours[0]  # it can at least check logins, and say what is wrong
-        elif self._is_rebuilt(answers[self.own_node]):
+        elif self._is_rebuilt(answers):
             self.current, self._cluster_id, self.members = self.own_node, "", []
+            self.stranger = None
         self.is_ready = self._can_serve(answers[self.current])
         self._search_due = time.monotonic() + SEARCH_PAUSE_SECONDS
 
@@ -140,7 +150,18 @@ class NodeFinder:
     def _can_serve(self, fields: Fields) -> bool:
         return self._is_ours(fields) and not not_ready_reason(fields)
 
-    def _is_rebuilt(self, own: Fields) -> bool:
-        """Return whether the own node, which was not removed, now serves another deployment."""
-        was_member = set(self._own_member).issubset(self.members)
-        return was_member and bool(own) and not not_ready_reason(own)
+    def _is_stranger(self, fields: Fields) -> bool:
+        return bool(fields) and not self._is_ours(fields) and not not_ready_reason(fields)
+
+    def _is_rebuilt(self, answers: dict[Address, Fields]) -> bool:
+        """Return whether another deployment has replaced most members, among them the own node.
+
+        One node that returns without its data is not enough: the others may return with theirs.
+        """
+        if self.stranger is None or not set(self._own_member).issubset(self.members):
+            return False
+        replaced = [
+            each in self._own_member or self._is_stranger(answers.get(each, {}))
+            for each in self.members
+        ]
+        return 2 * sum(replaced) > len(replaced)

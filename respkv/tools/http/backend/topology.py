@@ -48,7 +48,8 @@ class Topology:
         """Return where to send a command."""
         if slot is None or not self._routes_by_slot:
             return self.default_node
-        return self._slots.leader_of(slot, self.default_node)
+        leader = self._slots.leader_of(slot, self.default_node)
+        return self.default_node if leader == self._finder.stranger else leader
 
     def partition_of(self, slot: int) -> int:
         """Return the partition that has a slot."""

@@ -155,6 +155,8 @@ class Collector:
         return reply.decode(errors="replace") if isinstance(reply, bytes) else reply
 
     async def _ask_info(self, address: tuple[str, int]) -> NodeInfo | None:
+        if address == self._nodes.finder.stranger:
+            return None
         requested = time.monotonic()
         try:
             async with asyncio.timeout(REPLY_TIMEOUT_SECONDS):

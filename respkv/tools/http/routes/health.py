@@ -56,6 +56,8 @@ async def _why_not_ready(monitor: Monitor) -> str:
         return parse_info(reply.decode(errors="replace"))
 
     fields = await finder.probe(address)
+    if address == finder.stranger:
+        return "The node belongs to another deployment now. To serve that, restart `respkv http`"
     is_paused = fields.get("paused") == "1"  # then no other command is answered
     if reason := not_ready_reason(fields):
         with contextlib.suppress(ResponseError, OSError):  # the details need a login
