@@ -6,6 +6,7 @@ RAFT = "replication/consensus/raft.py"
 READS = "replication/replica/core/reads.py"
 PENDING = "replication/replica/core/pending_keys.py"
 SEEDS = "tests local-reads"
+LAST_FOLLOWER = "tests/replication/latency/test_last_follower.py::test_"
 GRANTS = "tests/replication/consensus/test_grants.py::test_"
 LOCAL = "tests/replication/latency/test_local_reads.py::test_"
 
@@ -145,5 +146,23 @@ BUGS = [
         READS,
         [("            client.is_tracking  #", "            False  #")],
         test=f"{LOCAL}a_tracking_client_gets_an_invalidation_before_the_reply_to_a_later_read",
+    ),
+    PlantedBug(
+        "local reads: a reply overtakes a redirected invalidation",
+        READS,
+        [("            or client.is_redirect_target\n", "")],
+        test=f"{LOCAL}the_target_of_a_redirect_gets_an_invalidation_before_the_reply_to_a_later_read",
+    ),
+    PlantedBug(
+        "a sole voter ignores what its last follower has acknowledged",
+        "replication/replica/core/base.py",
+        [("            and self.applied_index >= self.raft.configuration_index\n", "")],
+        test=f"{LAST_FOLLOWER}the_leader_reads_what_the_removed_follower_has_acknowledged",
+    ),
+    PlantedBug(
+        "local reads: a sole voter breaks its promise after a rebuild",
+        "replication/replica/replica.py",
+        [("self.raft.campaign_first()", "self.raft.campaign()")],
+        test=f"{LAST_FOLLOWER}a_rebuilt_leader_keeps_its_promise_to_the_removed_follower",
     ),
 ]

@@ -122,6 +122,7 @@ class Client:
         self.last_read: Item | None = None
         self.watches_in_flight: int = 0
         self.is_internal: bool = False  # the node itself, such as its probes of health
+        self.is_redirect_target: bool = False  # CLIENT TRACKING REDIRECT has named it
         self.reads_followers: bool = False  # READONLY: accepts stale reads from a follower
         self.pipeline: Pipeline | None = None  # of the current command; None if that came alone
         self.input_serial: int = 0  # `Runtime.inputs` when its last requests arrived; 0 if unknown

@@ -258,7 +258,7 @@ class Replica(ProposalPath):
         self._continue_proposing()
         if self.raft.grants.holders:
             self._holder_watch.watch()
-        self.state.update_reads(self.is_sole_voter and self.serving)
+        self.state.update_reads(self.serves_alone)
         self._time_read = False
 
     def _handle_new_term(self) -> None:
@@ -1131,7 +1131,7 @@ class Replica(ProposalPath):
             self._replace_keyspace(keyspace, index, term)
             self.forget_divergence()  # of a child, whose parent has given it its state
             if self.is_sole_voter and self.raft.role != LEADER:
-                self.raft.campaign()
+                self.raft.campaign_first()
 
     def restore_marks(self, marks: PartitionMarks) -> None:
         """Adopt the apply marks that the previous process left; see `respkv.data.log.apply_marks`."""

@@ -115,6 +115,18 @@ class ReplicaBase(LogClient):
         return self.leading_term != 0 and self.applied_term == self.leading_term
 
     @property
+    def serves_alone(self) -> bool:
+        """Whether this sole voter's reads need no round.
+
+        Its last follower may have acknowledged any entry before the one that has removed it.
+        """
+        return (
+            self.is_sole_voter
+            and self.serving
+            and self.applied_index >= self.raft.configuration_index
+        )
+
+    @property
     def is_ahead(self) -> bool:
         """Whether the keyspace holds changes that no client may see: uncommitted, or incomplete."""
         return self.state.value != COMMITTED

@@ -119,6 +119,8 @@ class TrackingTable:
             prefixes = prefixes or [b""]  # as in Redis, even if it has other prefixes
             for prefix in prefixes:
                 state.prefixes.add(prefix)
+        if state is not None and state.redirect in self._clients:
+            self._clients[state.redirect].is_redirect_target = True
         client.set_tracking(state)
         self._requests += 1
         applied.pending.append((self._requests, state, prefixes))
