@@ -3,16 +3,20 @@
 Transactions on one slot are also checked for cycles (`tests/simulation/checkers/appends.py`).
 
 python -m tests cluster-rounds --rounds 200 [--seed N] [--writers 64]
-    [--lossy [--without-fdatasync]]
+    [--lossy [--without-fdatasync]] [--local-reads]
 
 Each round injects one fault while the writers continue, heals it, and reads every key. A new
 cluster is started after each pass through all faults. Every second cluster, or each with `--lossy`,
 has disks that lose unsynced data, so that kill -9 is a power loss. Such a run must fail when the
 syncs are removed (`--without-fdatasync`).
+
+With `--local-reads`, the nodes run in replicated mode with `read-consistency local`, and each has
+readers of its own. Before each fault, every follower must have answered reads under a lease.
 """
 
 import argparse
 import asyncio
+import json
 import logging
 import random
 import tempfile
@@ -24,16 +28,25 @@ from typing import Final
 
 from tests.harness.fault_proxy import FaultProxy
 from tests.harness.local_cluster import LocalCluster
+from tests.harness.local_replicated import LocalReplicated
 from tests.harness.reports import write_report
-from tests.harness.wait import until
-from tests.processes.faults import FAULTS, Fault, FaultContext
-from tests.processes.load.cluster_writers import KEYS_THAT_EXPIRE, Observations, read_all, work
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, until
+from tests.processes.faults import FAULTS, LEASE_FAULTS, Fault, FaultContext
+from tests.processes.load.cluster_writers import (
+    KEYS_THAT_EXPIRE,
+    Observations,
+    read_all,
+    read_at,
+    work,
+)
 from tests.processes.rounds import STORAGE_OPTIONS
 from tests.simulation.checkers.appends import anomalies
 from tests.simulation.checkers.linearizability import UNKNOWN, Operation, State, explain
 
 BEFORE_SECONDS: Final = 0.5
 AFTER_WRITES: Final = 400  # acknowledged after healing before the round ends
+# Of each node's readers. Some keep its lease alive; the others also send while it is paused.
+READER_PAUSES_SECONDS: Final = (0.005, 0.005, 0.005, 0.3, 0.3, 0.3, 0.6, 0.6)
 
 
 @dataclass
@@ -51,6 +64,7 @@ class Round:
     in_flight: int  # unanswered requests at nodes when they were killed
     pause_seconds: float
     errors: list[str]
+    lease_reads: int  # that followers have answered before the fault
 
     HEAD = (
         "round  fault                         disk   acknowledged  unknown  refused  lost"
@@ -81,7 +95,7 @@ class Rounds:
         logged_before = set(self._local_cluster.errors_logged())
         seen = Observations()
         context = FaultContext(self._local_cluster, self._rng, seen)
-        asyncio.run(self._load(fault, context, number))
+        lease_reads = asyncio.run(self._load(fault, context, number))
         broken: list[str] = []
         for key, history in seen.histories.items():
             why = explain(history, self._states.get(key))
@@ -103,17 +117,24 @@ class Rounds:
         return Round(
             number, fault.__name__, self._disk, seen.acknowledged, seen.unknown, seen.refused,
             len(broken), known, context.in_flight_at_kills, seen.longest_pause, errors,
+            lease_reads,
         )  # fmt: skip
 
-    async def _load(self, fault: Fault, context: FaultContext, number: int) -> None:
-        seen = context.seen
+    async def _load(self, fault: Fault, context: FaultContext, number: int) -> int:
+        """Inject the fault under load; return `Round.lease_reads`."""
+        seen, is_sharded = context.seen, self._local_cluster.is_sharded
         ports = [node.port for node in self._local_cluster.nodes]
         stop = asyncio.Event()
-        tasks = [
-            asyncio.create_task(work(writer, ports, seen, stop, self._seed * 1000 + number))
-            for writer in range(self._writers)
-        ]
+        seed = self._seed * 1000 + number
+        clients = [work(at, ports, seen, stop, seed, is_sharded) for at in range(self._writers)]
+        for port in [] if is_sharded else ports:
+            for seconds in READER_PAUSES_SECONDS:
+                clients.append(
+                    read_at(port, seconds, seen, stop, random.Random(self._rng.random()))
+                )
+        tasks = [asyncio.create_task(client) for client in clients]
         try:
+            lease_reads = 0 if is_sharded else await self._await_lease_reads()
             await asyncio.gather(asyncio.sleep(BEFORE_SECONDS), context.served())
             await fault(context)
             enough = seen.acknowledged + AFTER_WRITES
@@ -123,6 +144,23 @@ class Rounds:
             await asyncio.gather(*tasks)
         await asyncio.to_thread(self._local_cluster.wait_ready)
         await read_all(ports, seen)
+        return lease_reads
+
+    async def _await_lease_reads(self) -> int:
+        """Wait for a period in which both followers read under leases; return how often."""
+
+        def count() -> dict[int, int]:
+            followers = [node for node in self._local_cluster.nodes if not node.leads()]
+            return {node.port: int(node.info("respkv")["lease_reads"]) for node in followers}
+
+        async with asyncio.timeout(WAIT_TIMEOUT_SECONDS):
+            while True:
+                before = await asyncio.to_thread(count)
+                await asyncio.sleep(BEFORE_SECONDS)
+                after = await asyncio.to_thread(count)
+                gains = [reads - before.get(port, reads) for port, reads in after.items()]
+                if all(gains):
+                    return sum(gains)
 
     def _logs(self) -> str:
         return "\n".join(node.log_text()[-2000:] for node in self._local_cluster.nodes)
@@ -137,10 +175,12 @@ def run(
     without_fdatasync: bool = False,
     first: int = 1,
     show: bool = False,
+    local_reads: bool = False,
 ) -> list[Round]:
     """Run one round per fault on a new cluster; stop after the first round with errors."""
     done: list[Round] = []
     options = () if without_fdatasync else STORAGE_OPTIONS  # a checkpoint syncs too
+    options += ("--read-consistency", "local") if local_reads else ()
     proxy = FaultProxy(3)
     program: tuple[str, ...] = ("tests.processes.injection.faulty_server",)
     if lossy:
@@ -148,11 +188,14 @@ def run(
     if without_fdatasync:
         program += ("--without-fdatasync",)
     try:
-        with LocalCluster(
+        with (LocalReplicated if local_reads else LocalCluster)(
             directory, *options, proxy=proxy, program=program, default_timeout=True
         ) as local_cluster:
             # The proxy cannot identify the senders of earlier connections, so force reconnects.
-            proxy.node_ids = [node.call("CLUSTER", "MYID") for node in local_cluster.nodes]
+            proxy.node_ids = [
+                json.loads(node.membership_file())["node_id"].encode()
+                for node in local_cluster.nodes
+            ]
             proxy.drop_connections()
             cluster = Rounds(local_cluster, writers, seed, "lossy" if lossy else "plain")
             for number, fault in enumerate(faults, first):
@@ -190,14 +233,19 @@ def main() -> int:
     parser.add_argument("--rounds", type=int, default=20)
     parser.add_argument("--writers", type=int, default=64)
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 16))
-    parser.add_argument("--fault", choices=[fault.__name__ for fault in FAULTS], action="append")
+    names = dict.fromkeys(fault.__name__ for fault in FAULTS + LEASE_FAULTS)
+    parser.add_argument("--fault", choices=names, action="append")
+    parser.add_argument("--local-reads", action="store_true")
     parser.add_argument("--lossy", action="store_true")
     parser.add_argument("--without-fdatasync", action="store_true", help="needs --lossy")
     parser.add_argument("--report", type=Path, help="file for the table, as Markdown")
     options = parser.parse_args()
     if options.without_fdatasync and not options.lossy:
         parser.error("--without-fdatasync needs --lossy: missing syncs show only on a lossy disk")
-    faults = [fault for fault in FAULTS if fault.__name__ in (options.fault or [fault.__name__])]
+    suitable = LEASE_FAULTS if options.local_reads else FAULTS
+    faults = [fault for fault in suitable if fault.__name__ in (options.fault or names)]
+    if len(faults) < len(set(options.fault or ())):
+        parser.error(f"this run has only the faults {', '.join(at.__name__ for at in suitable)}")
     # redis-py does not close the nodes that it replaces, and asyncio logs each one.
     logging.getLogger("asyncio").setLevel(logging.CRITICAL)
     began = time.monotonic()
@@ -214,6 +262,7 @@ def main() -> int:
                 options.without_fdatasync,
                 at + 1,
                 show=True,
+                local_reads=options.local_reads,
             )
         if done[-1].errors:
             break
@@ -229,6 +278,9 @@ def main() -> int:
         f" {sum(round_.transactions for round_ in done):,} single-slot transactions,"
         f" {sum(round_.lost for round_ in done)} keys lost",
     ]
+    if options.local_reads:
+        lease_reads = sum(round_.lease_reads for round_ in done)
+        lines.append(f"Before the faults, followers answered {lease_reads:,} reads under leases.")
     print("", *lines, sep="\n")
     if options.report is not None:
         write_report(options.report, parser.prog, "Faults on three nodes under load", lines)

@@ -20,6 +20,8 @@ from tests.processes.load.cluster_writers import Observations
 
 FAULT_SECONDS: Final = 1.5
 CUT_SECONDS: Final = 2.5  # longer than an election, and than the timeout of a silent link
+FREEZES: Final = 8
+FREEZE_SECONDS: Final = (0.1, 0.6)  # around the ends of a lease, a promise and an election timeout
 SERVED_WRITES: Final = 100  # that the other nodes must acknowledge while one is down
 BULK: Final = b"x" * (1 << 18)
 BULK_PIPELINE: Final = 8
@@ -151,6 +153,24 @@ async def pause_leader(context: FaultContext) -> None:
     node.pause()
     await asyncio.sleep(CUT_SECONDS)
     node.resume()
+
+
+async def pause_follower(context: FaultContext) -> None:
+    """Pause the node that leads the fewest slots, so that it resumes with requests and old data."""
+    node = await context.leading_least()
+    node.pause()
+    await asyncio.sleep(FAULT_SECONDS)
+    node.resume()
+
+
+async def pause_briefly(context: FaultContext) -> None:
+    """Pause one random node after another, each for about as long as a lease lasts."""
+    for _ in range(FREEZES):
+        node = context.rng.choice(context.nodes)
+        node.pause()
+        await asyncio.sleep(context.rng.uniform(*FREEZE_SECONDS))
+        node.resume()
+        await asyncio.sleep(FREEZE_SECONDS[0])
 
 
 async def stop_gracefully(context: FaultContext) -> None:
@@ -330,4 +350,8 @@ FAULTS: Final[list[Fault]] = [
     cut_one_way, kill_leader_with_wrong_clock,  # the first seven are those of the tests
     stop_gracefully, move_leaders, kill_follower, kill_again_and_again, cut_off_leader,
     deafen_leader, cut_one_pair, damage_links,
+]  # fmt: skip
+LEASE_FAULTS: Final[list[Fault]] = [
+    pause_briefly, kill_leader, pause_follower, kill_follower, pause_leader, kill_two,
+    stop_gracefully, kill_again_and_again, cut_one_way, cut_off_leader,
 ]  # fmt: skip

@@ -47,7 +47,9 @@ DEADLINES_MS: Final = (20, 500, 5_000, 3_600_000)
 CALL_SECONDS: Final = 1.0  # a paused node never answers; the outcome is then unknown
 REDIRECTIONS_MAX: Final = 8
 REDIS_PY_EVERY: Final = 16  # one writer in this many uses redis-py, without retries
-WITHOUT_EFFECT: Final = ("CLUSTERDOWN", "TRYAGAIN", "LOADING", "MOVED", "EXECABORT", "MISCONF")
+WITHOUT_EFFECT: Final = (
+    "CLUSTERDOWN", "MASTERDOWN", "TRYAGAIN", "LOADING", "MOVED", "EXECABORT", "MISCONF",
+)  # fmt: skip
 
 
 class Unknown(Exception):
@@ -84,7 +86,9 @@ class Observations:
 class ClusterClient:
     """A client with one connection to each node that it has contacted."""
 
-    kinds = ("set", "set", "get", "delete", "incr", "transaction", "set expiring", "get expiring")
+    kinds: tuple[str, ...] = (
+        "set", "set", "get", "delete", "incr", "transaction", "set expiring", "get expiring",
+    )  # fmt: skip
 
     def __init__(
         self, ports: list[int], rng: random.Random, seen: Observations | None = None
@@ -145,6 +149,12 @@ class ClusterClient:
             connection.close()
 
 
+class Reader(ClusterClient):
+    """A client that only reads."""
+
+    kinds = ("get", "get", "get", "get expiring")
+
+
 class RedisPyClient:
     """redis-py's cluster client, which follows redirects but retries nothing else."""
 
@@ -183,12 +193,17 @@ class RedisPyClient:
 
 
 async def work(
-    number: int, ports: list[int], seen: Observations, stop: asyncio.Event, seed: int
+    number: int,
+    ports: list[int],
+    seen: Observations,
+    stop: asyncio.Event,
+    seed: int,
+    is_sharded: bool = True,
 ) -> None:
     """Run one client until `stop` is set; every value that it writes is unique."""
     rng = random.Random(f"{seed}:{number}")
     client: ClusterClient | RedisPyClient = ClusterClient(ports, rng, seen)
-    if number % REDIS_PY_EVERY == REDIS_PY_EVERY - 1:
+    if is_sharded and number % REDIS_PY_EVERY == REDIS_PY_EVERY - 1:
         client = RedisPyClient(ports, rng)
     serial = 0
     while not stop.is_set():
@@ -198,6 +213,17 @@ async def work(
             await _appends(client, b"%d:%d" % (seed, rng.randrange(SLOTS)), rng, value, seen)
         else:
             await _operation(client, rng, value, seen)
+    await client.close()
+
+
+async def read_at(
+    port: int, pause_seconds: float, seen: Observations, stop: asyncio.Event, rng: random.Random
+) -> None:
+    """Read at one node of replicated mode, with pauses of up to this length."""
+    client = Reader([port], rng, seen)
+    while not stop.is_set():
+        await _operation(client, rng, b"", seen)
+        await asyncio.sleep(rng.random() * pause_seconds)
     await client.close()
 
 

@@ -298,6 +298,9 @@ class SimulatedConnection:
         self._reader.feed(data)
         values: list[Any] = []
         while (reply := self._reader.gets()) is not False:
+            if isinstance(reply, hiredis.PushNotification):
+                values.append(reply)
+                continue
             reply_kind = self._reply_kinds.popleft()
             if isinstance(reply, hiredis.ReplyError):
                 reply = CommandError(str(reply).encode())

@@ -40,13 +40,14 @@ REPLAY_IN_ONE_TURN_MS_MAX = 1_000  # each of five partitions may take a slice, a
 
 
 class RecordingNotifier(Notifier):
-    """A notifier that ignores key changes and records the messages that scripts publish."""
+    """A notifier that passes key changes on, and records the messages that scripts publish."""
 
-    def __init__(self, cluster: Cluster) -> None:
-        self._cluster = cluster
+    def __init__(self, cluster: Cluster, own: Notifier) -> None:
+        self._cluster, self._own = cluster, own
 
     def keys_changed(self, client: Client | None, changes: list[Change]) -> None:
-        """Do nothing: no simulated client tracks keys."""
+        """Invalidate the keys at tracking clients."""
+        self._own.keys_changed(client, changes)
 
     def publish(self, channel: bytes, message: bytes, to_shard: bool) -> None:
         """Record that a script has published the name of its mark."""
@@ -54,7 +55,8 @@ class RecordingNotifier(Notifier):
             self._cluster.scripts.marks.published(message)
 
     def changes_missed(self) -> None:
-        """Do nothing: no simulated client tracks keys."""
+        """Close the tracking clients."""
+        self._own.changes_missed()
 
     def messages_lost(self) -> None:
         """Do nothing: there is no subscriber to disconnect."""
@@ -114,7 +116,7 @@ class SimulatedNode(Machine):
         self.config.set("databases", "2" if is_replicated else "1", "simulation")
         super().reset()
         self.process = Process()
-        self.notifier = RecordingNotifier(self.simulation)
+        self.notifier = RecordingNotifier(self.simulation, self.notifier)
         self._was_full = False
         self.writes_until_failure = 0
         self._forwarded: set[tuple[int, int, int]] = set()

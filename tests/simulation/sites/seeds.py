@@ -5,6 +5,7 @@ or partitions may split. Then the links between the sites fail one by one, and t
 power. A survivor may come back with an older copy of its disk, or without writes that it had not
 synced. While the operator takes over, survivors crash, a disk fills, links return for a moment or
 for good, and a second operator does the same at another node. At the end, all nodes start again.
+With `read-consistency local`, each node also has a reader that keeps its lease alive.
 
 The checker holds the command to what it said:
 
@@ -52,7 +53,11 @@ class Drill:
         layout, self.factor = SHAPES[seed % len(SHAPES)]
         self.has_equal_halves = len(layout) % 2 == self.factor % 2 == 0
         self.event, self.forgetting = rng.choice(EVENTS), rng.choice(FORGETTING)
-        options = ["--read-consistency", "lease"] * (rng.random() < 0.2)
+        draw = rng.random()
+        has_holders = not self.factor and len(layout) < 4  # others may shrink to three voters
+        self.has_local_reads = draw > (0.2 if has_holders else 0.8)
+        consistency = "local" if self.has_local_reads else "lease" if draw < 0.2 else "readindex"
+        options = ["--read-consistency", consistency]
         options += ["--appendfsync", "no"] * (self.forgetting == "fsync off")
         self.sites = TwoSites(layout, *options, factor=self.factor, seed=seed)
         self.world, self.cluster = self.sites.world, self.sites.cluster
@@ -74,6 +79,8 @@ class Drill:
                 self.feed_start = sites.ask(sites.a[0], "RESPKV.FEED", "STATUS", "__feed__")[11]
             for site in (sites.a, sites.a, sites.b):
                 self.clients.append(self.cluster.spawn(partial(self.client, site)))
+            for node in self.cluster.nodes if self.has_local_reads else ():
+                self.clients.append(self.cluster.spawn(partial(self.reader, node)))
             self.lose_site()
             self.operate_under_faults()
             self.check()
@@ -85,6 +92,16 @@ class Drill:
             with suppress(OSError):
                 self.rng.choice([self.push, self.push, self.read])(site, self.rng.choice(TAGS))
             self.sites.wait(0.3 if self.is_divided else 0.03)
+
+    def reader(self, node):
+        while self.has_clients:
+            replica = node.machine.booted and node.machine.partitions.get(0)
+            before = replica and replica.lease_reads
+            with suppress(OSError):
+                self.read([node], self.rng.choice(TAGS))
+            if replica and replica.lease_reads > before:
+                self.world.count(f"reads in a {'leader' if replica.leads else 'follower'}'s lease")
+            self.sites.wait(0.02 + 0.08 * self.rng.random())
 
     def stop_clients(self):
         """Wait for their last replies, since a write in flight may follow the final read."""
@@ -117,10 +134,11 @@ class Drill:
 
     def lose_site(self):
         sites, rng = self.sites, self.rng
+        delay_us_max = 25_000 if self.has_local_reads else 75_000  # a lease must outlast its grant
         self.cluster._network.delays.update(
-            {link: rng.randrange(5_000, 75_000) for link in sites.links()}
+            {link: rng.randrange(5_000, delay_us_max) for link in sites.links()}
         )
-        sites.wait(0.3)
+        sites.wait(1 if self.has_local_reads else 0.3)
         forgetful = rng.choice(sites.b)
         image = forgetful.machine.disk.durable_image()
         stopped = self.begin_event()
