@@ -10,6 +10,7 @@ from bench.report import Figure
 from tests.replication.latency.zones import Zones
 
 REQUESTS = 3_000
+PINGS = 1_000
 
 
 def virtual_figures(bench: Bench, reads: int) -> list[Figure]:
@@ -30,7 +31,9 @@ def virtual_figures(bench: Bench, reads: int) -> list[Figure]:
         zones.round_trip_ms, zones.sync_ms = active.rtt_ms, active.sync_ms
         with zones:
             times = zones.open_loop(rate, REQUESTS / rate, lambda number: [requests[number]])
+            # A client's own link takes a random time.
+            ping_ms = median(zones.time_ms(zones.nodes[0], "PING") for _ in range(PINGS))
         for name, figure in figures.items():
             own = [ms for ms, line in zip(times, requests, strict=True) if line.startswith(name)]
-            figure.add(f"simulated, {consistency}", median(own))
+            figure.add(f"simulated, {consistency}", max(median(own) - ping_ms, 0))
     return list(figures.values())

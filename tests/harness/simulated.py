@@ -321,7 +321,7 @@ class SimulatedCluster(Cluster[SimulatedNode]):
     def delay(self, sender: SimulatedNode, recipient: SimulatedNode, seconds: float) -> None:
         """Make the link from one node to another take this long."""
         link = sender.machine.id, recipient.machine.id
-        self._network.delays[link] = round(seconds * 1000) * MILLISECOND
+        self._network.delays[link] = round(seconds * 1000 * MILLISECOND)
 
     def limit(
         self, sender: SimulatedNode, recipient: SimulatedNode, bytes_per_second: int
