@@ -8,8 +8,8 @@ from typing import Final
 
 from respkv.base.errors import CommandError, ReservedForFeed
 from respkv.data.acl.selector import READ
-from respkv.data.acl.used_keys import used_keys
 from respkv.data.acl.user import User
+from respkv.data.commands.introspection.key_access import accesses
 from respkv.data.commands.table import ADMIN, SCRIPT, WRITE, Argv, Command, resolve_subcommand
 from respkv.data.keyspace.feed import Feed
 
@@ -26,7 +26,7 @@ def check_feed_access(feed: Feed, user: User | None, command: Command, argv: Arg
         command = resolve_subcommand(command, argv)
     if command.flags & (SCRIPT | ADMIN):  # a script's calls are checked one by one
         return
-    if not any([argv[at] == feed.name for at, _ in used_keys(command, argv)]):
+    if not any([argv[at] == feed.name for at, _ in accesses(command, argv)]):
         return
     if command.flags & WRITE and command.name.partition(b"|")[0] not in _GROUP_WRITES:
         raise ReservedForFeed

@@ -7,7 +7,6 @@ calls to that method.
 from typing import Final
 
 from respkv.data.acl.selector import CHANNEL_COMMANDS, READ, WRITE, Selector, needed_access
-from respkv.data.acl.used_keys import has_undeclared_keys
 from respkv.data.commands.common.glob import Matcher, matcher
 from respkv.data.commands.key_specs import KeySpec
 from respkv.data.commands.table import INTERNAL, Argv, Command
@@ -97,6 +96,6 @@ def _depends_on_declared_keys_only(selector: Selector, command: Command) -> bool
     return (
         name in selector.commands
         and not command.flags & INTERNAL
-        and (selector.all_keys or not (name in _READ_ANY_KEY or has_undeclared_keys(command)))
+        and (selector.all_keys or name not in _READ_ANY_KEY)
         and (selector.all_channels or name not in CHANNEL_COMMANDS)
     )

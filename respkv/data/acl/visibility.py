@@ -3,8 +3,8 @@
 from typing import Final
 
 from respkv.base.errors import CommandError
-from respkv.data.acl.used_keys import used_keys
 from respkv.data.acl.user import User
+from respkv.data.commands.introspection.key_access import accesses
 from respkv.data.commands.table import AS_USER, Argv, resolve
 from respkv.data.wire.reply import Reply
 
@@ -42,7 +42,7 @@ def _may_see(user: User, argv: Argv, is_whole: bool) -> bool:
         return False
     if command.flags & AS_USER or not is_whole:  # the keys cannot be determined
         return False
-    return all(may_read(user, argv[at]) for at, _ in used_keys(command, argv))
+    return all(may_read(user, argv[at]) for at, _ in accesses(command, argv))
 
 
 def stats_shown_to(user: User | None, stats: Reply) -> Reply:

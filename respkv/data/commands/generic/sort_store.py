@@ -4,7 +4,7 @@ from typing import Final
 
 from respkv.data.commands.table import MAY_STORE, WRITE, Argv, Command
 
-_SKIPPED: Final = {b"LIMIT": 2, b"GET": 1, b"BY": 1}
+_SKIPPED: Final = {b"LIMIT": 2, b"GET": 1, b"BY": 1, b"STORE": 1}
 
 
 def store_position(argv: Argv) -> list[int]:

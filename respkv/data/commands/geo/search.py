@@ -34,13 +34,32 @@ def _searches(source_at: int, radius_at: int) -> SizeRule:
     return SizeRule(None, SMALLER_AREA, MEASURED, work=partial(_searched, source_at, radius_at))
 
 
+def _target_after(keyword: bytes, options_at: int, argv: Argv) -> list[int]:
+    """Find the key of the last such option, which is the one that counts."""
+    found: list[int] = []
+    at = options_at
+    while at + 1 < len(argv):
+        option = argv[at].upper()
+        if option == keyword:
+            found = [at + 1]
+        at += 2 if option in (b"STORE", b"STOREDIST") else 1
+    return found
+
+
+def _storing_specs(at: int) -> tuple[KeySpec, ...]:
+    targets = [
+        KeySpec("OW update", (at, 0, 1), word, finder=partial(_target_after, word.encode(), at))
+        for word in ("STORE", "STOREDIST")
+    ]
+    return KeySpec("RO access", (1, 1, 1)), *targets
+
+
 _AROUND_POINT: Final = _searches(1, 4)
 _AROUND_MEMBER: Final = _searches(1, 3)
 
 
 @command(arity=-6, flags=WRITE | DENYOOM | HOST_DEPENDENT, group="geo",
-         specs=(KeySpec("RO access", (1, 1, 1)), KeySpec("OW update", (6, 0, 1), keyword="STORE"),
-                KeySpec("OW update", (6, 0, 1), keyword="STOREDIST")),
+         specs=_storing_specs(6),
          size=_AROUND_POINT)  # fmt: skip
 def georadius(keyspace: Keyspace, argv: Argv) -> Reply:
     return _around_point(keyspace, argv, True)
@@ -53,8 +72,7 @@ def georadius_ro(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 @command(arity=-5, flags=WRITE | DENYOOM | HOST_DEPENDENT, group="geo",
-         specs=(KeySpec("RO access", (1, 1, 1)), KeySpec("OW update", (5, 0, 1), keyword="STORE"),
-                KeySpec("OW update", (5, 0, 1), keyword="STOREDIST")),
+         specs=_storing_specs(5),
          size=_AROUND_MEMBER)  # fmt: skip
 def georadiusbymember(keyspace: Keyspace, argv: Argv) -> Reply:
     return _around_member(keyspace, argv, True)

@@ -289,8 +289,19 @@ def _new_entries_reply(new: list[tuple[bytes, Stream, int]], count: int) -> Repl
     return PairMap([(key, replies[id(stream), last]) for key, stream, last in new])
 
 
+def _keys_of_group_read(argv: Argv) -> list[int]:
+    """Find the keys after STREAMS, which may also be the name of the group or of the consumer."""
+    at = 1
+    while at < len(argv):
+        option = argv[at].upper()
+        if option == b"STREAMS" and at >= 4:
+            return list(range(at + 1, at + 1 + (len(argv) - at - 1) // 2))
+        at += 3 if option == b"GROUP" else 1
+    return []
+
+
 @command(arity=-7, flags=WRITE | BLOCKING, group="stream",
-         specs=(KeySpec("RO access", (4, -1, 1), keyword="STREAMS", limit=2),),
+         specs=(KeySpec("RO access", (4, -1, 1), "STREAMS", 2, finder=_keys_of_group_read),),
          size=SizeRule(variant=lambda argv: _NEW_ENTRIES if argv[-1] == b">" else _HISTORY))  # fmt: skip
 def xreadgroup(keyspace: Keyspace, argv: Argv) -> Reply:
     options = ReadOptions(argv, grouped=True, keyspace=keyspace)

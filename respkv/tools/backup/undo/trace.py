@@ -6,11 +6,11 @@ from typing import Final, NamedTuple
 
 from respkv.base.entry import Entry
 from respkv.base.semantics import HISTORY_SEMANTICS
-from respkv.data.acl.used_keys import used_keys
 from respkv.data.commands.arguments import int64_or_none
 from respkv.data.commands.common.blocking import BlockedReply
 from respkv.data.commands.generic.once import SEAL_COMMAND
 from respkv.data.commands.generic.restores import undone_keys
+from respkv.data.commands.introspection.key_access import accesses
 from respkv.data.commands.table import BLOCKING, WRITE, Handler, resolve_logged
 from respkv.data.keyspace.blocked import BlockedCallId
 from respkv.data.keyspace.keyspace import Keyspace
@@ -269,5 +269,5 @@ def _written_keys(call: Argv) -> list[bytes]:
     is_stream = call[0][:1] in b"xX"
     if not command.flags & WRITE or (command.flags & BLOCKING and not is_stream):
         return []
-    used = used_keys(command, call)
+    used = accesses(command, call)
     return [call[at] for at, access in used if is_stream or access.startswith(("RW", "OW", "RM"))]

@@ -119,6 +119,19 @@ def test_crossslot_and_moved_errors_match_redis(cluster: SimulatedCluster) -> No
     ] == [text, "EXECABORT Transaction discarded because of previous errors."]
 
 
+@pytest.mark.parametrize(
+    "line",
+    [
+        "GEORADIUS {a}p 1 1 1 km STORE {a}x STORE other",
+        "GEORADIUSBYMEMBER {a}p here 1 km STOREDIST {a}x STOREDIST other",
+        "XREADGROUP COUNT 1 GROUP g streams STREAMS {streams}s other > >",
+        "SORT {by}l STORE by STORE other",
+    ],
+)
+def test_a_repeated_keyword_hides_no_key_of_another_slot(cluster: SimulatedCluster, line) -> None:
+    assert str(cluster.nodes[0].call(*line.split())).startswith("CROSSSLOT ")
+
+
 def test_info_counts_the_keys_of_led_partitions(cluster: SimulatedCluster) -> None:
     for node in cluster.nodes:
         for key in cluster.keys_led_by(node, 3):
