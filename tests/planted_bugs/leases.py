@@ -114,7 +114,10 @@ BUGS = [
     PlantedBug(
         "local reads: a read depends only on the keys that it names",
         READS,
-        [("            or confined_command(command.name) is not command\n", "")],
+        [
+            ("confined_command(argvs[0][0]) if", "confined_command(b'GET') if"),
+            ("            or command.handler is not handler\n", ""),
+        ],
         test=f"{LOCAL}a_read_sees_what_a_pending_entry_changes",
     ),
     PlantedBug(
@@ -138,7 +141,7 @@ BUGS = [
     PlantedBug(
         "local reads: the time of a pending entry is ignored",
         READS,
-        [("max(self.log_clock.now_ms(), raft.log_time_ms)", "self.log_clock.now_ms()")],
+        [("self.keyspace.now_ms, earliest_ms)", "self.keyspace.now_ms)")],
         test=f"{LOCAL}a_key_that_has_expired_at_the_leader_is_gone_at_a_follower_with_a_slow_clock",
     ),
     PlantedBug(

@@ -127,7 +127,7 @@ BUGS = [
     PlantedBug(
         "lease read on a leader that lags behind its commit index",
         "replication/replica/core/reads.py",
-        [("self.applied_index >= horizon or ", "self.leading_term or ")],
+        [("if applied >= horizon:", "if self.leading_term:")],
         test="tests/server/node/replicated/test_confirmed_reads.py::"
         "test_a_lease_read_waits_for_a_write_that_a_follower_has_acknowledged",
     ),
