@@ -84,9 +84,10 @@ class Goal:
         if self._is_changing(self._node) or (state["split"] and self._splits):
             return False
         planned = sum(self._node in ids for ids in self._moves.values())
-        planned = max(planned, first["copies"] + first["coming"], self._splits, bool(left_out))
-        # A later change, such as another new node, may have lowered its share.
-        share = min(planned, state["partitions"] * self._replicas_due() // self._active_nodes())
+        planned = max(planned, first["copies"] + first["coming"], self._splits)
+        share = state["partitions"] * self._replicas_due() // self._active_nodes()
+        if not left_out:  # a later change, such as another new node, may have lowered its share
+            share = min(planned, share)
         if row["copies"] >= share or row["duty"] != ACTIVE:
             return member_condition(row).rank == GOOD
         if state["split"] or state.get("rebalance_due"):
