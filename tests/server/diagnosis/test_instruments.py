@@ -158,8 +158,9 @@ def test_the_report_has_only_what_the_user_could_read_otherwise(rules, shown) ->
 
 def slow_rows(cluster: SimulatedCluster) -> list[dict]:
     reports = [
-        ({"host": "", "port": node.port, "up": True, "leads": node is cluster.leader(),
-          "clock_offset_ms": 0, "clock_error_ms": 0}, as_map(node.call("RESPKV.TOP")))
+        ({"id": str(node.port), "host": "", "port": node.port, "up": True,
+          "leads": node is cluster.leader(), "clock_offset_ms": 0, "clock_error_ms": 0},
+         as_map(node.call("RESPKV.TOP")))
         for node in cluster.nodes
     ]  # fmt: skip
     nodes = [node for node, _ in reports]
