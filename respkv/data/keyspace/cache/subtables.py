@@ -300,9 +300,7 @@ class Subtable(Cache):
         return keys, values
 
     def _cached_at(self, position: int) -> CachedKey | None:
-        listed, source = self._evictable.keys, self._source
-        is_in_order = position < len(listed) and listed[position].position == position
-        cached = listed[position] if is_in_order else self.by_position.get(position)
+        cached, source = self.by_position.get(position), self._source
         if cached is not None:
             cached.is_used = True
         elif source is not None and (cached := source._cached_at(position)) is not None:
