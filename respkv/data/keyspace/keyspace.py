@@ -51,6 +51,7 @@ from respkv.data.keyspace.positions.requests import Requests
 from respkv.data.keyspace.positions.restore import RestoreState
 from respkv.data.keyspace.scan_generations import ONE_PAGE_MAX, ScanGenerations
 from respkv.data.keyspace.term_history import TermHistory
+from respkv.data.keyspace.types.collection import IndexedContainer
 from respkv.data.keyspace.types.hash import Hash
 from respkv.data.keyspace.types.memory_estimate import (
     BUCKET_BYTES,
@@ -75,7 +76,6 @@ from respkv.data.storage.table import Table
 FIELDS_ON_LOOKUP: Final = 32  # expired ones that a lookup removes; more are left to the sweep
 SEEN_EXPIRED_MAX: Final = 500
 FLUSHED_ORIGINS_MAX: Final = 8_192  # keys; a flush must read the name of each to keep its origin
-_SCANNED_TYPES: Final = ("hash", "set", "zset")
 
 COUNTED_SINGLY: Final = 2 * COUNTERS  # keys; with more, six in seven counters would change anyway
 # WATCH state of a key: database, key, modification counter, and the next deadline of the key or its
@@ -1181,4 +1181,4 @@ class Keyspace:
 
 def _has_pages(container: Container) -> bool:
     """Return whether a value is one that HSCAN, SSCAN or ZSCAN returns in several pages."""
-    return len(container) > ONE_PAGE_MAX and container.type_name in _SCANNED_TYPES
+    return isinstance(container, IndexedContainer) and len(container) > ONE_PAGE_MAX

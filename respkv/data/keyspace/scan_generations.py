@@ -52,7 +52,9 @@ class ScanGenerations:
 
     def elements_removed(self, key: bytes, names: list[bytes] | None) -> None:
         """Note a removal from a value that keeps more than a page; None: of unknown elements."""
-        known = self.removed.setdefault(key, set())
+        if key not in self.removed:
+            self.removed[key] = set()
+        known = self.removed[key]
         if known is None or names is None or len(known) + len(names) > REMOVED_MAX:
             self.removed[key] = None
         else:

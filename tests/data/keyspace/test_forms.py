@@ -266,6 +266,7 @@ ZSET = {
     "set": lambda v, c: v.set(c.word(), c.score()),
     "score": lambda v, c: repr(list(map(v.score, c.words()))),
     "rank": lambda v, c: list(map(v.rank, c.words())),
+    "pop": lambda v, c: v.pop(c.flag()),
     "pop_some": lambda v, c: v.pop_some(c.randrange(9), c.flag()),
     "remove_slice": lambda v, c: v.remove_slice(*c.span(min(len(v), 40)), True),
     "without": lambda v, c: state(v.without(*c.span(len(v)))),

@@ -1,4 +1,4 @@
-"""The sorted set index, checked against sortedcontainers across several groups of blocks."""
+"""The sorted set index, checked against sortedcontainers across many blocks."""
 
 from math import inf
 from random import Random
@@ -6,7 +6,7 @@ from random import Random
 import pytest
 from sortedcontainers import SortedList
 
-from respkv.data.keyspace.types.zset_index import BLOCK_MAX, GROUP_SHIFT, Entry, ScoreIndex
+from respkv.data.keyspace.types.zset_index import BLOCK_MAX, Entry, ScoreIndex
 
 HIGHEST = b"\xff" * 20  # sorts after every member
 
@@ -52,7 +52,7 @@ def order_of(entries: list[Entry]) -> ScoreIndex:
 @pytest.mark.parametrize("distinct", [1, 7, 1 << 40])
 def test_index_behaves_like_a_sorted_list(distinct: int) -> None:
     rng = Random(distinct)
-    wanted = BLOCK_MAX << (GROUP_SHIFT + 1)
+    wanted = 70 * BLOCK_MAX
     members = [b"member:%06d" % number for number in range(wanted)]
     entries = SortedList((score_of(rng, distinct), member) for member in members[: wanted // 2])
     order = order_of(rng.sample(entries, len(entries)))
@@ -76,7 +76,7 @@ def test_index_behaves_like_a_sorted_list(distinct: int) -> None:
         assert order.pop(-1) == entries.pop()
         rank = rng.randrange(len(entries))
         assert order.pop(rank) == entries.pop(rank)
-        for width in (1, 10, 5_000):
+        for width in (1, 10, 1_500):
             start = rng.randrange(len(entries) - width)
             members = [member for _, member in entries[start : start + width]]
             assert order.remove_slice(start, start + width) == members

@@ -7,6 +7,7 @@ from typing import Final
 from respkv.base.digits import short_number
 from respkv.base.errors import CommandError, NotAFloat
 from respkv.data.commands.arguments import parse_int64
+from respkv.data.keyspace.types.indexed_set import BULK
 from respkv.data.keyspace.types.zset import ZSet
 from respkv.data.keyspace.types.zset_index import ScoreOrder
 
@@ -36,10 +37,11 @@ def parse_score(raw: bytes) -> float:
 
 def parse_scores(arguments: list[bytes]) -> list[float]:
     """Parse many scores, with a fast path for plain integers."""
-    sizes = set(map(len, arguments))
-    if 0 not in sizes and max(sizes, default=0) < DIGITS_MAX and b"".join(arguments).isdigit():
-        return list(map(float, arguments))
-    return list(map(parse_score, arguments))
+    if len(arguments) >= BULK:
+        sizes = set(map(len, arguments))
+        if 0 not in sizes and max(sizes) < DIGITS_MAX and b"".join(arguments).isdigit():
+            return list(map(float, arguments))
+    return [parse_score(raw) for raw in arguments]
 
 
 def in_range(raw: bytes) -> float | None:

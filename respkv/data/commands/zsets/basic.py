@@ -4,7 +4,6 @@ from functools import partial
 from math import isnan
 from typing import Any, Final, cast
 
-from respkv.base.digits import short_number
 from respkv.base.errors import BadSyntax, CommandError, WrongArity, WrongType
 from respkv.base.semantics import (
     BULK_REMOVAL_SEMANTICS,
@@ -56,7 +55,7 @@ _OPTIONS: Final = {b"NX": NX, b"XX": XX, b"GT": GT, b"LT": LT, b"CH": CH, b"INCR
 @command(arity=-4, flags=WRITE | DENYOOM | FAST, group="sorted-set", keys=(1, 1, 1),
          access="RW update", size=LITTLE)  # fmt: skip
 def zadd(keyspace: Keyspace, argv: Argv) -> float | int | None:
-    if len(argv) == 4 and (short_number(argv[2]) >= 0 or argv[2].upper() not in _OPTIONS):
+    if len(argv) == 4 and not _option(argv[2]):
         return _add_one(keyspace, argv[1], parse_score(argv[2]), argv[3])
     return _add(keyspace, argv, 0)
 
@@ -206,19 +205,32 @@ def remove_ranks(
         keyspace.shrunk(key, zset, SORTED_SET, event, members)
 
 
+def _lookup_for_adding(
+    keyspace: Keyspace, key: bytes, members: list[bytes]
+) -> ZSet | PackedZSet | None:
+    zset = lookup_any_zset(keyspace, key)
+    if isinstance(zset, PackedZSet) and not zset.accepts(len(members), members):
+        return cast(ZSet, keyspace.unpack(key, zset))
+    return zset
+
+
+def _option(word: bytes) -> int:
+    """Return the flag of an option of ZADD, or 0. Most scores begin below the letters."""
+    return _OPTIONS.get(word.upper(), 0) if len(word) > 0 and word[0] >= 0x41 else 0
+
+
 def _add_one(keyspace: Keyspace, key: bytes, score: float, member: bytes) -> int:
     """Fast path for the common ZADD: one member and no options."""
-    zset = lookup_any_zset(keyspace, key)
+    members = [member]
+    zset = _lookup_for_adding(keyspace, key, members)
     if zset is None:
         keyspace.set(key, _zset_of_one(member, score))
         keyspace.notify(SORTED_SET, b"zadd", key)
         return 1
-    if isinstance(zset, PackedZSet) and not zset.accepts(1, [member]):
-        zset = cast(ZSet, keyspace.unpack(key, zset))
     if zset.score(member) == score:
         return 0
     added = 1 if zset.set(member, score) else 0
-    keyspace.grown(key, zset, added, [member])
+    keyspace.grown(key, zset, added, members)
     keyspace.notify(SORTED_SET, b"zadd", key)
     return added
 
@@ -235,20 +247,15 @@ def _zset_of_one(member: bytes, score: float) -> ZSet | PackedZSet:
 def _add(keyspace: Keyspace, argv: Argv, flags: int) -> float | int | None:
     """Run ZADD, or ZINCRBY if `flags` has INCR."""
     first = 2
-    while first < len(argv):
-        flag = _OPTIONS.get(argv[first].upper(), 0)
-        if not flag:
-            break
+    while first < len(argv) and (flag := _option(argv[first])):
         flags |= flag
         first += 1
     _check_options(flags, len(argv) - first)
+    if flags & INCR:
+        return _increment(keyspace, argv[1], argv[first + 1], parse_score(argv[first]), flags)
     scores = parse_scores(argv[first::2])
     key, members = argv[1], argv[first + 1 :: 2]
-    zset = lookup_any_zset(keyspace, key)
-    if isinstance(zset, PackedZSet) and not zset.accepts(len(members), members):
-        zset = cast(ZSet, keyspace.unpack(key, zset))
-    if flags & INCR:
-        return _increment(keyspace, key, zset, members[0], scores[0], flags)
+    zset = _lookup_for_adding(keyspace, key, members)
     are_added = False
     if zset is None:
         if flags & XX:
@@ -297,14 +304,11 @@ def _allowed(score: float, old: float, flags: int) -> bool:
 
 
 def _increment(
-    keyspace: Keyspace,
-    key: bytes,
-    zset: ZSet | PackedZSet | None,
-    member: bytes,
-    score: float,
-    flags: int,
+    keyspace: Keyspace, key: bytes, member: bytes, score: float, flags: int
 ) -> float | None:
     """Add `score` to a member's score; return the sum, or None if the options forbid it."""
+    members = [member]
+    zset = _lookup_for_adding(keyspace, key, members)
     old = None if zset is None else zset.score(member)
     if old is None:
         if flags & XX:
@@ -324,7 +328,7 @@ def _increment(
         keyspace.set(key, zset)
     else:
         zset.set(member, score)
-    keyspace.grown(key, zset, int(old is None), [member])
+    keyspace.grown(key, zset, 1 if old is None else 0, members)
     keyspace.notify(SORTED_SET, b"zincr", key)
     return score
 

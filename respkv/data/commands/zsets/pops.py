@@ -84,7 +84,7 @@ def _serve_pop(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
     if zset is None:
         return NOT_SERVED
     lowest = argv[0].upper() == b"BZPOPMIN"
-    score, member = zset.pop_some(1, lowest)[0]
+    score, member = zset.pop(lowest)
     keyspace.shrunk(key, zset, SORTED_SET, _event(lowest), [member])
     return [key, member, score]
 
@@ -138,7 +138,7 @@ def _pop_in_parts(
         return None
     parts = _Parts(zset, taken, lowest)
     if count <= REMOVED_SINGLY:
-        members = [zset.pop_some(1, lowest)[0][1] for _ in range(taken)]
+        members = [zset.pop(lowest)[1] for _ in range(taken)]
         keyspace.shrunk(key, zset, SORTED_SET, _event(lowest), members)
     else:
         start = 0 if lowest else len(zset) - taken
@@ -191,6 +191,6 @@ def _pop(keyspace: Keyspace, argv: Argv, lowest: bool) -> Reply:
         if parts is not None:
             return stepped_if_large(PerProtocol(parts.array), LARGE_BYTES)
         return _pop_some(keyspace, argv[1], zset, count, lowest)
-    score, member = zset.pop_some(1, lowest)[0]
+    score, member = zset.pop(lowest)
     keyspace.shrunk(argv[1], zset, SORTED_SET, _event(lowest), [member])
     return [member, score]

@@ -1,11 +1,13 @@
 """A counted B+-tree of byte strings, whose pages are in a subtable."""
 
-from bisect import bisect_left, bisect_right
 from struct import Struct
 from typing import Final
 
+from librt.vecs import append, vec
+from mypy_extensions import i64
+
 from respkv.data.keyspace.cache.cache import CachedKey
-from respkv.data.keyspace.cache.page import Page, total_size
+from respkv.data.keyspace.cache.page import Page, sum_of, total_size
 from respkv.data.keyspace.cache.subtables import Subtable
 from respkv.data.keyspace.strings.dump_reader import DumpReader
 from respkv.data.storage.damage import RecordDamaged
@@ -17,6 +19,8 @@ READ_AHEAD_PAGES: Final = 16
 WHOLE: Final = 0  # in place of the size of a key
 UNSORTED: Final = -1  # likewise
 _HEAD: Final = Struct("<8sQQ")
+
+Siblings = list[tuple[bytes, Page]]  # new pages, each with its lowest item
 
 
 class Tree:
@@ -36,10 +40,11 @@ class Tree:
         self._children_max: int = max(pages.budget.page_bytes // BYTES_PER_ITEM, 3)
         self._key_bytes = key_bytes
         self._root = b""
-        # The result of the last descent: the inner pages from the root on, with the slot that was
-        # taken in each, and the offset in the leaf.
+        # The result of the last descent: the `_depth` inner pages from the root on, with the slot
+        # that was taken in each, and the offset in the leaf. Clearing a list would free its memory.
         self._path: list[CachedKey] = []
-        self._slots: list[int] = []
+        self._slots: vec[i64] = vec[i64]()
+        self._depth: i64 = 0
         self._offset: int = 0
 
     def head(self) -> bytes:
@@ -78,11 +83,9 @@ class Tree:
         if not self.count:
             return 0
         self._descend_to_key(key)
-        rank = self._offset
-        for level, cached in enumerate(self._path):
-            counts = _page(cached).counts
-            for slot in range(self._slots[level]):
-                rank += counts[slot]
+        rank: i64 = self._offset
+        for level in range(self._depth):
+            rank += sum_of(_page(self._path[level]).counts, self._slots[level])
         return rank
 
     def size_below(self, rank: int) -> int:
@@ -90,8 +93,8 @@ class Tree:
         if not 0 < rank < self.count:
             return self.size if rank > 0 else 0
         size = total_size(_page(self._descend_to_rank(rank)).items[: self._offset])
-        for level, cached in enumerate(self._path):
-            size += sum(_page(cached).sizes[: self._slots[level]])
+        for level in range(self._depth):
+            size += sum_of(_page(self._path[level]).sizes, self._slots[level])
         return size
 
     def find(self, key: bytes) -> bytes | None:
@@ -114,7 +117,7 @@ class Tree:
             return
         cached = self.pages.warm_page(self._root, probe, True)
         while cached is not None and (page := _page(cached)).height:
-            slot = bisect_right(page.items, key, 1) - 1 if key else 0
+            slot = _slot_of(page, key) if key else 0
             while rank >= page.counts[slot]:
                 rank -= page.counts[slot]
                 slot += 1
@@ -122,17 +125,29 @@ class Tree:
 
     def _begin_descent(self) -> CachedKey:
         self.pages.relieve()
-        self._path.clear()
-        self._slots.clear()
+        self._depth = 0
         return self.pages.page(self._root)
 
-    def _descend_to_rank(self, rank: int) -> CachedKey:
+    def _descend(self, cached: CachedKey, page: Page, slot: i64) -> CachedKey:
+        """Add an inner page to the path, and return one of its children."""
+        depth = self._depth
+        if depth < len(self._path):
+            self._path[depth] = cached
+            self._slots[depth] = slot
+        else:
+            self._path.append(cached)
+            self._slots = append(self._slots, slot)
+        self._depth = depth + 1
+        return self.pages.page(page.children[slot])
+
+    def _descend_to_rank(self, rank: i64) -> CachedKey:
         """Return the leaf with a rank; the last one for `count`."""
-        cached, below = self._begin_descent(), self.count
+        cached = self._begin_descent()
+        below: i64 = self.count
         while (page := _page(cached)).height:
             counts = page.counts
+            slot: i64 = 0
             if 2 * rank < below:
-                slot = 0
                 while rank >= counts[slot]:
                     rank -= counts[slot]
                     slot += 1
@@ -143,24 +158,19 @@ class Tree:
                     slot -= 1
                     rank += counts[slot]
             below = counts[slot]
-            self._path.append(cached)
-            self._slots.append(slot)
-            cached = self.pages.page(page.children[slot])
+            cached = self._descend(cached, page, slot)
         self._offset = rank
         return cached
 
     def _descend_to_key(self, key: bytes) -> CachedKey:
         cached = self._begin_descent()
         while (page := _page(cached)).height:
-            slot: int = bisect_right(page.items, key, 1) - 1
-            self._path.append(cached)
-            self._slots.append(slot)
-            cached = self.pages.page(page.children[slot])
-        self._offset = bisect_left(page.items, key)
+            cached = self._descend(cached, page, _slot_of(page, key))
+        self._offset = page.count_below(key, 0)
         return cached
 
     def _is_at(self, leaf: Page, key: bytes) -> bool:
-        return self._offset < len(leaf.items) and self._key_of(leaf.items[self._offset]) == key
+        return leaf.may_have(self._offset, key) and self._key_of(leaf.items[self._offset]) == key
 
     def _key_of(self, item: bytes) -> bytes:
         return item if self._key_bytes == WHOLE else item[: self._key_bytes]
@@ -170,17 +180,26 @@ class Tree:
     def insert(self, rank: int, items: list[bytes]) -> None:
         """Add some thousands of items at most, before a rank or at the end."""
         if items:
-            self._splice(self._descend_to_rank(rank) if self.count else self._new_root(), 0, items)
+            cached = self._descend_to_rank(rank) if self.count else self._new_root()
+            leaf, offset = self._changing(cached), self._offset
+            side = _side(offset, len(leaf.items))
+            leaf.splice(offset, offset, items)
+            self._settle(cached, len(items), total_size(items), side)
 
     def replace(self, rank: int, item: bytes) -> None:
         """Replace the item of an existing rank."""
-        self._splice(self._descend_to_rank(rank), 1, [item])
+        self._replace(self._descend_to_rank(rank), item)
 
     def put(self, item: bytes) -> None:
         """Add an item, in place of any other with its key."""
         key = self._key_of(item)
         cached = self._descend_to_key(key) if self.count else self._new_root()
-        self._splice(cached, 1 if self._is_at(_page(cached), key) else 0, [item])
+        if self._is_at(_page(cached), key):
+            self._replace(cached, item)
+            return
+        leaf = self._changing(cached)
+        leaf.insert(self._offset, item)
+        self._settle(cached, 1, len(item), _side(self._offset, len(leaf.items) - 1))
 
     def discard(self, key: bytes) -> bytes | None:
         """Remove and return the item with this key; None if there is none."""
@@ -190,24 +209,37 @@ class Tree:
         leaf = _page(cached)
         if not self._is_at(leaf, key):
             return None
-        item = leaf.items[self._offset]
         if len(leaf.items) > 1:
-            self._splice(cached, 1, [])
-        else:
-            rank = self.rank(key)
-            self.remove(rank, rank + 1)
+            return self._pop(cached)
+        item, rank = leaf.items[0], self.rank(key)
+        self.remove(rank, rank + 1)
+        return item
+
+    def pop(self, is_first: bool) -> bytes:
+        """Remove and return the first or the last item; there must be one."""
+        rank = 0 if is_first else self.count - 1
+        cached = self._end_leaf(is_first)
+        if len(_page(cached).items) > 1:
+            return self._pop(cached)
+        item = _page(cached).items[0]
+        self.remove(rank, rank + 1)
         return item
 
     def pop_leaf(self, is_first: bool) -> list[bytes]:
         """Remove and return the items of the first or the last leaf; there must be one."""
-        misses, rank = self.pages.budget.misses, 0 if is_first else self.count - 1
-        items = _page(self._descend_to_rank(rank)).items.copy()
-        if self.pages.budget.misses != misses:
-            distance = READ_AHEAD_PAGES * len(items)
-            self.probe_rank(distance if is_first else rank - distance, Probe())
+        items = _page(self._end_leaf(is_first)).items.copy()
         start = 0 if is_first else self.count - len(items)
         self.remove(start, start + len(items))
         return items
+
+    def _end_leaf(self, is_first: bool) -> CachedKey:
+        """Descend to the first or the last item. After a miss, start to read a later leaf."""
+        misses, rank = self.pages.budget.misses, 0 if is_first else self.count - 1
+        cached = self._descend_to_rank(rank)
+        if self.pages.budget.misses != misses:
+            distance = READ_AHEAD_PAGES * len(_page(cached).items)
+            self.probe_rank(distance if is_first else rank - distance, Probe())
+        return cached
 
     def remove(self, start: int, stop: int) -> None:
         """Remove the existing ranks start <= rank < stop. Leaves that go as a whole are not read."""
@@ -223,6 +255,7 @@ class Tree:
         while not self.count or ((page := _page(cached)).height and len(page.children) == 1):
             self.pages.free_page(self._root)
             self._root = page.children[0] if self.count else b""
+            self._path, self._slots = [], vec[i64]()
             if not self.count:
                 break
             cached = self.pages.page(self._root)
@@ -239,7 +272,7 @@ class Tree:
         size = slot = 0
         shrunk: list[int] = []
         while stop > 0:
-            count = page.counts[slot]
+            count = int(page.counts[slot])
             low, high = max(start, 0), min(stop, count)
             start, stop = start - count, stop - count
             if high - low == count:
@@ -312,32 +345,42 @@ class Tree:
 
     def _new_root(self) -> CachedKey:
         self._root, self._offset = self.pages.add_page(Page(0, [])), 0
-        self._path.clear()
-        self._slots.clear()
+        self._depth = 0
         return self.pages.page(self._root)
 
-    def _splice(self, cached: CachedKey, removed: int, items: list[bytes]) -> None:
-        """Replace at most one item at the offset of the last descent. The leaf must keep one."""
-        pages, page, offset = self.pages, _page(cached), self._offset
-        pages.changing(cached)
-        added = len(items) - removed
-        growth = total_size(items) - (len(page.items[offset]) if removed else 0)
-        side = 0 if removed else _side(offset, len(page.items))
-        page.items[offset : offset + removed] = items
-        page.size += growth
+    def _changing(self, cached: CachedKey) -> Page:
+        self.pages.changing(cached)
+        return _page(cached)
+
+    def _replace(self, cached: CachedKey, item: bytes) -> None:
+        leaf = self._changing(cached)
+        growth = len(item) - len(leaf.items[self._offset])
+        leaf.splice(self._offset, self._offset + 1, [item])
+        self._settle(cached, 0, growth, 0)
+
+    def _pop(self, cached: CachedKey) -> bytes:
+        """The leaf must keep an item."""
+        item = self._changing(cached).pop(self._offset)
+        self._settle(cached, -1, -len(item), 0)
+        return item
+
+    def _settle(self, cached: CachedKey, added: int, growth: int, side: int) -> None:
+        """Update the path after the items of the last descent's leaf have changed."""
+        pages, page = self.pages, _page(cached)
         self.count += added
         self.size += growth
         siblings = self._split(page, side)
         pages.resize(cached)
-        has_shrunk = growth < 0 and not siblings  # a leaf of a larger page size splits even then
-        while self._path:
-            cached, slot = self._path.pop(), self._slots.pop()
-            if added or growth or siblings:
-                pages.changing(cached)
-                page = _page(cached)
+        # A leaf that was written with a larger page size splits even when it shrinks.
+        has_shrunk = growth < 0 and siblings is None
+        while self._depth:
+            self._depth -= 1
+            cached, slot = self._path[self._depth], self._slots[self._depth]
+            if added or growth or siblings is not None:
+                page = self._changing(cached)
                 page.counts[slot] += added
                 page.sizes[slot] += growth
-            if siblings:
+            if siblings is not None:
                 siblings = self._adopt(page, slot, siblings)
                 pages.resize(cached)
             elif has_shrunk and self._merge(page, slot):
@@ -346,25 +389,21 @@ class Tree:
                 has_shrunk = False
         if has_shrunk:
             self._lower_root(cached)
-        while siblings:
-            root = Page(page.height + 1, [b""])
-            root.children, root.counts, root.sizes = [self._root], [self.count], [self.size]
+        while siblings is not None:
+            root = Page(page.height + 1, [])
+            root.insert_child(0, b"", self._root, self.count, self.size)
             siblings, page = self._adopt(root, 0, siblings), root
             self._root = pages.add_page(root)
 
-    def _adopt(
-        self, parent: Page, slot: int, siblings: list[tuple[bytes, Page]]
-    ) -> list[tuple[bytes, Page]]:
+    def _adopt(self, parent: Page, slot: int, siblings: Siblings) -> Siblings | None:
         """Add the pages that were split off a child, and return those split off the parent."""
         side = _side(slot, len(parent.items) - 1)
         for at, (lowest, page) in enumerate(siblings, slot + 1):
-            count = sum(page.counts) if page.height else len(page.items)
-            size = sum(page.sizes) if page.height else page.size
-            parent.items.insert(at, lowest)
-            parent.size += len(lowest)
-            parent.children.insert(at, self.pages.add_page(page))
-            parent.counts.insert(at, count)
-            parent.sizes.insert(at, size)
+            count: i64 = len(page.items)
+            size: i64 = page.size
+            if page.height:
+                count, size = sum_of(page.counts, count), sum_of(page.sizes, count)
+            parent.insert_child(at, lowest, self.pages.add_page(page), count, size)
             parent.counts[slot] -= count
             parent.sizes[slot] -= size
         # Insertions at the edge of a full page would otherwise split off a page for each item.
@@ -372,15 +411,15 @@ class Tree:
         self._merge(parent, slot)
         return self._split(parent, side)
 
-    def _split(self, page: Page, side: int) -> list[tuple[bytes, Page]]:
-        """Cut new pages off the end of a page that is too large; return each with its lowest item.
+    def _split(self, page: Page, side: int) -> Siblings | None:
+        """Cut new pages off the end of a page that is too large; return None for any other.
 
         A page that has grown at one `side` will probably go on so, and the others are left full.
         """
         items = page.items
         items_max = self._children_max if page.height else self.leaf_items
         if len(items) <= items_max and (page.height or page.size <= self.leaf_bytes):
-            return []
+            return None
         enough_bytes = self.leaf_bytes
         if not side:
             items_max, enough_bytes = min(items_max, len(items) * 5 // 9 + 1), page.size * 5 // 9
@@ -394,12 +433,12 @@ class Tree:
                 cuts.append(at if side >= 0 else at + 1)
                 count = size = 0
             count, size = count + 1, size + length
-        siblings: list[tuple[bytes, Page]] = []
+        siblings: Siblings = []
         for cut in sorted(cuts, reverse=True):
             lowest = items[cut] if page.height else self._separator(items[cut - 1], items[cut])
             siblings.append((lowest, page.part(cut, len(items))))
             page.remove(cut, len(items))
-        return siblings[::-1]
+        return siblings[::-1] or None  # one item may be larger than a page
 
     def _separator(self, low: bytes, high: bytes) -> bytes:
         """Return the shortest start of `high` that is above `low`."""
@@ -415,6 +454,12 @@ def _page(cached: CachedKey) -> Page:
     page = cached.value
     assert isinstance(page, Page)
     return page
+
+
+def _slot_of(page: Page, key: bytes) -> i64:
+    """Return the child of an inner page in which a key belongs."""
+    slot = page.count_below(key, 1)
+    return slot if page.may_have(slot, key) and page.items[slot] == key else slot - 1
 
 
 def _side(at: int, last: int) -> int:

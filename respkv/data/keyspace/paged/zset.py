@@ -5,7 +5,7 @@ from itertools import compress
 from struct import Struct
 from typing import Any, Final
 
-from librt.strings import read_f64_be
+from librt.strings import BytesWriter, read_f64_be, write_f64_be
 
 from respkv.base.steps import Steps, finish
 from respkv.data.keyspace.cache.subtables import Subtable, Subtables
@@ -20,16 +20,15 @@ from respkv.data.keyspace.types.zset_index import Entry, ScoreOrder
 from respkv.data.storage.damage import RecordDamaged
 from respkv.data.storage.prefetch import Probe
 
-_DOUBLE: Final = Struct(">d")
 _MARKS: Final = Struct("<QQ")
 _INVERTED: Final = bytes(range(255, -1, -1))
 
 
 def sortable(score: float) -> bytes:
     """Return 8 bytes that sort as the scores do; -0 becomes 0."""
-    if score >= 0.0:
-        return _DOUBLE.pack(-(score + 0.0))
-    return _DOUBLE.pack(score).translate(_INVERTED)
+    out = BytesWriter()
+    write_f64_be(out, -(score + 0.0) if score >= 0.0 else score)
+    return out.getvalue() if score >= 0.0 else out.getvalue().translate(_INVERTED)
 
 
 def score_in(item: bytes) -> float:
@@ -87,6 +86,10 @@ class PagedZSet(ZSet):
         found = self._names.get(member)
         return None if found is None else score_in(found)
 
+    def rank(self, member: bytes) -> int:
+        found = self._names.get(member)
+        return -1 if found is None else self._tree.rank(found + member)
+
     def set(self, member: bytes, score: float) -> bool:
         is_new = self._scored.set(member, sortable(score))
         if is_new:
@@ -119,6 +122,13 @@ class PagedZSet(ZSet):
 
     def _recount(self) -> None:
         self.payload_bytes = self._tree.size - SCORE_BYTES * self._tree.count
+
+    def pop(self, lowest: bool) -> Entry:
+        item = self._tree.pop(lowest)
+        member = item[SCORE_BYTES:]
+        self._names.discard(member)
+        self._recount()
+        return score_in(item), member
 
     def pop_some(self, count: int, lowest: bool) -> list[Entry]:
         count = min(count, self._tree.count)

@@ -3,6 +3,8 @@
 from collections.abc import MutableSequence
 from typing import Final
 
+from librt.vecs import pop, vec
+
 from respkv.data.keyspace.types.memory_estimate import positions_bytes, strings_overhead
 from respkv.data.keyspace.types.shrinking import shrink_dict
 
@@ -62,8 +64,9 @@ class IndexedSet:
 
         Callers with a list parallel to `items` must call `close_gap` on it with that position.
         """
-        position = self.positions.pop(item, -1)
+        position = self.positions.get(item, -1)
         if position >= 0:
+            del self.positions[item]
             self._close(position)
         return position
 
@@ -120,3 +123,11 @@ def close_gap[Item](items: MutableSequence[Item], position: int) -> None:
     last = items.pop()
     if position < len(items):
         items[position] = last
+
+
+def without_score(scores: vec[float], position: int) -> vec[float]:
+    """Like `close_gap`, for a `vec`, which the result replaces."""
+    if len(scores) <= ORDERED_MAX:
+        return pop(scores, position)[0]
+    scores[position] = scores[-1]
+    return pop(scores)[0]

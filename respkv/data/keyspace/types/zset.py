@@ -1,12 +1,12 @@
 """The sorted set type: its abstract base, and its two forms in memory."""
 
 from abc import abstractmethod
-from array import array
 from collections.abc import Iterator
 from struct import Struct, pack
 from typing import ClassVar, Final
 
 from librt.strings import BytesWriter, read_f64_le, write_f64_le
+from librt.vecs import append, extend, vec
 
 from respkv.base.buffers import concatenate
 from respkv.base.steps import Steps
@@ -15,7 +15,7 @@ from respkv.data.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.data.keyspace.strings.shared import SHORT_BYTES
 from respkv.data.keyspace.types.collection import IndexedContainer, Rows
 from respkv.data.keyspace.types.encoding_limits import Limits
-from respkv.data.keyspace.types.indexed_set import IndexedSet, close_gap
+from respkv.data.keyspace.types.indexed_set import IndexedSet, without_score
 from respkv.data.keyspace.types.packed import (
     BYTE,
     HEADER_BYTES,
@@ -28,9 +28,8 @@ from respkv.data.keyspace.types.packed import (
     sizes_of,
     split,
 )
-from respkv.data.keyspace.types.shrinking import shrink_array
 from respkv.data.keyspace.types.values import SMALL_ELEMENTS, SMALL_PEAK, Piece
-from respkv.data.keyspace.types.zset_index import Entry, ScoreIndex, ScoreOrder
+from respkv.data.keyspace.types.zset_index import Entry, ScoreIndex, ScoreOrder, score_array
 
 ENTRY_BYTES: Final = 28  # a score, and an entry in the score index
 ZSET_BYTES: Final = 1_180  # an empty one
@@ -68,6 +67,10 @@ class ZSet(IndexedContainer):
     def add_new(self, members: list[bytes], scores: list[float]) -> bool:
         """Add all members at once if they are new and that is faster; return whether it did."""
         return False
+
+    def pop(self, lowest: bool) -> Entry:
+        """Remove and return the entry at one end; there must be one."""
+        return self.pop_some(1, lowest)[0]
 
     def pop_some(self, count: int, lowest: bool) -> list[Entry]:
         """Remove and return at most `count` entries of one end, the outermost first."""
@@ -112,13 +115,14 @@ class MemoryZSet(ZSet):
         self._index: ScoreIndex = ScoreIndex()  # `order`, with its exact type
         super().__init__(self._index, is_paged=False)
         self.members: IndexedSet = IndexedSet()
-        self.scores: array[float] = array("d")
+        self.scores: vec[float] = vec[float]()
+        self._scores_max: int = 0  # the most since `scores` was copied; a `vec` never shrinks
 
     def __len__(self) -> int:
         return len(self.members.items)
 
     def rows(self, start: int, end: int) -> Rows:
-        return self.members.items[start:end], self.scores[start:end]
+        return self.members.items[start:end], score_array(self.scores[start:end])
 
     def keeping(self, members: list[bytes], is_present: bool) -> list[bytes]:
         positions = self.members.positions
@@ -137,7 +141,7 @@ class MemoryZSet(ZSet):
             self.scores[position] = score
         else:
             self.members.add(member)
-            self.scores.append(score)
+            self.scores = append(self.scores, score)
             size = len(member)
             self.payload_bytes += size
             if size > self.peak_item_bytes:
@@ -149,7 +153,7 @@ class MemoryZSet(ZSet):
 
     def _added(self, members: list[bytes], scores: list[float]) -> None:
         scores = [score + 0.0 for score in scores]
-        self.scores.fromlist(scores)
+        self.scores = extend(self.scores, scores)
         self._index.update(scores, members)
         self._count_added(members)
 
@@ -167,14 +171,13 @@ class MemoryZSet(ZSet):
         self._forget(member)
         return True
 
+    def pop(self, lowest: bool) -> Entry:
+        entry = self._index.pop(0 if lowest else -1)
+        self._forget(entry[1])
+        return entry
+
     def pop_some(self, count: int, lowest: bool) -> list[Entry]:
-        rank = 0 if lowest else -1
-        popped: list[Entry] = []
-        for _ in range(min(count, len(self.members.items))):
-            entry = self._index.pop(rank)
-            self._forget(entry[1])
-            popped.append(entry)
-        return popped
+        return [self.pop(lowest) for _ in range(min(count, len(self.members.items)))]
 
     def remove_slice(self, start: int, stop: int, names_them: bool) -> list[bytes] | None:
         members = self._index.remove_slice(start, stop)
@@ -188,7 +191,7 @@ class MemoryZSet(ZSet):
         positions = sorted([self.members.positions[member] for member in remaining])
         left = MemoryZSet()
         left.members.extend([self.members.items[position] for position in positions])
-        left.scores.fromlist([self.scores[position] for position in positions])
+        left.scores = vec[float]([self.scores[position] for position in positions])
         left._index.update(
             [*self._index.scores(0, start), *self._index.scores(stop, size)], remaining
         )
@@ -206,7 +209,7 @@ class MemoryZSet(ZSet):
     def packed(self) -> Packed:
         members = self.members.items
         head = header(len(members), self.peak_entries, self.peak_item_bytes)
-        return PackedZSet(head + sizes_of(members) + self.scores.tobytes() + concatenate(members))
+        return PackedZSet(head + sizes_of(members) + bytes(self.scores) + concatenate(members))
 
     def memory_bytes(self) -> int:
         entries = self.members.overhead_bytes() + ENTRY_BYTES * len(self.members.items)
@@ -223,19 +226,21 @@ class MemoryZSet(ZSet):
 
     def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
         """Copy no list: with one more reference, `SharedStrings` would take members for shared."""
-        return pack("<I", len(self)) + self.scores.tobytes() + packer.pack(self.members.items)
+        return pack("<I", len(self)) + bytes(self.scores) + packer.pack(self.members.items)
 
     def free_some(self, items: int) -> int:
         freed = self._index.free_some(items)
         if freed:
             return freed
-        del self.scores[:]
+        self.scores = vec[float]()
         return self.members.free_some(items)
 
     def _forget(self, member: bytes) -> None:
         """Remove a member that was already removed from `order`."""
-        close_gap(self.scores, self.members.remove(member))
-        shrink_array(self.scores)
+        self._scores_max = max(self._scores_max, len(self.members.items))
+        self.scores = without_score(self.scores, self.members.remove(member))
+        if 2 * len(self.members.items) < self._scores_max:
+            self.scores, self._scores_max = self.scores[:], 0
         self.payload_bytes -= len(member)
 
 
@@ -253,14 +258,14 @@ def loading_zset(dump: DumpReader) -> Steps[ZSet]:
     count = zset.peak_entries = int.from_bytes(dump.read(4), "little")
     scores = dump.numbers("d", count)
     for members in dump.parts(count):
-        start = len(zset.scores)
-        zset.scores.fromlist([score + 0.0 for score in scores[start : start + len(members)]])
+        own: list[float] = scores[len(zset) : len(zset) + len(members)].tolist()
+        zset.scores = extend(zset.scores, [score + 0.0 for score in own])
         zset.members.extend(members)
         zset._count_added(members)
         if size := dump.step():
             yield size
     del scores[:]
-    zset._index.update(zset.scores.tolist(), zset.members.items)
+    zset._index.update(list(zset.scores), zset.members.items)
     return zset
 
 

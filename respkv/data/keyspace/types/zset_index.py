@@ -1,25 +1,28 @@
 """Members in the order of their scores: finding a rank and adding an entry take O(log n).
 
-Entries are in blocks of at most a thousand, with scores and members in separate arrays. So
-bisecting the scores touches no other memory, and members are compared only if scores are equal.
-Ranks are counted with the summed lengths of groups of blocks.
+Entries are in blocks of at most 256, with scores and members in separate arrays. So bisecting the
+scores touches no other memory, and members are compared only if scores are equal. Ranks are counted
+with a Fenwick tree of the blocks' lengths.
+
+The searches are loops over a `vec`. Compiled, they take a fifth of the time of `bisect` on an
+`array`, which creates an object for each score that it compares.
 """
 
 from abc import abstractmethod
 from array import array
-from bisect import bisect_left, bisect_right
 from functools import partial
-from itertools import accumulate, islice
+from itertools import islice
+from math import inf, nextafter
 from operator import eq
 from typing import Final
 
-from respkv.data.keyspace.types.shrinking import shrink_array
+from librt.vecs import append, extend, pop, vec
+from mypy_extensions import i64
 
 Entry = tuple[float, bytes]
 
 ADDED_SINGLY: Final = 8  # add entries one by one if the index is already this many times larger
-BLOCK_MAX: Final = 1_000  # entries; inserting moves half of it on average: 8 KiB
-GROUP_SHIFT: Final = 5  # 32 blocks are a group
+BLOCK_MAX: Final = 256  # entries; an insertion copies the scores of its block
 SORTED_AS_PAIRS: Final = 32  # entries; for more, sorting the columns pays for its setup
 REMOVED_SINGLY: Final = 32  # entries; for more, see `BULK_REMOVAL_SEMANTICS`
 
@@ -52,16 +55,43 @@ class ScoreOrder:
         """Return how many entries come before (score, member); with `past`, including that one."""
 
 
+class _Block:
+    """Adjacent entries."""
+
+    __slots__ = ("members", "scores")
+
+    def __init__(self, scores: vec[float], members: list[bytes]) -> None:
+        self.scores = scores
+        self.members = members
+
+    def offset(self, score: float, member: bytes) -> i64:
+        """Return the offset of the first entry that is not below (score, member)."""
+        scores = self.scores
+        low: i64 = 0
+        high = len(scores)
+        while low < high:
+            middle = (low + high) >> 1
+            other = scores[middle]
+            if other < score or (other == score and self.members[middle] < member):
+                low = middle + 1
+            else:
+                high = middle
+        return low
+
+    def part(self, start: i64, end: i64) -> _Block:
+        """Return a new block with some of the entries."""
+        return _Block(self.scores[start:end], self.members[start:end])
+
+
 class ScoreIndex(ScoreOrder):
     """The form in memory. No block is empty."""
 
     def __init__(self) -> None:
-        self._count: int = 0
-        self._scores: list[array[float]] = []
-        self._members: list[list[bytes]] = []
-        self._first_scores: list[float] = []
-        self._first_members: list[bytes] = []
-        self._sums: list[int] = []  # total length of each group; empty until a rank is asked for
+        self._count: i64 = 0
+        self._blocks: list[_Block] = []
+        self._first_scores: vec[float] = vec[float]()
+        # Item n sums the lengths of the `n & -n` blocks before block n. Empty until a rank needs it.
+        self._sums: vec[i64] = vec[i64]()
 
     def first_score(self) -> float:
         """Return the lowest score; there must be an entry."""
@@ -69,24 +99,19 @@ class ScoreIndex(ScoreOrder):
 
     def add(self, score: float, member: bytes) -> None:
         """Add an entry."""
-        if not self._members:
-            self._scores.append(array("d"))
-            self._members.append([])
-            self._first_scores.append(score)
-            self._first_members.append(member)
-        at = self._block(score, member)
-        offset = self._offset(at, score, member)
-        scores, members = self._scores[at], self._members[at]
-        scores.insert(offset, score)
-        members.insert(offset, member)
-        self._count += 1
-        if not offset:
-            self._first_scores[at] = score
-            self._first_members[at] = member
-        if self._sums:
-            self._sums[at >> GROUP_SHIFT] += 1
-        if len(members) > BLOCK_MAX:
-            self._split(at)
+        if not self._blocks:
+            self._insert_block(0, _Block(vec[float]([score]), [member]))
+            self._count = 1
+            return
+        at = self._block_of(score, member)
+        block = self._blocks[at]
+        offset = block.offset(score, member)
+        block.scores = _with_score(block.scores, offset, score)
+        block.members.insert(offset, member)
+        self._resized(at, 1)
+        if len(block.members) > BLOCK_MAX:
+            self._blocks[at] = block.part(0, BLOCK_MAX // 2)
+            self._insert_block(at + 1, block.part(BLOCK_MAX // 2, BLOCK_MAX + 1))
 
     def update(self, scores: list[float], members: list[bytes]) -> None:
         """Add entries."""
@@ -100,32 +125,28 @@ class ScoreIndex(ScoreOrder):
     def copy(self) -> ScoreIndex:
         """Return an independent copy."""
         other = ScoreIndex()
-        other._count = self._count
-        other._scores = [scores[:] for scores in self._scores]
-        other._members = [members.copy() for members in self._members]
-        other._rebuild_firsts()
+        other._use_blocks([block.part(0, BLOCK_MAX) for block in self._blocks], self._count)
         return other
 
     def remove(self, score: float, member: bytes) -> None:
         """Remove an existing entry."""
-        at = self._block(score, member)
-        self._delete(at, self._offset(at, score, member))
+        at = self._block_of(score, member)
+        self._pop(at, self._blocks[at].offset(score, member))
 
     def pop(self, rank: int) -> Entry:
         """Remove and return the entry at `rank`, -1 for the last."""
         at, offset = self._find(rank if rank >= 0 else self._count - 1)
-        entry = (self._scores[at][offset], self._members[at][offset])
-        self._delete(at, offset)
-        return entry
+        return self._pop(at, offset)
 
     def remove_slice(self, start: int, stop: int) -> list[bytes]:
         """Remove the entries of ranks start <= rank < stop, and return their members."""
         removed = self.members(start, stop)
         parts = self._parts(start, stop)
         for at, offset, end in parts[::-1]:  # an emptied block is dropped
-            del self._scores[at][offset:end]
-            del self._members[at][offset:end]
-            self._note_deleted(at, offset, end - offset)
+            block = self._blocks[at]
+            block.scores = extend(block.scores[:offset], block.scores[end:])
+            del block.members[offset:end]
+            self._note_deleted(at, end - offset)
         if parts:
             self._merge(parts[0][0] + 1)
             self._merge(parts[0][0])
@@ -134,28 +155,30 @@ class ScoreIndex(ScoreOrder):
     def members(self, start: int, stop: int, reverse: bool = False) -> list[bytes]:
         found: list[bytes] = []
         for at, offset, end in self._parts(start, stop):
-            found += self._members[at][offset:end]
+            found += self._blocks[at].members[offset:end]
         if reverse:
             found.reverse()
         return found
 
     def scores(self, start: int, stop: int, reverse: bool = False) -> array[float]:
-        found = array("d")
+        found = vec[float]()
         for at, offset, end in self._parts(start, stop):
-            found += self._scores[at][offset:end]
+            found = extend(found, self._blocks[at].scores[offset:end])
+        scores = score_array(found)
         if reverse:
-            found.reverse()
-        return found
+            scores.reverse()
+        return scores
 
     def _parts(self, start: int, stop: int) -> list[tuple[int, int, int]]:
         """Return (block number, start offset, end offset) for each block that the ranks span."""
         parts: list[tuple[int, int, int]] = []
-        missing = min(stop, self._count) - start
+        missing = min(stop, int(self._count)) - start
         if missing <= 0:
             return parts
-        at, offset = self._find(start)
+        first = self._find(start)
+        at, offset = int(first[0]), int(first[1])
         while missing > 0:
-            end = min(offset + missing, len(self._members[at]))
+            end = min(offset + missing, len(self._blocks[at].members))
             parts.append((at, offset, end))
             missing -= end - offset
             offset = 0
@@ -163,160 +186,168 @@ class ScoreIndex(ScoreOrder):
         return parts
 
     def rank_of_score(self, score: float, past: bool) -> int:
-        bisect = bisect_right if past else bisect_left
-        at = bisect(self._first_scores, score) - 1
-        return 0 if at < 0 else self._before(at) + bisect(self._scores[at], score)
+        if past and score == inf:
+            return self._count
+        return self.rank_of_member(nextafter(score, inf) if past else score, b"", False)
 
     def rank_of_member(self, score: float, member: bytes, past: bool) -> int:
-        if not self._members:
+        if not self._blocks:
             return 0
-        at = self._block(score, member)
-        offset = self._offset(at, score, member)
-        members = self._members[at]
-        if past and offset < len(members) and members[offset] == member:
-            offset += self._scores[at][offset] == score
-        return self._before(at) + offset
+        if past:
+            member += b"\0"
+        at = self._block_of(score, member)
+        return self._before(at) + self._blocks[at].offset(score, member)
 
     def free_some(self, count: int) -> int:
         """Drop at most `count` entries and return how many; the index is unusable afterwards."""
-        if not self._members:
-            return 0
-        last = self._members[-1]
-        freed = min(count, len(last))
-        del last[-freed:]
-        if not last:
-            self._members.pop()
-            self._scores.pop()
+        freed = 0
+        while self._blocks and freed < count:
+            last = self._blocks[-1].members
+            some = min(count - freed, len(last))
+            del last[-some:]
+            freed += some
+            if not last:
+                self._blocks.pop()
         return freed
 
     def _fill(self, scores: list[float], members: list[bytes]) -> None:
         """Replace all entries by these."""
-        self._count = len(scores)
         if 0 < len(scores) <= SORTED_AS_PAIRS:
             entries = sorted(zip(scores, members, strict=True))
-            self._scores = [array("d", [entry[0] for entry in entries])]
-            self._members = [[entry[1] for entry in entries]]
-            self._rebuild_firsts()
+            column = vec[float]([entry[0] for entry in entries])
+            self._use_blocks([_Block(column, [entry[1] for entry in entries])], len(scores))
             return
         # sort() asks for the keys in the order of the items, so each call returns the next score.
         ordered = sorted(members, key=partial(next, iter(scores)))
-        column = array("d", sorted(scores))
-        _sort_ties(column, ordered)
-        half = BLOCK_MAX // 2
-        starts = range(0, len(ordered), half)
-        self._scores = [column[start : start + half] for start in starts]
-        self._members = [ordered[start : start + half] for start in starts]
-        self._rebuild_firsts()
+        scores = sorted(scores)
+        _sort_ties(scores, ordered)
+        whole, half = _Block(vec[float](scores), ordered), BLOCK_MAX // 2
+        self._use_blocks(
+            [whole.part(start, start + half) for start in range(0, len(scores), half)], len(scores)
+        )
 
-    def _block(self, score: float, member: bytes) -> int:
+    def _block_of(self, score: float, member: bytes) -> i64:
         """Return the last block whose first entry is not above this one, or the first block."""
         firsts = self._first_scores
-        if len(firsts) == 1:
-            return 0
-        at = bisect_right(firsts, score)
-        if at and firsts[at - 1] == score:
-            low = bisect_left(firsts, score, 0, at)
-            at = bisect_right(self._first_members, member, low, at)
-        return at - 1 if at else 0
+        low: i64 = 1
+        high = len(firsts)
+        while low < high:
+            middle = (low + high) >> 1
+            first = firsts[middle]
+            if first < score or (first == score and self._blocks[middle].members[0] <= member):
+                low = middle + 1
+            else:
+                high = middle
+        return low - 1
 
-    def _offset(self, at: int, score: float, member: bytes) -> int:
-        """Return the offset of a block's first entry that is not below (score, member)."""
-        scores = self._scores[at]
-        low = bisect_left(scores, score)
-        if low == len(scores) or scores[low] != score:
-            return low
-        high = low + 1
-        if high < len(scores) and scores[high] == score:
-            high = bisect_right(scores, score, high)
-        return bisect_left(self._members[at], member, low, high)
-
-    def _delete(self, at: int, offset: int) -> None:
-        """Remove one entry."""
-        del self._scores[at][offset]
-        del self._members[at][offset]
-        self._note_deleted(at, offset, 1)
+    def _pop(self, at: i64, offset: i64) -> Entry:
+        block = self._blocks[at]
+        block.scores, score = pop(block.scores, offset)
+        member = block.members.pop(offset)
+        if not len(block.scores) & (len(block.scores) - 1):
+            block.scores = block.scores[:]  # frees the spare capacity
+        self._note_deleted(at, 1)
         self._merge(at)
+        return score, member
 
-    def _note_deleted(self, at: int, offset: int, count: int) -> None:
-        scores, members = self._scores[at], self._members[at]
-        self._count -= count
-        if not members:
+    def _note_deleted(self, at: i64, count: i64) -> None:
+        block = self._blocks[at]
+        if not block.members:
+            self._count -= count
             self._drop_block(at)
             return
-        shrink_array(scores)
-        shrink_array(members)
-        if not offset:
-            self._first_scores[at] = scores[0]
-            self._first_members[at] = members[0]
-        if self._sums:
-            self._sums[at >> GROUP_SHIFT] -= count
+        self._resized(at, -count)
 
-    def _drop_block(self, at: int) -> None:
-        del self._scores[at]
-        del self._members[at]
-        del self._first_scores[at]
-        del self._first_members[at]
-        self._sums = []
+    def _resized(self, at: i64, growth: i64) -> None:
+        """Note that a block has gained or lost entries, and still has some."""
+        self._count += growth
+        self._first_scores[at] = self._blocks[at].scores[0]
+        sums = self._sums
+        at += 1
+        while at < len(sums):
+            sums[at] += growth
+            at += at & -at
 
-    def _merge(self, at: int) -> None:
+    def _merge(self, at: i64) -> None:
         """Join a block with a neighbour if together they fill at most half a block."""
-        blocks = self._members
-        for right in range(max(at, 1), min(at + 2, len(blocks))):
-            if len(blocks[right - 1]) + len(blocks[right]) <= BLOCK_MAX // 2:
-                self._scores[right - 1] = self._scores[right - 1] + self._scores[right]
-                blocks[right - 1] += blocks[right]
-                self._drop_block(right)
+        blocks = self._blocks
+        for number in range(max(at, 1), min(at + 2, len(blocks))):
+            left, right = blocks[number - 1], blocks[number]
+            if len(left.scores) + len(right.scores) <= BLOCK_MAX // 2:
+                left.scores = extend(left.scores, right.scores)
+                left.members += right.members
+                self._drop_block(number)
                 return
 
-    def _split(self, at: int) -> None:
-        """Move the upper half of this block to a new one."""
-        half = BLOCK_MAX // 2
-        scores, members = self._scores[at], self._members[at]
-        self._scores[at], self._members[at] = scores[:half], members[:half]
-        self._scores.insert(at + 1, scores[half:])
-        self._members.insert(at + 1, members[half:])
-        self._first_scores.insert(at + 1, scores[half])
-        self._first_members.insert(at + 1, members[half])
-        self._sums = []
+    def _insert_block(self, at: i64, block: _Block) -> None:
+        self._blocks.insert(at, block)
+        self._first_scores = _with_score(self._first_scores, at, block.scores[0])
+        self._sums = vec[i64]()
 
-    def _rebuild_firsts(self) -> None:
-        self._first_scores = [scores[0] for scores in self._scores]
-        self._first_members = [members[0] for members in self._members]
-        self._sums = []
+    def _drop_block(self, at: i64) -> None:
+        self._blocks.pop(at)
+        self._first_scores = pop(self._first_scores, at)[0]
+        self._sums = vec[i64]()
 
-    def _group_sums(self) -> list[int]:
-        if not self._sums:
-            sizes = list(map(len, self._members))
-            step = 1 << GROUP_SHIFT
-            self._sums = [sum(sizes[at : at + step]) for at in range(0, len(sizes), step)]
+    def _use_blocks(self, blocks: list[_Block], count: i64) -> None:
+        self._blocks, self._count = blocks, count
+        self._first_scores = vec[float]([block.scores[0] for block in blocks])
+        self._sums = vec[i64]()
+
+    def _summed(self) -> vec[i64]:
+        if not len(self._sums):
+            sums = vec[i64]([0] * len(self._blocks))
+            for at in range(1, len(sums)):
+                sums[at] += len(self._blocks[at - 1].scores)
+                if at + (at & -at) < len(sums):
+                    sums[at + (at & -at)] += sums[at]
+            self._sums = sums
         return self._sums
 
-    def _before(self, at: int) -> int:
+    def _before(self, at: i64) -> i64:
         """Return the number of entries in the blocks before block `at`."""
         if not at:
             return 0
-        group = at >> GROUP_SHIFT
-        before = sum(map(len, self._members[group << GROUP_SHIFT : at]))
-        return before + sum(self._group_sums()[:group]) if group else before
+        sums = self._summed()
+        before: i64 = 0
+        while at:
+            before += sums[at]
+            at &= at - 1
+        return before
 
-    def _find(self, rank: int) -> tuple[int, int]:
+    def _find(self, rank: i64) -> tuple[i64, i64]:
         """Return the block of the entry at `rank`, and its offset in that block."""
-        if rank < len(self._members[0]):
+        if rank < len(self._blocks[0].scores):
             return 0, rank
-        last = len(self._members) - 1
-        behind = self._count - rank
-        if behind <= len(self._members[last]):
-            return last, len(self._members[last]) - behind
-        ends = list(accumulate(self._group_sums()))
-        group = bisect_right(ends, rank)
-        rank -= ends[group - 1] if group else 0
-        first = group << GROUP_SHIFT
-        ends = list(accumulate(map(len, self._members[first : first + (1 << GROUP_SHIFT)])))
-        at = bisect_right(ends, rank)
-        return first + at, rank - (ends[at - 1] if at else 0)
+        last: i64 = len(self._blocks) - 1
+        offset = rank - self._count + len(self._blocks[last].scores)
+        if offset >= 0:
+            return last, offset
+        sums = self._summed()
+        at: i64 = 0
+        step: i64 = 1
+        while 2 * step <= last:
+            step *= 2
+        while step:
+            if at + step <= last and sums[at + step] <= rank:
+                at += step
+                rank -= sums[at]
+            step >>= 1
+        return at, rank
 
 
-def _sort_ties(scores: array[float], members: list[bytes]) -> None:
+def score_array(scores: vec[float]) -> array[float]:
+    """Return a copy of some scores, without creating an object for each."""
+    return array("d", bytes(scores))
+
+
+def _with_score(scores: vec[float], at: i64, score: float) -> vec[float]:
+    """Return a copy with one more score. A `vec` has no `insert`, and interpreted loops are slow."""
+    head = extend(vec[float](capacity=len(scores) + 1), scores[:at])
+    return extend(append(head, score), scores[at:])
+
+
+def _sort_ties(scores: list[float], members: list[bytes]) -> None:
     """Sort the members of each score."""
     same: list[bool] = list(map(eq, scores, islice(scores, 1, None)))
     left = sum(same)
