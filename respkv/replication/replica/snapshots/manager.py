@@ -480,12 +480,13 @@ class SnapshotManager:
             self.saved.file_set.remove_manifest(state.checkpoint)
             yield partial(self._fs.sync_directory, self._directory)
         configuration = decode_configuration(chunk.configuration) if chunk.configuration else None
-        # A halted replica needs only the state: its log already reaches the snapshot's index.
-        if replica.raft.role == LEADER or not (
-            (replica.raft.skips.halted_before and chunk.index <= replica.raft.commit_index)
-            or replica.raft.install_snapshot(
-                chunk.index, chunk.log_term, keyspace.now_ms, configuration
-            )
+        # A halted replica needs only the state if its log has the snapshot's entry. After a power
+        # loss it may have committed another one, and must then wait for a later snapshot.
+        raft, index, term = replica.raft, chunk.index, chunk.log_term
+        has_entry = index <= raft.commit_index and raft.term_at(index) in (0, term)
+        if raft.role == LEADER or not (
+            (raft.skips.halted_before and has_entry)
+            or raft.install_snapshot(index, term, keyspace.now_ms, configuration)
         ):
             yield from freeing(keyspace)  # the leader asks again, and learns whether it is needed
             return
