@@ -22,7 +22,7 @@ from respkv.data.commands.hyperloglog.encoding import (
     with_dense_body,
 )
 from respkv.data.commands.hyperloglog.estimator import estimate_cardinality, frequencies_of
-from respkv.data.commands.hyperloglog.murmur import add_elements, index_and_rank
+from respkv.data.commands.hyperloglog.murmur import index_and_rank
 from respkv.data.commands.hyperloglog.sparse import (
     FULL,
     HEADER_BYTES,
@@ -39,7 +39,6 @@ from respkv.data.keyspace.event_classes import STRING
 from respkv.data.keyspace.keyspace import Keyspace
 from respkv.data.wire.reply import OK, Reply
 
-UNPACKED_FROM: Final = 100  # with this many elements, PFADD unpacks the registers first
 _IS_SET: Final = b"\0" + b"\1" * 255
 
 
@@ -110,11 +109,10 @@ def pfmerge(keyspace: Keyspace, argv: Argv) -> str:
 
 def _add_dense(hll: bytearray, elements: list[bytes]) -> bool:
     """Add elements to a dense HyperLogLog; return whether it changed."""
-    if len(elements) < UNPACKED_FROM:
-        return any([raise_dense(hll, *index_and_rank(element)) for element in elements])
-    registers = bytearray(registers_of(hll))
-    changed = add_elements(registers, elements)
-    hll[:] = to_dense(hll, bytes(registers))
+    changed = False
+    for element in elements:
+        index, rank = index_and_rank(element)
+        changed = raise_dense(hll, index, rank) or changed
     return changed
 
 
@@ -177,7 +175,7 @@ def pfdebug(keyspace: Keyspace, argv: Argv) -> Reply:
     if subcommand == b"DECODE":
         if hll[4] == DENSE:
             raise CommandError(b"ERR HLL encoding is not sparse")
-        return _runs(hll)
+        return _runs(bytearray(hll))
     if subcommand not in (b"GETREG", b"TODENSE"):
         raise CommandError(b"ERR Unknown PFDEBUG subcommand '%b'" % quoted(argv[1]))
     registers = registers_of(hll)
@@ -206,7 +204,7 @@ def pfselftest(keyspace: Keyspace, argv: Argv) -> str:
     return OK
 
 
-def _runs(hll: bytes | bytearray) -> bytes:
+def _runs(hll: bytearray) -> bytes:
     words: list[bytes] = []
     at = HEADER_BYTES
     while at < len(hll):

@@ -21,6 +21,8 @@ DENSE_BYTES: Final = HEADER_BYTES + REGISTERS * 6 // 8
 DENSE: Final = 0
 SPARSE: Final = 1
 EMPTY: Final = b"HYLL\x01" + bytes(11) + b"\x7f\xff"
+_DENSE_HEAD: Final = b"HYLL%c" % DENSE
+_SPARSE_HEAD: Final = b"HYLL%c" % SPARSE
 OUT_OF_DATE: Final = 0x80  # in the last byte of the cached count
 
 
@@ -33,9 +35,9 @@ def lookup_hll(keyspace: Keyspace, key: bytes, is_source: bool = False) -> bytes
     value = lookup_string(keyspace, key, is_source)
     if value is None:
         return None
-    if len(value) < HEADER_BYTES or value[:4] != b"HYLL" or value[4] > SPARSE:
-        raise NotHyperLogLog
-    if value[4] == DENSE and len(value) != DENSE_BYTES:
+    head, size = value[:5], len(value)
+    is_dense = size == DENSE_BYTES and head == _DENSE_HEAD
+    if not (is_dense or (size >= HEADER_BYTES and head == _SPARSE_HEAD)):
         raise NotHyperLogLog
     return bytes(value) if isinstance(value, LongString) else value
 
@@ -70,11 +72,14 @@ def raise_dense(hll: bytearray, index: int, value: int) -> bool:
     """Raise a register in the dense encoding to `value`; return whether it was lower."""
     at = HEADER_BYTES + (index * 6 >> 3)
     shift = index * 6 & 7
-    pair = int.from_bytes(hll[at : at + 2], "little")
+    has_two = shift > 2  # the register continues in the next byte
+    pair = hll[at] | hll[at + 1] << 8 if has_two else hll[at]
     if (pair >> shift & 0x3F) >= value:
         return False
     pair = pair & ~(0x3F << shift) | value << shift
-    hll[at : at + 2] = pair.to_bytes(2 if at + 1 < DENSE_BYTES else 1, "little")
+    hll[at] = pair & 0xFF
+    if has_two:
+        hll[at + 1] = pair >> 8
     return True
 
 

@@ -26,17 +26,6 @@ def index_and_rank(element: bytes) -> tuple[int, int]:
     return hashed & _INDEX_MASK, rank
 
 
-def add_elements(registers: bytearray, elements: list[bytes]) -> bool:
-    """Add elements to registers of one byte each; return whether any changed."""
-    changed = False
-    for element in elements:
-        index, rank = index_and_rank(element)
-        if registers[index] < rank:
-            registers[index] = rank
-            changed = True
-    return changed
-
-
 def murmur64a(data: bytes, seed: u64) -> u64:
     """Return the 64-bit hash of `data`, independent of the machine's byte order."""
     size: i64 = len(data)

@@ -4,16 +4,14 @@
 in Redis.
 """
 
-import re
-from bisect import bisect_right
-from itertools import accumulate
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from librt.strings import read_i64_le
+from librt.vecs import vec
+from mypy_extensions import i64
 
 from respkv.base.errors import CorruptedHyperLogLog
 from respkv.data.commands.hyperloglog.murmur import index_and_rank
-
-if TYPE_CHECKING:
-    from mypy_extensions import i64
 
 REGISTERS: Final = 1 << 14
 HEADER_BYTES: Final = 16
@@ -29,7 +27,7 @@ CHANGED: Final = 1
 FULL: Final = 2  # not updated: the value must be converted to the dense encoding
 
 
-def run_at(hll: bytes | bytearray, at: int) -> tuple[int, int, int]:
+def run_at(hll: bytearray, at: int) -> tuple[int, int, int]:
     """Decode the run at offset `at`: (size in bytes, number of registers, their value)."""
     code = hll[at]
     if code & 0x80:
@@ -70,35 +68,27 @@ def merge_sparse(hll: bytes, registers: bytearray) -> None:
         raise CorruptedHyperLogLog
 
 
-_LONG_RUN: Final = re.compile(rb"[\x40-\x7f].?", re.DOTALL)
-_SPANS: Final = bytes([run_at(bytes((code,)), 0)[1] & 0xFF for code in range(256)])
 _BYTES: Final = [bytes((code,)) for code in range(256)]
+_ONES: Final = 0x0101010101010101
+_EVEN_BYTES: Final = 0x00FF00FF00FF00FF
+_GROUP_BITS: Final = 9  # a group of registers has a mark
+_MARKS: Final = (REGISTERS >> _GROUP_BITS) + 1
+_FIRST_BITS: Final = 16  # the low bits of a mark
+_FIRST_MASK: Final = (1 << _FIRST_BITS) - 1
+_START: Final = HEADER_BYTES << _FIRST_BITS
+_UPDATED_BYTES_MAX: Final = 4 * RUNS_MERGED  # an update only moves the runs beyond these
 
 
 class SparseWriter:
-    """Updates a sparse HyperLogLog in place, and finds a register's run by bisection.
+    """Updates a sparse HyperLogLog in place.
 
-    `_firsts[at]` is the first register of the run at offset `at`. The second byte of a two-byte run
-    has the first register of the next run, and bytes before the indexed runs have -1. If `only` is
-    given, no other register may be raised, and only its run and the one before are indexed.
+    A search for a register's run starts at the nearest *mark* that an earlier search has left: the
+    offset and the first register of a run that begins before a group of registers. 0 is no mark.
     """
 
-    def __init__(self, hll: bytearray, only: int = -1) -> None:
+    def __init__(self, hll: bytearray) -> None:
         self._hll = hll
-        start, first, size = HEADER_BYTES, 0, 2 * REGISTERS  # no register lies beyond
-        if only >= 0:
-            start, first = _run_before(hll, only)
-            size = 4
-        runs = bytes(hll[start : start + size])
-        spans = [*runs.translate(_SPANS), 0]
-        for match in _LONG_RUN.finditer(runs):
-            at = match.start()
-            spans[at] = run_at(runs, at)[1]
-            spans[at + 1] = 0
-        spans.pop()
-        self._firsts: list[int] = [-1] * start
-        self._firsts.extend(accumulate(spans, initial=first))
-        self._covered: int = self._firsts.pop()
+        self._marks: vec[i64] = vec[i64]([0] * _MARKS)
 
     def raise_register(self, index: int, value: int) -> int:
         """Raise a register to at least `value`; return UNCHANGED, CHANGED or FULL.
@@ -108,29 +98,43 @@ class SparseWriter:
         """
         if value > SPARSE_VALUE_MAX:
             return FULL
-        if index >= self._covered:
-            raise CorruptedHyperLogLog
-        hll, firsts = self._hll, self._firsts
-        at: int = bisect_right(firsts, index) - 1
-        first = firsts[at]
+        hll, size = self._hll, len(self._hll)
+        previous, at, first = self._find(index)
         old_size, span, old_value = run_at(hll, at)
         if old_value >= value:
             return UNCHANGED
-        past = first + span
-        before, after = _run(old_value, index - first), _run(old_value, past - index - 1)
+        before, after = _run(old_value, index - first), _run(old_value, first + span - index - 1)
         growth = len(before) + 1 + len(after) - old_size
-        if growth > 0 and len(hll) + growth > SPARSE_BYTES_MAX:
+        if growth > 0 and size + growth > SPARSE_BYTES_MAX:
             return FULL
-        previous = max(at - (2 if firsts[at - 1] == first else 1), HEADER_BYTES)
-        hll[at : at + old_size] = b"".join([before, _run(value, 1), after])
-        new_firsts = [first]
-        for _ in range(len(before)):
-            new_firsts.append(index)
-        for offset in range(len(after)):
-            new_firsts.append(past if offset else index + 1)
-        firsts[at : at + old_size] = new_firsts  # moves the rest faster than `insert` does
+        hll[at : at + old_size] = before + _run(value, 1) + after
         self._merge(previous)
+        self._move_marks(previous, len(hll) - size)
         return CHANGED
+
+    def _find(self, index: i64) -> tuple[int, int, int]:
+        """Return the offsets of the previous run and of a register's run, and its first register."""
+        hll, marks = bytes(self._hll), self._marks  # compiled code reads a copy much faster
+        group: i64 = index >> _GROUP_BITS
+        while group > 0 and marks[group] == 0:
+            group -= 1
+        mark: i64 = marks[group] if group > 0 else _START
+        previous, found = _search(hll, mark, index)
+        if found == mark:  # the previous run is still unknown
+            previous, found = _search(hll, _START, index)
+        marks[(index >> _GROUP_BITS) + 1] = previous
+        return previous >> _FIRST_BITS, found >> _FIRST_BITS, found & _FIRST_MASK
+
+    def _move_marks(self, updated_at: i64, growth: i64) -> None:
+        marks = self._marks
+        group: i64 = 0
+        while group < _MARKS:
+            distance: i64 = (marks[group] >> _FIRST_BITS) - updated_at
+            if distance > _UPDATED_BYTES_MAX:
+                marks[group] += growth << _FIRST_BITS
+            elif distance > 0:
+                marks[group] = 0
+            group += 1
 
     def _merge(self, at: int) -> None:
         """Merge adjacent runs of equal value that fit in one run, starting at offset `at`."""
@@ -147,7 +151,6 @@ class SparseWriter:
             span = (code & 3) + (following & 3) + 2
             if code & 0xFC == following & 0xFC and span <= RUN_MAX:
                 hll[at : at + 2] = _BYTES[code & 0xFC | span - 1]
-                del self._firsts[at + 1 : at + 2]
                 last -= 1
             else:
                 at += 1
@@ -159,7 +162,7 @@ def add_sparse(hll: bytearray, elements: list[bytes]) -> tuple[int, bool]:
     Raises:
         CorruptedHyperLogLog: no run covers an element's register.
     """
-    writer = SparseWriter(hll, index_and_rank(elements[0])[0] if len(elements) == 1 else -1)
+    writer = SparseWriter(hll)
     changed = False
     for position, element in enumerate(elements):
         index, rank = index_and_rank(element)
@@ -170,29 +173,37 @@ def add_sparse(hll: bytearray, elements: list[bytes]) -> tuple[int, bool]:
     return len(elements), changed
 
 
-def _run_before(hll: bytearray, index: i64) -> tuple[int, int]:
-    """Return the offset and first register of the run before a register's, or of the first run."""
-    at: i64 = HEADER_BYTES
+def _search(hll: bytes, mark: i64, index: i64) -> tuple[i64, i64]:
+    """Return marks of the previous run and of a register's run; the run at `mark` has no previous."""
+    at: i64 = mark >> _FIRST_BITS
     end: i64 = len(hll)
-    first: i64 = 0
-    before_at, before_first = at, first
+    first: i64 = mark & _FIRST_MASK
+    previous: i64 = mark
     while at < end:
+        if at + 8 <= end:  # pass eight runs at once, if each has one byte
+            codes: i64 = read_i64_le(hll, at)
+            have_values: i64 = codes >> 7 & _ONES
+            spans: i64 = (codes & (0x3F * _ONES ^ 0x3C * have_values)) + _ONES
+            sums: i64 = (spans & _EVEN_BYTES) + (spans >> 8 & _EVEN_BYTES)
+            sums += sums >> 32
+            past: i64 = first + (sums + (sums >> 16) & 0xFFFF)
+            if past <= index and not codes >> 6 & (have_values ^ _ONES):
+                previous = at + 7 << _FIRST_BITS | past - (spans >> 56)
+                at += 8
+                first = past
+                continue
+        here: i64 = at << _FIRST_BITS | first
         code: i64 = hll[at]
-        size: i64 = 1
-        if code < 0x40:
-            past = first + code + 1
-        elif code >= 0x80:
-            past = first + (code & 3) + 1
+        at += 1
+        if code & 0xC0 == 0x40:
+            first += ((code & 0x3F) << 8 | (hll[at] if at < end else 0)) + 1
+            at += 1
         else:
-            size = 2
-            past = first + ((code & 0x3F) << 8 | (hll[at + 1] if at + 1 < end else 0)) + 1
-        if index < past:
-            break
-        before_at = at
-        before_first = first
-        at += size
-        first = past
-    return before_at, before_first
+            first += (code & 3 if code & 0x80 else code) + 1
+        if index < first:
+            return previous, here
+        previous = here
+    raise CorruptedHyperLogLog
 
 
 def _run(value: int, span: int) -> bytes:

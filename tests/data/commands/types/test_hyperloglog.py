@@ -196,6 +196,15 @@ def test_growing_from_sparse_to_dense(prefix: bytes, reference: Reference, handl
     check(sequence, 2, reference, handlers)
 
 
+def test_a_sparse_value_does_not_depend_on_how_its_elements_are_divided(handlers: Ours) -> None:
+    elements = [b"%d" % number for number in range(1_500)]
+    handlers.call([b"PFADD", b"together", *elements])
+    for start in range(0, len(elements), 25):
+        handlers.call([b"PFADD", b"divided", *elements[start : start + 25]])
+    assert handlers.call([b"PFDEBUG", b"ENCODING", b"together"]) == b"+sparse\r\n"
+    assert handlers.call([b"GET", b"together"]) == handlers.call([b"GET", b"divided"])
+
+
 def test_counts_up_to_a_million(reference: Reference, handlers: Ours) -> None:
     for start in range(0, 1_000_000, 50_000):
         # Redis computes the registers, as this test is about counting and not hashing.
