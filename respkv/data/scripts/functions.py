@@ -22,12 +22,12 @@ from respkv.data.commands.table import (
     command,
     container,
 )
-from respkv.data.keyspace.cluster_wide.functions import Function, Library
+from respkv.data.keyspace.cluster_wide.functions import Function, Libraries, Library
 from respkv.data.keyspace.cluster_wide.versioned import ALL, DROP, PUT
 from respkv.data.keyspace.keyspace import Keyspace
 from respkv.data.keyspace.rdb.functions import dump_libraries, load_libraries
 from respkv.data.scripts.invoke import call, count_of_keys
-from respkv.data.scripts.libraries import change, check_names, load
+from respkv.data.scripts.libraries import change, check_names, claim_names, load
 from respkv.data.scripts.shebang import FLAGS, library_name_of
 from respkv.data.wire.reply import OK, Reply, SetReply
 
@@ -48,7 +48,7 @@ def function_load(keyspace: Keyspace, argv: Argv) -> Reply:
     if len(argv) == 3 and name in keyspace.libraries.by_name:
         raise CommandError(b"ERR Library '%b' already exists" % name)
     library = load(keyspace, name, code)
-    check_names(keyspace.libraries.by_name.values(), [library])
+    check_names(keyspace.libraries, [library])
     change(keyspace, PUT, [library.pack()])
     return name
 
@@ -135,20 +135,21 @@ def function_restore(keyspace: Keyspace, argv: Argv) -> Reply:
         raise CommandError(
             b"ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE."
         )
-    existing = {} if policy == b"FLUSH" else keyspace.libraries.by_name
+    existing = Libraries() if policy == b"FLUSH" else keyspace.libraries
     restored: dict[bytes, Library] = {}
+    taken: set[bytes] = set()
     for code in load_libraries(argv[2]):
         name = library_name_of(code)
         if name in restored:
             raise CommandError(b"ERR Library '%b' already exists" % name)
         restored[name] = load(keyspace, name, code)
-        check_names([], list(restored.values()))
+        claim_names(taken, restored[name])
     if policy == b"APPEND":
         for name in restored:
-            if name in existing:
+            if name in existing.by_name:
                 raise CommandError(b"ERR Library %b already exists" % name)
     libraries = list(restored.values())
-    check_names(existing.values(), libraries)
+    check_names(existing, libraries)
     change(keyspace, ALL if policy == b"FLUSH" else PUT, [each.pack() for each in libraries])
     return OK
 

@@ -1,13 +1,12 @@
 """Changes to function libraries: the leader runs their code and logs the registered functions."""
 
-from collections.abc import Iterable
 from contextlib import suppress
 from typing import Final
 
 from respkv.base.errors import CommandError
 from respkv.data.commands.common.effects import run_logged
 from respkv.data.commands.table import Argv
-from respkv.data.keyspace.cluster_wide.functions import Library
+from respkv.data.keyspace.cluster_wide.functions import Function, Libraries, Library
 from respkv.data.keyspace.cluster_wide.versioned import PUT
 from respkv.data.keyspace.keyspace import Keyspace
 from respkv.data.keyspace.rdb.functions import load_libraries
@@ -59,21 +58,32 @@ def load(keyspace: Keyspace, name: bytes, code: bytes) -> Library:
     return library
 
 
-def check_names(libraries: Iterable[Library], added: list[Library]) -> None:
+def check_names(libraries: Libraries, added: list[Library]) -> None:
     """Check that function names stay unique when `added` libraries are added or replaced.
 
     Raises:
         CommandError: two libraries would define the same function.
     """
-    replaced = {library.name for library in added}
-    taken = {
-        function.name.lower()
-        for library in libraries
-        if library.name not in replaced
-        for function in library.functions
-    }
+    replaced = [libraries.by_name[each.name] for each in added if each.name in libraries.by_name]
+    freed = {function.name.lower() for library in replaced for function in library.functions}
     for library in added:
-        names = {function.name.lower(): function.name for function in library.functions}
-        for name in names.keys() & taken:
-            raise CommandError(b"ERR Function %b already exists" % names[name])
-        taken |= names.keys()
+        for function in library.functions:
+            name = function.name.lower()
+            if name in libraries.functions and name not in freed:
+                raise _name_taken(function)
+
+
+def claim_names(taken: set[bytes], library: Library) -> None:
+    """Add a library's function names to those of the other libraries of one payload.
+
+    Raises:
+        CommandError: one of them has the same function.
+    """
+    for function in library.functions:
+        if function.name.lower() in taken:
+            raise _name_taken(function)
+    taken.update([function.name.lower() for function in library.functions])
+
+
+def _name_taken(function: Function) -> CommandError:
+    return CommandError(b"ERR Function %b already exists" % function.name)

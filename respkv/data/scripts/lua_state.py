@@ -100,6 +100,7 @@ class LuaState:
         self.failure: BaseException | None = None
         # By `Program.key`: its number in the sandbox, and its function, which that holds weakly.
         self._functions: dict[bytes | tuple[bytes, bytes], tuple[int, Any]] = {}
+        self._names: dict[bytes, set[bytes]] = {}  # of the compiled functions, by their code's SHA
         self._functions_bytes = 0
         self._loaded: Code | None = None  # the library being loaded
         self._load_until = 0.0  # deadline of that load, by the clock of `CommandStats`
@@ -139,6 +140,7 @@ class LuaState:
         self._runtime = self._load_library = self._decoder = self._run_accelerated = None
         self.memory.close()
         self._functions.clear()
+        self._names.clear()
         self._added.clear()
 
     def _host(self) -> dict[bytes, object]:
@@ -200,6 +202,7 @@ class LuaState:
             or self._functions_bytes + size > COMPILED_BYTES_MAX
         ):
             self._functions.clear()
+            self._names.clear()
             self._functions_bytes = 0
         self._functions_bytes += size
 
@@ -231,16 +234,19 @@ class LuaState:
 
     def forget(self, code: Code) -> None:
         """Drop a library's compiled functions."""
-        sha = code.sha
-        for key in [key for key in self._functions if type(key) is tuple and key[0] == sha]:
-            del self._functions[key]
+        for name in self._names.pop(code.sha, ()):
+            del self._functions[code.sha, name]
 
     def keep_only(self, libraries: list[Libraries]) -> None:
         """Drop the functions, and so the variables, of libraries that were deleted or replaced."""
-        for key in list(self._functions):
-            if isinstance(key, tuple) and not any(_has_function(each, key) for each in libraries):
-                del self._functions[key]
-                self.collected_bytes = 0
+        for sha, names in list(self._names.items()):
+            for name in list(names):
+                if not any(_has_function(each, (sha, name)) for each in libraries):
+                    del self._functions[sha, name]
+                    names.remove(name)
+                    self.collected_bytes = 0
+            if not names:
+                del self._names[sha]
 
     def _find(self, program: Program, keyspace: Keyspace) -> int:
         """Compile a script, or reload a function's library, after a cache miss; return its number."""
@@ -568,6 +574,7 @@ class LuaState:
             found = Function(self._loaded, name, int(flags), description)
             self._registered.append(found)
             self._functions[found.key] = number, function
+            self._names.setdefault(self._loaded.sha, set()).add(name)
 
     def _grown(self) -> None:
         self.has_grown = True

@@ -14,6 +14,7 @@ from respkv.data.keyspace.cluster_wide.versioned import ALL, DROP, VersionedStat
 from respkv.data.keyspace.strings.packed import pack_counted, unpack_counted
 
 _STRINGS_PER_FUNCTION: Final = 3
+_CHANGES_KEPT: Final = 32  # for a copy; after more, it is made anew
 
 
 class Code:
@@ -78,34 +79,54 @@ class Libraries(VersionedState):
         self.by_name: dict[bytes, Library] = {}
         self.functions: dict[bytes, Function] = {}
         self.bytes = 0  # total size of the sources
+        self._copy: Libraries | None = None
+        self._changes: list[tuple[list[bytes], list[Library]]] = []  # that `_copy` lacks
 
     def find(self, name: bytes) -> Function | None:
         """Return the function with that name, ignoring case."""
         return self.functions.get(name) or self.functions.get(name.lower())
 
-    def copy(self) -> Libraries:
-        """Return a copy that later changes do not affect."""
-        copy = Libraries()
-        copy.version, copy.bytes = self.version, self.bytes
-        copy.by_name, copy.functions = dict(self.by_name), dict(self.functions)
+    def updated_copy(self) -> Libraries:
+        """Return a copy that later changes do not affect. The next call may update and return it."""
+        copy = self._copy
+        if copy is None:
+            copy = self._copy = Libraries()
+            copy.bytes = self.bytes
+            copy.by_name, copy.functions = dict(self.by_name), dict(self.functions)
+        for dropped, added in self._changes:
+            copy._replace(dropped, added)
+        copy.version, self._changes = self.version, []
         return copy
 
     def _apply(self, action: bytes, items: list[bytes]) -> None:
-        libraries = self.by_name
-        if action == DROP:
-            for name in items:
-                del libraries[name]
-        else:
-            if action == ALL:
-                libraries.clear()
-            for library in map(unpack, items):
-                libraries[library.name] = library
-        self.functions = {
-            function.name.lower(): function
-            for library in libraries.values()
-            for function in library.functions
-        }
-        self.bytes = sum([len(library.code) for library in libraries.values()])
+        dropped = items if action == DROP else []
+        added = [] if action == DROP else [unpack(item) for item in items]
+        if action == ALL:
+            self.by_name.clear()
+            self.functions, self.bytes = {}, 0
+        self._replace(dropped, added)
+        if action == ALL or len(self._changes) == _CHANGES_KEPT:
+            self._copy, self._changes = None, []
+        elif self._copy is not None:
+            self._changes.append((dropped, added))
+
+    def _replace(self, dropped: list[bytes], added: list[Library]) -> None:
+        """All old functions go first, since one may move to another of the added libraries."""
+        for name in dropped:
+            self._forget(self.by_name.pop(name))
+        for library in added:
+            if library.name in self.by_name:
+                self._forget(self.by_name[library.name])
+        for library in added:
+            self.by_name[library.name] = library
+            self.bytes += len(library.code)
+            for function in library.functions:
+                self.functions[function.name.lower()] = function
+
+    def _forget(self, library: Library) -> None:
+        self.bytes -= len(library.code)
+        for function in library.functions:
+            self.functions.pop(function.name.lower(), None)
 
     def pack(self) -> list[bytes]:
         return [library.pack() for library in self.by_name.values()]

@@ -190,7 +190,7 @@ class Executor:
         if not replica.is_ahead:
             replica.keyspace.begin_wave()
             if self.libraries_before_run.version != replica.keyspace.libraries.version:
-                self.libraries_before_run = replica.keyspace.libraries.copy()
+                self.libraries_before_run = replica.keyspace.libraries.updated_copy()
             if self.settings_before_run.version != replica.keyspace.settings.version:
                 self.settings_before_run = replica.keyspace.settings.copy()
             if self.users_before_run.version != replica.keyspace.users.version:

@@ -1,11 +1,14 @@
 """FUNCTION and FCALL, compared with redis-server."""
 
+from random import Random
 from typing import Final
 
 import pytest
 from hypothesis import strategies as st
 
 import respkv.server.daemon.commands  # noqa: F401 - importing it declares the commands
+from respkv.data.keyspace.cluster_wide.functions import Code, Function, Libraries, Library
+from respkv.data.keyspace.cluster_wide.versioned import ALL, DROP, PUT
 from respkv.data.keyspace.rdb.payload import seal
 from respkv.data.keyspace.rdb.primitives import pack_string
 from tests.data.commands.comparison import call, parse, replies_test, sequences_test
@@ -272,3 +275,35 @@ def test_the_names_in_a_library_may_differ_only_in_case() -> None:
     assert ours.call([b"FUNCTION", b"LOAD", f"#!lua name=l\n{twins}".encode()]) == b"$1\r\nl\r\n"
     assert ours.call([b"FCALL", b"f", b"0"]) == b"$-1\r\n"
     ours.check_replicas()
+
+
+def test_a_restore_moves_functions_between_the_libraries_that_it_replaces() -> None:
+    ours = Ours()
+    for first, second in ("f", "g"), ("g", "f"):
+        payload = seal(_dumped("a", first) + _dumped("b", second))
+        assert ours.call([b"FUNCTION", b"RESTORE", payload, b"REPLACE"]) == b"+OK\r\n"
+    assert ours.call([b"FUNCTION", b"DELETE", b"a"]) == b"+OK\r\n"
+    assert ours.call([b"FCALL", b"g", b"1", b"key"]) == b"-ERR Function not found\r\n"
+    assert not ours.call([b"FCALL", b"f", b"1", b"key"]).startswith(b"-")
+    ours.check_replicas()
+
+
+@pytest.mark.parametrize("changes", [1, 5, 50])
+def test_the_copy_of_the_libraries_follows_them_only_when_asked(changes: int) -> None:
+    def state(libraries: Libraries) -> object:
+        return libraries.dump(), libraries.bytes, sorted(libraries.functions)
+
+    libraries, rng = Libraries(), Random(changes)
+    for _ in range(20):
+        copy = libraries.updated_copy()
+        expected = state(libraries)
+        for _ in range(changes):
+            name, code = rng.choice([b"a", b"b", b"c"]), Code(b"-" * rng.randrange(9))
+            function = Function(code, name + rng.choice([b"F", b"g"]), 0, None)
+            action = rng.choice([PUT, DROP] * 9 + [ALL]) if name in libraries.by_name else PUT
+            item = name if action == DROP else Library(name, code.source, [function]).pack()
+            libraries.change(libraries.version + 1, action, [item])
+        assert state(copy) == expected
+        rebuilt = Libraries()
+        rebuilt.load(libraries.dump())
+        assert state(rebuilt) == state(libraries)
