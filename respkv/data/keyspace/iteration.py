@@ -71,12 +71,20 @@ def scan_range(keyspace: Keyspace, cursor: int, count: int) -> tuple[int, int]:
     return max(end - count, 0), end
 
 
-def warm_page(keyspace: Keyspace, start: int, end: int) -> list[bytes] | None:
-    """Return the keys of a short page in one pass, as `scan_keys` would; None if it needs probes."""
+def warm_page(
+    keyspace: Keyspace, start: int, end: int, type_name: str | None
+) -> list[bytes] | None:
+    """Return a short page's keys, or those of a type, as `scan_keys` would; None: it needs probes."""
     if end - start > READS_AT_ONCE or not is_plain_read(keyspace):
         return None
     positions = keyspace.database.page_positions(start, end)
-    keys = keyspace.database.cache.warm_keys(positions, STEP_BYTES)
+    cache = keyspace.database.cache
+    if type_name is not None:
+        typed = None if reads_slowly(keyspace, start, end) else cache.of_type(positions, type_name)
+        if typed is None:
+            return None
+        positions = typed
+    keys = cache.warm_keys(positions, STEP_BYTES)
     return None if keys is None else _unexpired(keyspace, positions, keys)
 
 

@@ -6,6 +6,7 @@ import pytest
 
 from respkv.base.clock import SeededRng
 from respkv.data.commands.generic.scan import keys, scan
+from respkv.data.commands.lists import rpush
 from respkv.data.keyspace.cache.backing import Backing
 from respkv.data.keyspace.cache.cache import CacheBudget
 from respkv.data.keyspace.context import READING, WRITING
@@ -73,3 +74,16 @@ def test_a_damaged_name_among_neighbours_is_reported() -> None:
     file.volume.file(file.name).write_at(offset_at(table.address(50)) + 3, b"?")
     with pytest.raises(RecordDamaged):
         check_listings(keyspace)
+
+
+@pytest.mark.parametrize("disk", [WarmDisk, FaultyDisk], ids=["warm", "partly cold"])
+def test_a_scan_by_type_finds_cached_and_stored_keys(disk) -> None:
+    keyspace = stored(disk(SeededRng(1)))
+    outer, lists = keyspace.context.enter(WRITING), [b"list:%d" % number for number in range(9)]
+    for key in lists:
+        rpush(keyspace, [b"RPUSH", key, b"item"])
+        keyspace.trim_cache()
+    keyspace.context.leave(outer)
+    for name, expected in (b"LIST", lists), (b"string", KEYS[-11:]), (b"hash", []):
+        page = finished(scan(keyspace, [b"SCAN", b"0", b"COUNT", b"20", b"TYPE", name]))[1]
+        assert page == expected[::-1]

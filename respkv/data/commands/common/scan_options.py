@@ -7,6 +7,7 @@ from itertools import compress
 from typing import Any, Final
 from zlib import crc32
 
+from respkv.base.digits import short_number
 from respkv.base.errors import BadSyntax, CommandError, InvalidCursor
 from respkv.base.semantics import SCAN_COUNT_SEMANTICS, SCAN_SEMANTICS, SMALL_SET_PAGE_SEMANTICS
 from respkv.base.steps import Steps, finish
@@ -37,6 +38,7 @@ SHARES: Final = 16
 SHARE_ITEMS_MIN: Final = 10_000  # such a page takes enough shares for this many
 _MARKS: Final = GENERATIONS * (RESTARTS_MAX + 2)
 _MARKED: Final = 1 << 30  # the first cursor with a mark; up to 260,000 positions fit in 31 bits
+_NO_SHARES: Final = range(0)
 _OMISSIONS: Final = (b"NOVALUES", b"NOSCORES")
 
 
@@ -46,6 +48,8 @@ def parse_cursor(raw: bytes, as_redis_7: bool = False) -> int:
     Raises:
         InvalidCursor: `raw` is not an integer, is negative, or does not fit in 64 bits.
     """
+    if (cursor := short_number(raw)) >= 0:
+        return cursor
     if not (_OLD_CURSOR if as_redis_7 else _CURSOR).fullmatch(raw):
         raise InvalidCursor
     if not as_redis_7 and raw[:1] == b"-" and int64_or_none(raw) is not None:
@@ -79,7 +83,7 @@ class ScanOptions:
         self.omits_values = False
         self._mark = -1  # of the next cursor: the restarts and the generation; -1: it has none
         self.goes_by_hashes = False  # then `scan_by_hashes.py` makes the page
-        self.shares = range(0)  # of this page, where older semantics go by hashes
+        self.shares = _NO_SHARES  # of this page, where older semantics go by hashes
         self._read: Read = by_position
 
     def parse(
@@ -205,7 +209,7 @@ class ScanOptions:
         return _stepped_if_long(_matching(cursor, visited, self), visited)
 
     def page_reply_with_values(
-        self, cursor: int, visited: list[bytes], values: list[Any], render: Callable[[Any], bytes]
+        self, cursor: int, visited: list[bytes], values: Any, render: Callable[[Any], bytes]
     ) -> Reply:
         """Return the reply for one page of members with their values, filtered by MATCH."""
         if self.omits_values:
@@ -225,7 +229,7 @@ def _rows_in_shares(shares: range, value: IndexedContainer, start: int, end: int
     return list(compress(names, are_kept)), list(compress(values or (), are_kept))
 
 
-def _stepped_if_long(steps: Steps[Reply], *visited: list[Any]) -> Reply:
+def _stepped_if_long(steps: Steps[Reply], *visited: Any) -> Reply:
     return SteppedReply(steps, [*visited]) if len(visited[0]) >= LONG_ITEMS else finish(steps)
 
 
@@ -240,7 +244,7 @@ def _matching(cursor: int, members: list[bytes], options: ScanOptions) -> Steps[
 def _with_values(
     cursor: int,
     members: list[bytes],
-    values: list[Any],
+    values: Any,  # a list, or an array of scores
     options: ScanOptions,
     render: Callable[[Any], bytes],
 ) -> Steps[Reply]:

@@ -28,7 +28,7 @@ from respkv.data.keyspace.iteration import (
 from respkv.data.keyspace.key_walk import KeyWalk
 from respkv.data.keyspace.keyspace import Keyspace
 from respkv.data.keyspace.scan_generations import GENERATIONS
-from respkv.data.keyspace.types.values import Unloaded, Value, type_name
+from respkv.data.keyspace.types.values import Unloaded, Value, has_type
 from respkv.data.wire.reply import ArrayInParts, Reply, SteppedReply
 from respkv.data.wire.streamed_reply import LONG_ITEMS
 
@@ -135,7 +135,7 @@ def scan(keyspace: Keyspace, argv: Argv) -> Reply:
         return scan_incrementally(keyspace, start, end, cursor, options)
     keys = options.select(scan_keys(keyspace, position, count)[1])
     if options.type_name is not None:
-        keys = [key for key in keys if _type_at(keyspace, key) == options.type_name]
+        keys = [key for key in keys if _is_of_type(keyspace, key, options.type_name)]
     return [cursor, keys]
 
 
@@ -150,7 +150,7 @@ def scan_warm(
     keyspace: Keyspace, start: int, end: int, cursor: bytes, options: ScanOptions
 ) -> list[Reply] | None:
     """Like `scan_incrementally`, but at once; None unless the page is short and in memory."""
-    keys = warm_page(keyspace, start, end) if options.type_name is None else None
+    keys = warm_page(keyspace, start, end, options.type_name)
     return None if keys is None else [cursor, options.select(keys)]
 
 
@@ -158,19 +158,20 @@ def scan_incrementally(
     keyspace: Keyspace, start: int, end: int, cursor: bytes, options: ScanOptions
 ) -> SteppedReply:
     """Return the page with these positions, whose next cursor is `cursor`."""
-
-    def has_type(key: bytes, value: Value, has_deadline: bool) -> bool:
-        is_lost = isinstance(value, Unloaded) and value.loss is not None
-        if is_lost and not options.select([key]):  # otherwise `type_name` raises
-            return False
-        return type_name(value).lower() == options.type_name
-
-    walk = walk_keys(keyspace, start, end, None if options.type_name is None else has_type)
+    inspect = None if options.type_name is None else partial(_is_wanted, options)
+    walk = walk_keys(keyspace, start, end, inspect)
     walk.follow_origins()
     is_plain = is_plain_read(keyspace)
     array = _array(KeyList().collecting(walk, options.select, False), is_plain)
     looks_up = not is_plain or options.type_name is not None
     return SteppedReply(_page(cursor, array), [], looks_up)
+
+
+def _is_wanted(options: ScanOptions, key: bytes, value: Value, has_deadline: bool) -> bool:
+    is_lost = isinstance(value, Unloaded) and value.loss is not None
+    if is_lost and not options.select([key]):  # otherwise `has_type` raises
+        return False
+    return has_type(value, options.type_name or "")
 
 
 def _page(cursor: bytes, array: Steps[Reply]) -> Steps[Reply]:
@@ -196,6 +197,6 @@ def _any_key(walk: KeyWalk) -> Steps[bytes | None]:
     return None
 
 
-def _type_at(keyspace: Keyspace, key: bytes) -> str:
+def _is_of_type(keyspace: Keyspace, key: bytes, lower_name: str) -> bool:
     value = keyspace.listed(key)
-    return "" if value is None else type_name(value).lower()
+    return not lower_name if value is None else has_type(value, lower_name)

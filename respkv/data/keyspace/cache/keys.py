@@ -6,6 +6,7 @@ from typing import Final
 from respkv.base.steps import Steps
 from respkv.data.keyspace.cache.attachments import AttachmentReader
 from respkv.data.keyspace.cache.cache import (
+    BYPASSING,
     CLEAN,
     UNLIMITED,
     Cache,
@@ -29,7 +30,7 @@ from respkv.data.keyspace.cache.value_records import (
 from respkv.data.keyspace.expires import Deadlines
 from respkv.data.keyspace.types.field_deadlines import FieldDeadlines
 from respkv.data.keyspace.types.hash import EXPIRING_CODE, Hash
-from respkv.data.keyspace.types.values import Container, Unloaded, Value
+from respkv.data.keyspace.types.values import Container, Unloaded, Value, has_type
 from respkv.data.log.damage import LogDamaged
 from respkv.data.storage.checkpoint import Checkpoint
 from respkv.data.storage.damage import RecordLost
@@ -137,13 +138,31 @@ class KeyCache(Cache):
 
     def warm_keys(self, positions: list[int], bytes_max: int) -> list[bytes] | None:
         """Return the keys at these positions, or None; see `Table.warm_keys`."""
-        found = [self.by_position.get(position) for position in positions]
-        uncached = [positions[at] for at, cached in enumerate(found) if cached is None]
-        stored = self.table.warm_keys(uncached, bytes_max)
-        if stored is None:
-            return None
-        others = iter(stored)
-        return [next(others) if cached is None else cached.key for cached in found]
+        keys: list[bytes] = []
+        uncached: list[int] = []  # indexes of `keys`
+        for position in positions:
+            cached = self.by_position.get(position)
+            if cached is None:
+                uncached.append(len(keys))
+            keys.append(b"" if cached is None else cached.key)
+        if uncached:
+            stored = self.table.warm_keys([positions[at] for at in uncached], bytes_max)
+            if stored is None:
+                return None
+            for number, key in enumerate(stored):
+                keys[uncached[number]] = key
+        return keys
+
+    def of_type(self, positions: list[int], lower_name: str) -> list[int] | None:
+        """Return the positions whose values have a type; None if one of the values is lost."""
+        found: list[int] = []
+        for position in positions:
+            head = self.head_at(position)
+            if head.slot == BYPASSING and head.loss() is not None:
+                return None
+            if has_type(head.value, lower_name):
+                found.append(position)
+        return found
 
     def _lost_key(self, loss: RecordLost) -> CachedKey:
         """Its weight is unknown. That of a string is the least that a record of its size has."""

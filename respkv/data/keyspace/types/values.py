@@ -177,6 +177,12 @@ def type_name(value: Value) -> str:
     return value.type_name if isinstance(value, Container) else "string"
 
 
+def has_type(value: Value, lower_name: str) -> bool:
+    """Return whether a value's `type_name` in lower case is this one."""
+    name = type_name(value)
+    return len(name) == len(lower_name) and (name == lower_name or name.lower() == lower_name)
+
+
 def copy_value(value: Value) -> Value:
     """Return a value that shares nothing mutable with `value`."""
     return value if isinstance(value, bytes) else value.copy()
