@@ -23,6 +23,7 @@ from respkv.data.commands.geo.geohash import (
 )
 
 MERCATOR_MAX: Final = 20037726.37  # half of the equator, in meters
+_DEGREE_M_MIN: Final = 111_226.0  # a degree of latitude, rounded down
 
 Match = tuple[float, bytes, float]  # distance from the center in meters, member, score
 
@@ -53,7 +54,7 @@ class Area:
     def matches(self, scores: Sequence[float], members: list[bytes]) -> list[Match]:
         """Return the members that lie in the area, in the given order."""
         found: list[Match] = []
-        for position, score in enumerate(scores):
+        for position, score in enumerate(list(scores)):  # compiled code reads a list faster
             longitude, latitude = decode(score)
             distance_m = self._distance_to(longitude, latitude)
             if distance_m != -1.0:
@@ -68,6 +69,8 @@ class Area:
             if distance(longitude, latitude, self.longitude, latitude) > self.width_m / 2:
                 return -1.0
             return distance(self.longitude, self.latitude, longitude, latitude)
+        if abs(latitude - self.latitude) * _DEGREE_M_MIN > self.reach_m + 1.0:
+            return -1.0  # saves the trigonometry; the margins exceed its rounding errors
         meters = distance(self.longitude, self.latitude, longitude, latitude)
         return -1.0 if meters > self.reach_m else meters
 

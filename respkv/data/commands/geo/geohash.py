@@ -9,7 +9,7 @@ from math import asin, cos, pi, sin, sqrt
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
-    from mypy_extensions import u64
+    from mypy_extensions import i64, u64
 
 LONGITUDE_MAX: Final = 180.0
 LATITUDE_MAX: Final = 85.05112878  # the limit of EPSG:900913, which excludes the poles
@@ -19,6 +19,7 @@ ALPHABET: Final = b"0123456789bcdefghjkmnpqrstuvwxyz"
 _LETTER_PAIRS: Final = [bytes((one, other)) for one in ALPHABET for other in ALPHABET]
 UINT32: Final = (1 << 32) - 1
 RADIAN: Final = pi / 180.0
+_asin: Final = asin  # compiled code would look it up each time
 
 Cell = tuple[int, int]  # column (longitude) and row (latitude), each below 2 ** steps
 Point = tuple[float, float]  # longitude and latitude in degrees
@@ -60,7 +61,7 @@ def distance(longitude: float, latitude: float, longitude2: float, latitude2: fl
     up = sin((to_latitude - from_latitude) / 2)
     root = sqrt(up * up + cos(from_latitude) * cos(to_latitude) * across * across)
     # Rounding can push `root` above 1. Redis then gets NaN, which must not become a score.
-    return 2.0 * EARTH_RADIUS_M * asin(min(root, 1.0))
+    return 2.0 * EARTH_RADIUS_M * _asin(min(root, 1.0))
 
 
 def cell_of(longitude: float, latitude: float, steps: int) -> Cell:
@@ -72,12 +73,16 @@ def cell_of(longitude: float, latitude: float, steps: int) -> Cell:
 
 def longitude_of(column: int, steps: int) -> float:
     """Return a column's western edge."""
-    return -LONGITUDE_MAX + (column & UINT32) / (1 << steps) * (2 * LONGITUDE_MAX)
+    return -LONGITUDE_MAX + _fraction(column, steps) * (2 * LONGITUDE_MAX)
 
 
 def latitude_of(row: int, steps: int) -> float:
     """Return a row's southern edge."""
-    return -LATITUDE_MAX + (row & UINT32) / (1 << steps) * (2 * LATITUDE_MAX)
+    return -LATITUDE_MAX + _fraction(row, steps) * (2 * LATITUDE_MAX)
+
+
+def _fraction(cell: i64, steps: i64) -> float:
+    return float(cell & UINT32) / float(1 << steps)
 
 
 def interleave(column: int, row: int) -> int:

@@ -193,9 +193,7 @@ class Search:
         zset = self.zset
         if zset is None:
             return 0, []
-        rank = zset.order.rank_of_score
-        cells = [(rank(low, False), rank(high, False)) for low, high in area.score_ranges()]
-        count = sum([stop - start for start, stop in cells])
+        cells, count = _ranks_in(zset, area)
         candidates = self._reading(zset, cells)
         if count * self._candidate_cost() < LONG_CANDIDATES:
             return count, candidates
@@ -211,15 +209,17 @@ class Search:
             return count, self._reading(view_by_rank(zset), cells)
         copied = [by_rank(zset, start, stop) for start, stop in cells]
         held += [members for members, _ in copied]
-        return count, (
-            (members[start:end], scores[start:end])
-            for members, scores in copied
-            for start, end in self._parts([(0, len(members))])
-        )
+        return count, self._slicing(copied)
+
+    def _slicing(self, copied: list[Rows]) -> Iterator[Rows]:
+        for members, scores in copied:
+            for start, end in self._parts([(0, len(members))]):
+                yield members[start:end], scores[start:end]
 
     def _reading(self, zset: Container, cells: list[tuple[int, int]]) -> Iterator[Rows]:
         """Yield the members of some ranges of ranks, reading each part when it is needed."""
-        return (by_rank(zset, start, end) for start, end in self._parts(cells))
+        for start, end in self._parts(cells):
+            yield by_rank(zset, start, end)
 
     def _parts(self, cells: list[tuple[int, int]]) -> Iterator[tuple[int, int]]:
         size = FIRST_CANDIDATES if self.any else STEP_CANDIDATES
@@ -238,8 +238,7 @@ class Search:
         zset = self.zset
         if zset is None:
             return 0
-        rank, ranges = zset.order.rank_of_score, self._area().score_ranges()
-        count = sum([rank(high, False) - rank(low, False) for low, high in ranges])
+        count = _ranks_in(zset, self._area())[1]
         kept = min(self.count or count, count)
         copies = (kept if self.any else count) + 2 * kept
         return copies * zset.memory_bytes() // len(zset)
@@ -273,14 +272,15 @@ class Search:
                 b"ERR %b is not compatible with WITHDIST, WITHHASH and WITHCOORD options"
                 % store_name
             )
-        name = quoted(self.argv[0])
         if not self.has_center and not self.vertices:
             raise CommandError(
-                b"ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for " + name
+                b"ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for "
+                + quoted(self.argv[0])
             )
         if self.width < 0 and not self.vertices:
             raise CommandError(
-                b"ERR exactly one of BYRADIUS and BYBOX can be specified for " + name
+                b"ERR exactly one of BYRADIUS and BYBOX can be specified for "
+                + quoted(self.argv[0])
             )
         if self.any and not self.count:
             raise CommandError(b"ERR the ANY argument requires COUNT argument")
@@ -341,7 +341,7 @@ class Search:
         for start in range(0, len(found), STEP_CANDIDATES):
             some = found[start : start + STEP_CANDIDATES]
             if self.with_distance or self.with_hash or self.with_coord:
-                replies += map(self._details, some)
+                replies += [self._details(match) for match in some]
             else:
                 replies += [member for _, member, _ in some]
             yield 0
@@ -357,6 +357,20 @@ class Search:
         if self.with_coord:
             parts.append(point_reply(decode(score)))
         return parts
+
+
+def _ranks_in(zset: ZSet, area: Area | Polygon) -> tuple[list[tuple[int, int]], int]:
+    """Return the ranges of ranks in the cells that cover an area, and their total length."""
+    order, count = zset.order, 0
+    cells: list[tuple[int, int]] = []
+    for low, high in area.score_ranges():
+        start, stop = (
+            order.rank_of_score(float(low), False),
+            order.rank_of_score(float(high), False),
+        )
+        cells.append((start, stop))
+        count += stop - start
+    return cells, count
 
 
 def _parse_length(raw: bytes, error: bytes) -> float:

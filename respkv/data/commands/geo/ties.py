@@ -44,19 +44,21 @@ def partly_sorted(found: list[Match], count: int, reverse: bool) -> Steps[list[M
 
 
 def _pivot(found: list[Match], sign: float, start: int, end: int) -> int:
-    def median(first: int, second: int, third: int) -> int:
-        a, b, c = [sign * found[at][0] for at in (first, second, third)]
-        if a < b < c or a >= b > c:
-            return second
-        return third if (a < b) == (a < c) else first
-
     size = end - start
     middle, last, gap = start + size // 2, end - 1, size // 8
     if size == STABLE_MAX + 1:
         return middle
     if size <= MEDIAN_OF_THREE_MAX:
-        return median(start, middle, last)
-    return median(*[median(at - gap, at, at + gap) for at in (start + gap, middle, last - gap)])
+        return _median(found, sign, [start, middle, last])
+    centers = [start + gap, middle, last - gap]
+    return _median(found, sign, [_median(found, sign, [at - gap, at, at + gap]) for at in centers])
+
+
+def _median(found: list[Match], sign: float, three: list[int]) -> int:
+    a, b, c = [sign * found[at][0] for at in three]
+    if a < b < c or a >= b > c:
+        return three[1]
+    return three[2] if (a < b) == (a < c) else three[0]
 
 
 def _partition(found: list[Match], sign: float, start: int, end: int) -> Steps[tuple[int, int]]:
