@@ -74,14 +74,14 @@ def _idle_read(keyspace: Keyspace, name: bytes, argv: Argv) -> IdlePoll | None:
     check_timeout(keyspace, options.timeout_ms)
     kept_until_ms = keyspace.context.leader_ms + options.timeout_ms + EXPIRY_MARGIN_MS
     ids: list[bytes] = []
-    for key, raw_id in zip(options.keys, options.ids, strict=True):
-        deadline_ms = keyspace.database.deadline(key)
+    for at, key in enumerate(options.keys):
+        raw_id, deadline_ms = options.ids[at], keyspace.database.deadline(key)
         if deadline_ms is not None and deadline_ms <= kept_until_ms:
             return None
         exists = keyspace.database.contains(key) or keyspace.is_feed(key)
         stream = lookup_stream(keyspace, key) if exists else None  # a miss would publish an event
         after = _last_seen_id(stream, options, raw_id)
-        if after < 0 or (stream is not None and stream.last_entry_id() > after):
+        if after < 0 or (stream is not None and stream.has_entry_after(after)):
             return None
         check_no_gap(keyspace, key, stream, after)
         ids.append(raw_id if options.has_group else format_id(after))

@@ -232,36 +232,30 @@ _HISTORY: Final = _group_reads(KEEPS_IDS)
          size=SizeRule(partial(_selected, False), LOWER_COUNT, COUNTED))  # fmt: skip
 def xread(keyspace: Keyspace, argv: Argv) -> Reply:
     options = ReadOptions(argv, grouped=False, keyspace=keyspace)
-    streams: list[Stream | None] = []
+    new: list[tuple[bytes, Stream, int]] = []
     after: list[int] = []
-    for key, raw_id in zip(options.keys, options.ids, strict=True):
-        stream = lookup_stream(keyspace, key)
-        streams.append(stream)
+    for at, key in enumerate(options.keys):
+        stream, raw_id = lookup_stream(keyspace, key), options.ids[at]
         if raw_id == b"$":
-            after.append(0 if stream is None else stream.last_id)
+            last = 0 if stream is None else stream.last_id
         elif raw_id == b"+" and accepts_newer_option(keyspace):
-            after.append(_before_last(stream))
+            last = _before_last(stream)
         elif raw_id == b">":
             raise CommandError(
                 b"ERR The > ID can be specified only when calling XREADGROUP using the GROUP "
                 b"<group> <consumer> option."
             )
         else:
-            after.append(parse_id(raw_id))
-            check_no_gap(keyspace, key, stream, after[-1])
-    new = [
-        (key, stream, last)
-        for key, stream, last in zip(options.keys, streams, after, strict=True)
-        if stream is not None and stream.last_entry_id() > last
-    ]
+            last = parse_id(raw_id)
+            check_no_gap(keyspace, key, stream, last)
+        after.append(last)
+        if stream is not None and stream.has_entry_after(last):
+            new.append((key, stream, last))
     if new:
         return _new_entries_reply(new, options.count or ALL)
     if options.timeout_ms < 0:
         return NULL_ARRAY
-    ids = [
-        raw_id if raw_id == b"+" else format_id(last)
-        for raw_id, last in zip(options.ids, after, strict=True)
-    ]
+    ids = [b"+" if options.ids[at] == b"+" else format_id(last) for at, last in enumerate(after)]
     blocked = options.blocked_argv(keyspace, b"XREAD", ids)
     return block(keyspace, blocked, options.keys, options.timeout_ms)
 
@@ -307,8 +301,8 @@ def xreadgroup(keyspace: Keyspace, argv: Argv) -> Reply:
     options = ReadOptions(argv, grouped=True, keyspace=keyspace)
     streams: list[Stream] = []
     after: list[int] = []
-    for key, raw_id in zip(options.keys, options.ids, strict=True):
-        stream = lookup_stream(keyspace, key)
+    for at, key in enumerate(options.keys):
+        stream, raw_id = lookup_stream(keyspace, key), options.ids[at]
         group = None if stream is None else stream.groups.get(options.group)
         if stream is None or group is None:
             raise no_such_group(key, options)

@@ -189,6 +189,10 @@ class Stream(Container):
                 return count_max
         return count
 
+    def has_entry_after(self, entry_id: int) -> bool:
+        """Return whether an entry has a higher ID. A reader that is up to date reads no node."""
+        return self.last_id > entry_id and self.last_entry_id() > entry_id
+
     def last_entry_id(self) -> int:
         """Return the id of the last entry that is there, 0 without one."""
         for at in range(self.nodes.count - 1, -1, -1):
