@@ -222,6 +222,17 @@ class Batch:
         client = self.items[position].client
         return position > 0 and client is not None and client is self.items[position - 1].client
 
+    def ends_with_watches(self, client: Client, count: int) -> bool:
+        """Return whether only a client's reads follow the first of its last `count` WATCHes here."""
+        position = len(self.items)
+        while count and position:
+            position -= 1
+            item = self.items[position]
+            if item.client is not client or item.kind in (LOGGED, COMPOSED):
+                return False
+            count -= int(item.kind == WATCH)
+        return count == 0
+
     def has_reads(self) -> bool:
         """Return whether the batch has reads other than scripts."""
         return any([_is_read(item) for item in self.items])

@@ -47,6 +47,7 @@ from respkv.replication.replica.batch import (
 from respkv.replication.replica.client import Client
 from respkv.replication.replica.core.base import ReplicaParts
 from respkv.replication.replica.core.confirmations import Confirmations
+from respkv.replication.replica.core.deferred_calls import is_standalone
 from respkv.replication.replica.core.forwarding import Forwarder, may_forward
 from respkv.replication.replica.core.holder_watch import HolderWatch
 from respkv.replication.replica.core.keyspace_state import PARTIAL, SPECULATIVE, UNDOING
@@ -418,9 +419,9 @@ class Replica(ProposalPath):
         """Return False: a transaction waits for a leader in its batch."""
         return False
 
-    def has_watch_in_flight(self, client: Client) -> bool:
-        """Return whether a WATCH of the client is unanswered."""
-        return client.watches_in_flight > 0
+    def awaits_watch(self, client: Client) -> bool:
+        """Return whether EXEC must wait for a WATCH. A forwarded batch could be divided there."""
+        return client.watches_in_flight > 0 and not is_standalone(self)
 
     def is_busy_for(self, command: Command, argv: Argv) -> bool:
         """Return whether a long script holds this partition."""

@@ -110,7 +110,13 @@ class Multi:
     def reopen(self, session: Session, transaction: Transaction) -> bool:
         """Make the last transaction, which has not run, await its EXEC again, if nothing is lost."""
         has_local = any([is_local for _, _, is_local in transaction.commands])
-        if has_local or transaction.watches or self.has_watched or self._selects:
+        if (
+            has_local
+            or transaction.watches
+            or transaction.watch_calls
+            or self.has_watched
+            or self._selects
+        ):
             return False
         session.transaction, self.needs_recheck = transaction, True
         self._encode_again(transaction)
@@ -274,7 +280,7 @@ class Multi:
             router.answer(session, CommandError(ABORTED) if busy is None else Discarded(busy.text))
             return
         if self.has_watched:
-            transaction.watches = self.watches.states
+            transaction.watches, transaction.watch_calls = self.watches.states, self.watches.calls
         if len(argv) > 1:
             transaction.conditions = argv
         if self.needs_recheck and session.permissions is not None:

@@ -213,3 +213,58 @@ def test_the_memory_of_a_watch_is_reported_and_freed_however_it_ends(node: Simul
     wait_until(lambda: used() == before)
     node.call("INCR", KEY)
     assert used() == before + 8  # a recent change
+
+
+@pytest.mark.parametrize("body", [WRITE, READ, SCRIPT])
+def test_pipelined_watches_notice_only_later_writes(node: SimulatedNode, body: str) -> None:
+    watch, touch, exec_ = f"WATCH {KEY}", f"INCR {KEY}", ["MULTI", body, "EXEC"]
+    cases = [
+        ([touch, watch, f"GET {KEY}"], True),
+        ([watch, touch], False),
+        ([watch, f"INCR {TWIN}"], True),
+        ([watch, touch, f"WATCH {TWIN}"], False),
+        ([watch, touch, watch], False),
+        ([watch, touch, "UNWATCH", watch], True),
+        ([watch, "MULTI", touch, "EXEC", watch], True),
+    ]
+    with InlineClient(node) as client:
+        for chosen in [cases, *[[case] for case in cases]]:
+            commands = [touch, *[line for head, _ in chosen for line in (*head, *exec_)]]
+            replies, at = client.pipeline(*commands), 0
+            for head, is_run in chosen:
+                at += len(head) + len(exec_)
+                assert (replies[at] is not None) == is_run, head
+        for line, is_run in (touch, False), (f"INCR {TWIN}", True):  # after an answered WATCH
+            assert client.pipeline(watch)[0] == b"OK"
+            assert (client.pipeline(line, f"WATCH {KEY}x", *exec_)[-1] is not None) == is_run
+
+
+def test_pipelined_watches_share_an_entry_that_a_restart_replays() -> None:
+    with SimulatedServer() as server:
+        node = server.nodes[0]
+        transaction = [f"WATCH {KEY}", f"GET {KEY}", "MULTI", f"INCR {KEY}", "EXEC"]
+        aborted = [f"WATCH {KEY}", f"INCR {KEY}", "MULTI", f"DEL {KEY}", "EXEC"]
+        with InlineClient(node) as client:
+            before = node.machine.groups[0].applied_index
+            assert client.pipeline(*transaction * 20)[4::5] == [[n] for n in range(1, 21)]
+            assert node.machine.groups[0].applied_index == before + 1
+            assert client.pipeline(*transaction, *aborted, *transaction)[4::5] == [[21], None, [23]]
+        node.kill()
+        node.launch()
+        server.advance(2)
+        with InlineClient(node) as client:
+            assert client(f"GET {KEY}") == b"23"
+
+
+def test_a_pipelined_watch_notices_another_client_in_its_batch() -> None:
+    with SimulatedServer() as server:
+        node = server.nodes[0]
+        with InlineClient(node) as watcher, InlineClient(node) as writer:
+            for key in KEY, TWIN:
+                watcher.send_all(f"INCR {KEY}", f"WATCH {KEY}", f"GET {KEY}")
+                writer.send_all(f"INCR {key}")
+                watcher.send_all("MULTI", f"GET {KEY}", WRITE, "EXEC")
+                _, _, seen, _, _, _, result = watcher.replies(7)
+                writer.reply()
+                assert result is None or result[0] == seen
+                assert result is not None or key == KEY

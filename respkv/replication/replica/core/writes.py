@@ -162,6 +162,11 @@ class WritePath(ReadPath):
                 return
         self._enter_batch(client, size)
         batch = self._batch_for_write(client, transaction.is_speculative, need)
+        if unanswered := min(transaction.watch_calls, client.watches_in_flight):
+            # Their keys' states are unknown until they run. The entry needs none of those if no
+            # key can change before the transaction, and otherwise is made from a speculation.
+            transaction.logged_watches = len(transaction.watches)
+            batch.is_speculative |= not batch.ends_with_watches(client, unanswered)
         self.log_client_context(client)
         batch.log(MULTI)
         if transaction.ticket is not None:

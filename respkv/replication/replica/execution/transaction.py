@@ -80,6 +80,8 @@ class Transaction:
         self.principal = NODE  # see `checked`
         self.commands: list[tuple[Handler, list[bytes], bool]] = []
         self.watches: list[Watched] = []
+        self.watch_calls = 0  # that fill `watches`; the last ones may not have run yet
+        self.logged_watches = -1  # if not negative, its batch's payload has only so many `watches`
         self.conditions: list[bytes] | None = None  # the call of EXEC, if it has arguments
         self.last_db = -1  # the database selected at the end; -1: not executed yet
         self.writes = False  # whether any of the commands may change the keyspace
@@ -401,8 +403,10 @@ class Transaction:
 
     def _abort_reply(self, keyspace: Keyspace, effects: EntryEffects | None) -> Reply:
         """Return the reply if a watched key has changed or a condition fails, and otherwise None."""
-        db, conditions = keyspace.db_index, self.conditions
-        is_broken = any([keyspace.has_changed(watched) for watched in self.watches])
+        db, conditions, watches = keyspace.db_index, self.conditions, self.watches
+        if effects is None and self.logged_watches >= 0:
+            watches = watches[: self.logged_watches]  # as in a replay: a check may expire a key
+        is_broken = any([keyspace.has_changed(watched) for watched in watches])
         keyspace.select(db)
         reply: Reply = NULL_ARRAY if is_broken else None
         if conditions is not None and not is_broken:

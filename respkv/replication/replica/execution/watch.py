@@ -13,6 +13,7 @@ class WatchList:
     """
 
     def __init__(self) -> None:
+        self.calls: int = 0  # of WATCH
         self.states: list[Watched] = []
         self.positions: dict[tuple[int, bytes], int] = {}  # in `states`, by database and key
         self._entries: list[WatchedKey] | None = []  # in the keyspaces' tables; None: released
@@ -41,6 +42,7 @@ class Watch:
     """One call of WATCH: a linearizable read that adds keys to the client's list."""
 
     def __init__(self, watches: WatchList, db: int) -> None:
+        watches.calls += 1
         self._watches = watches
         self._db = db
         # The keys that were not in the list. A speculative run may be discarded and repeated.

@@ -297,8 +297,8 @@ class ClusterRouter:
             return True
         raise copy_of(error)
 
-    def has_watch_in_flight(self, connection: Session) -> bool:
-        """Return whether a WATCH of the client is unanswered."""
+    def awaits_watch(self, connection: Session) -> bool:
+        """Return whether EXEC must wait, because a WATCH of the client is unanswered."""
         sources = self._reply_order(connection).partition_clients.values()
         return any(source.watches_in_flight > 0 for source in sources)
 
