@@ -2,6 +2,7 @@
 
 from collections import deque
 from collections.abc import Callable, Collection, Mapping
+from math import ceil
 from typing import Any, Final
 
 from librt.vecs import extend, vec
@@ -41,15 +42,19 @@ class CommandTimes:
 
     def percentile_us(self, percent: float) -> float:
         """Return the upper bound of the bucket that has a percentile of the durations."""
+        counts = self.by_bucket
         total: i64 = 0
-        for calls in self.by_bucket:
+        for calls in counts:
             total += calls
-        left, found = percent / 100 * int(total), 0
-        for bucket in range(len(self.by_bucket)):
-            if self.by_bucket[bucket]:
-                left, found = left - int(self.by_bucket[bucket]), bucket
+        left: i64 = ceil(percent / 100 * int(total))
+        found: i64 = 0
+        bucket: i64 = 0
+        for calls in counts:
+            if calls:
+                left, found = left - calls, bucket
                 if left <= 0:
                     break
+            bucket += 1  # noqa: SIM113 - `enumerate` would box it
         return bucket_upper_bound(found) / MICROSECOND
 
     def count_duration(self, nanoseconds: i64, calls: i64) -> None:

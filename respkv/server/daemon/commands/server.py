@@ -66,7 +66,7 @@ _ALWAYS = CONNECTION | LOADING | STALE
 def info(session: ClientSession, argv: Argv) -> Reply:
     """Return the requested INFO sections."""
     sections = [section.decode(errors="replace").lower() for section in argv[1:]]
-    return Verbatim(info_text(session.node, sections).encode())
+    return Verbatim(info_text(session.node, sections))
 
 
 @command(arity=1, flags=_ALWAYS | FAST, group="server", tips=VARIES)

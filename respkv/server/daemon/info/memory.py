@@ -4,6 +4,7 @@ from respkv.base.system import system
 from respkv.data.keyspace.types.memory_estimate import KEY_BYTES, KEYSPACE_BYTES
 from respkv.data.scripts.engine import memory_bytes
 from respkv.replication.replica.refusals import OUT_OF_MEMORY
+from respkv.server.daemon.info.text import fixed
 from respkv.server.node.node import Node
 
 
@@ -27,18 +28,18 @@ def memory_fields(node: Node) -> dict[str, object]:
         "used_memory_rss_human": _human(resident),
         "used_memory_peak": peak,
         "used_memory_peak_human": _human(peak),
-        "used_memory_peak_perc": f"{100 * used / max(1, peak):.2f}%",
+        "used_memory_peak_perc": f"{fixed(100 * used / max(1, peak), 2)}%",
         "used_memory_overhead": overhead,
         "used_memory_startup": startup,
         "used_memory_dataset": used - overhead,
-        "used_memory_dataset_perc": f"{100 * (used - overhead) / max(1, used - startup):.2f}%",
+        "used_memory_dataset_perc": f"{fixed(100 * (used - overhead) / max(1, used - startup), 2)}%",
         "total_system_memory": total,
         "total_system_memory_human": _human(total),
         **_scripts(node),
         "maxmemory": memory.limit_bytes,
         "maxmemory_human": _human(memory.limit_bytes),
         "maxmemory_policy": memory.policy,
-        "mem_fragmentation_ratio": f"{resident / max(1, used):.2f}",
+        "mem_fragmentation_ratio": fixed(resident / max(1, used), 2),
         "mem_fragmentation_bytes": resident - used,
         "mem_not_counted_for_evict": 0,  # all of used_memory counts
         "mem_replication_backlog": backlog,
@@ -94,5 +95,5 @@ def _human(size: int) -> str:
         return f"{size}B"
     for shift, unit in ((10, "K"), (20, "M"), (30, "G")):
         if size < 1 << (shift + 10):
-            return f"{size / (1 << shift):.2f}{unit}"
-    return f"{size / (1 << 40):.2f}T"
+            return f"{fixed(size / (1 << shift), 2)}{unit}"
+    return f"{fixed(size / (1 << 40), 2)}T"

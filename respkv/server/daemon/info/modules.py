@@ -1,5 +1,6 @@
 """The built-in features that clients know as Redis modules, and look for under those names."""
 
+from functools import cache
 from typing import Final
 
 from respkv.base.module_list import MODULES, Module
@@ -17,16 +18,25 @@ def module_list(node: Node) -> list[dict[bytes, Reply]]:
     """Return the reply of MODULE LIST."""
     return [
         {b"name": module.name, b"ver": module.version, b"path": b"", b"args": []}
-        for group, module in LISTED.items()
-        if not (group == "search" and node.in_cluster_mode)
+        for module in _listed(node.in_cluster_mode)
     ]
+
+
+def _listed(in_cluster_mode: bool) -> list[Module]:
+    return [each for group, each in LISTED.items() if not (group == "search" and in_cluster_mode)]
 
 
 def modules_fields(node: Node) -> dict[str, object]:
     """Return the section of INFO, whose only field is repeated."""
+    return {"module": _module_lines(node.in_cluster_mode)}
+
+
+@cache
+def _module_lines(in_cluster_mode: bool) -> tuple[str, ...]:
     line = "name={},ver={},api=1,filters=0,usedby=[],using=[],options=[]"
-    lines = [line.format(each[b"name"].decode(), each[b"ver"]) for each in module_list(node)]
-    return {"module": tuple(lines)}
+    return tuple(
+        [line.format(each.name.decode(), each.version) for each in _listed(in_cluster_mode)]
+    )
 
 
 def search_fields(node: Node) -> dict[str, object]:

@@ -6,18 +6,22 @@ from respkv.data.acl import denial
 from respkv.data.keyspace.command_stats import CommandTimes
 from respkv.replication.replica.execution import call
 from respkv.server.daemon.info.keyspace import stale_percent
+from respkv.server.daemon.info.text import fixed
 from respkv.server.node.acl.acl_log import CERTIFICATE, PASSWORD
 from respkv.server.node.node import Node
 from respkv.server.node.stats.samples import Totals
 from respkv.server.pubsub.broker import CHANNEL, PATTERN, SHARD
 
 # Counters of things that respkv never does.
-_ALWAYS_ZERO: Final = """
+_ALWAYS_ZERO: Final = dict.fromkeys(
+    """
     sync_partial_ok sync_partial_err migrate_cached_sockets slave_expires_tracked_keys
     active_defrag_hits active_defrag_misses active_defrag_key_hits active_defrag_key_misses
     total_active_defrag_time current_active_defrag_time io_threaded_reads_processed
     io_threaded_writes_processed reply_buffer_shrinks reply_buffer_expands
-""".split()
+""".split(),
+    0,
+)
 
 
 def take_sample(node: Node) -> None:
@@ -56,12 +60,13 @@ def _joined(counts: dict[str, int]) -> str:
 
 def stats_fields(node: Node) -> dict[str, object]:
     """Return the stats section."""
-    keyspaces = [replica.keyspace for replica in node.replicas()]
+    replicas = node.replicas()
+    keyspaces = [replica.keyspace for replica in replicas]
     tracking, samples, denials = node.tracking, node.stats.samples, node.users.log.denials
     totals, rates = _totals(node), samples.rates()
     spent, recent = node.command_stats.spent, samples.recent.growth(_harm(node))
     feeds = [keyspace.feed.stream for keyspace in keyspaces if keyspace.has_feed]
-    deliveries = [replica.committed_deliveries for replica in node.replicas()]
+    deliveries = [replica.committed_deliveries for replica in replicas]
     return {
         "total_connections_received": node.stats.connections_received,
         "total_commands_processed": totals.commands,
@@ -70,10 +75,10 @@ def stats_fields(node: Node) -> dict[str, object]:
         "total_net_output_bytes": node.stats.output_bytes,
         "total_net_repl_input_bytes": totals.peer_input_bytes,
         "total_net_repl_output_bytes": totals.peer_output_bytes,
-        "instantaneous_input_kbps": f"{rates.input_bytes / 1024:.2f}",
-        "instantaneous_output_kbps": f"{rates.output_bytes / 1024:.2f}",
-        "instantaneous_input_repl_kbps": f"{rates.peer_input_bytes / 1024:.2f}",
-        "instantaneous_output_repl_kbps": f"{rates.peer_output_bytes / 1024:.2f}",
+        "instantaneous_input_kbps": fixed(rates.input_bytes / 1024, 2),
+        "instantaneous_output_kbps": fixed(rates.output_bytes / 1024, 2),
+        "instantaneous_input_repl_kbps": fixed(rates.peer_input_bytes / 1024, 2),
+        "instantaneous_output_repl_kbps": fixed(rates.peer_output_bytes / 1024, 2),
         "rejected_connections": node.stats.connections_rejected,
         "sync_full": sum([manager.transfers for manager in node.snapshot_managers()]),
         "expired_keys": sum([keyspace.local.stats.expired for keyspace in keyspaces]),
@@ -81,7 +86,7 @@ def stats_fields(node: Node) -> dict[str, object]:
             ("expired_fields", "expired_subkeys"),  # Valkey's name, and Redis'
             sum([keyspace.local.stats.expired_fields for keyspace in keyspaces]),
         ),
-        "expired_stale_perc": f"{stale_percent(node):.2f}",
+        "expired_stale_perc": fixed(stale_percent(node), 2),
         "expire_cycle_cpu_milliseconds": int(
             1000
             * sum(
@@ -124,15 +129,15 @@ def stats_fields(node: Node) -> dict[str, object]:
         "total_writes_processed": node.stats.socket_writes,
         "client_query_buffer_limit_disconnections": node.stats.input_limit_closes,
         "client_output_buffer_limit_disconnections": node.stats.output_limit_closes,
-        "acl_access_denied_auth": denials[PASSWORD],
-        "acl_access_denied_cmd": denials[denial.COMMAND],
-        "acl_access_denied_key": denials[denial.KEY],
-        "acl_access_denied_channel": denials[denial.CHANNEL],
-        "acl_access_denied_tls_cert": denials[CERTIFICATE],
-        **dict.fromkeys(_ALWAYS_ZERO, 0),
+        "acl_access_denied_auth": denials.get(PASSWORD, 0),
+        "acl_access_denied_cmd": denials.get(denial.COMMAND, 0),
+        "acl_access_denied_key": denials.get(denial.KEY, 0),
+        "acl_access_denied_channel": denials.get(denial.CHANNEL, 0),
+        "acl_access_denied_tls_cert": denials.get(CERTIFICATE, 0),
+        **_ALWAYS_ZERO,
         "respkv_recent": _joined(recent),
         "respkv_refusals": _joined(node.stats.refusals),
         "respkv_unknown_outcomes": node.stats.unknown_outcomes,
         "respkv_internal_errors": call.internal_errors,
-        "respkv_pending_bytes": sum([replica.pending_bytes for replica in node.replicas()]),
+        "respkv_pending_bytes": sum([replica.pending_bytes for replica in replicas]),
     }

@@ -1,5 +1,6 @@
 """INFO storage."""
 
+from respkv.server.daemon.info.text import fixed
 from respkv.server.node.node import Node
 
 
@@ -20,7 +21,7 @@ def storage_fields(node: Node) -> dict[str, object]:
         "cache_keys": sum([database.cached_keys() for database in databases]),
         "cache_hits": budget.hits,
         "cache_misses": budget.misses,
-        "cache_hit_rate": f"{budget.hits / lookups if lookups else 1:.4f}",
+        "cache_hit_rate": fixed(budget.hits / lookups if lookups else 1.0, 4),
         "index_bytes": sum([database.index_bytes() for database in databases]),
         "index_limit_bytes": node.memory_limit.index_bytes_max,
         "disk_live_bytes": sum([manager.live_bytes() for manager in managers]),

@@ -3,6 +3,9 @@
 from collections import deque
 from typing import Final, NamedTuple
 
+from librt.vecs import vec
+from mypy_extensions import i64
+
 from respkv.replication.cluster.info_parser import RECENT_SECONDS
 
 RATE_TICKS: Final = 16  # both windows are as long as those of Redis
@@ -23,20 +26,25 @@ class RecentPeak:
     """The largest size of the last `PEAK_TICKS` ticks."""
 
     def __init__(self) -> None:
-        self._by_tick = deque([0], PEAK_TICKS)
+        self._by_tick: vec[i64] = vec[i64]([0] * PEAK_TICKS)  # a ring
+        self._current: i64 = 0
 
     def note(self, size: int) -> None:
         """Record a size."""
-        if size > self._by_tick[-1]:
-            self._by_tick[-1] = size
+        if size > self._by_tick[self._current]:
+            self._by_tick[self._current] = size
 
     def tick(self) -> None:
         """Begin a new tick, and forget the oldest."""
-        self._by_tick.append(0)
+        self._current = (self._current + 1) % PEAK_TICKS
+        self._by_tick[self._current] = 0
 
     def peak(self) -> int:
         """Return the largest recent size."""
-        return max(self._by_tick)
+        peak: i64 = 0
+        for size in self._by_tick:
+            peak = max(peak, size)
+        return peak
 
 
 class RecentCounts:
@@ -85,5 +93,7 @@ class Samples:
         if not self._totals:
             return Totals()
         (first_ms, first), (last_ms, last) = self._totals[0], self._totals[-1]
-        growths = [max(0, after - before) for before, after in zip(first, last, strict=True)]
-        return Totals(*[1000 * growth // max(1, last_ms - first_ms) for growth in growths])
+        elapsed_ms = max(1, last_ms - first_ms)
+        return Totals(
+            *[1000 * max(0, last[at] - first[at]) // elapsed_ms for at in range(len(last))]
+        )

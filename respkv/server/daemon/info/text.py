@@ -1,0 +1,56 @@
+"""Formats the fields of INFO."""
+
+from typing import Final
+
+from librt.strings import BytesWriter
+
+Fields = dict[str, object]  # the values are immutable; a tuple repeats its field
+
+_UNWRITTEN: Final = object()
+_SCALES: Final = [10**places for places in range(7)]
+
+
+class SectionText:
+    """The lines of one section. Few fields change between two calls, so only those are formatted."""
+
+    def __init__(self, title: str) -> None:
+        self._heading = f"# {title}\r\n".encode()
+        self._keys: list[str] = []
+        self._values: list[object] = []
+        self._lines: list[bytes] = []
+
+    def write(self, fields: Fields, text: BytesWriter) -> None:
+        """Append the section with these fields to the earlier sections."""
+        keys = list(fields)
+        if keys != self._keys:
+            self._keys = keys
+            self._values, self._lines = [_UNWRITTEN] * len(keys), [b""] * len(keys)
+        if len(text):
+            text.write(b"\r\n")
+        text.write(self._heading)
+        values, lines = self._values, self._lines
+        for at, value in enumerate(list(fields.values())):
+            last = values[at]
+            if value is not last and (type(value) is not type(last) or value != last):
+                lines[at] = _lines_of(keys[at], value)
+                values[at] = value
+            text.write(lines[at])
+
+
+def _lines_of(key: str, value: object) -> bytes:
+    """Line breaks become spaces: a path may contain them, and so may the code of a script's error."""
+    if isinstance(value, tuple):
+        return b"".join([_lines_of(key, each) for each in value])
+    line = f"{key}:{value!s}".encode()
+    if ord("\n") in line or ord("\r") in line:
+        line = line.replace(b"\r", b" ").replace(b"\n", b" ")
+    return line + b"\r\n"
+
+
+def fixed(number: float, places: int) -> str:
+    """Format a finite number with 1 to 6 decimal places, faster than `format` does."""
+    if number < 0.0:
+        return "-" + fixed(-number, places)
+    scale = _SCALES[places]
+    steps = round(number * scale)
+    return f"{steps // scale}.{str(scale + steps % scale)[1:]}"
