@@ -9,7 +9,7 @@ import json
 import resource
 import tempfile
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import count, islice
 from pathlib import Path
 
@@ -30,16 +30,24 @@ PIPELINE_SECONDS = 0.01
 PIPELINE_CALLS_MIN = 24  # so that the commit and the nodes' timers are a small part
 PIPELINE_CALLS_MAX = 200
 CONNECTIONS = 8  # that are opened at once
+READERS = 10
 
 
 @dataclass(frozen=True)
 class Row:
-    """Commands, separated by `;`. In them, `{i}` is the number of the call."""
+    """Commands, separated by `;`. In them, `{i}` is the number of the call.
+
+    A command with a `|` is split there, and not at its spaces.
+    """
 
     line: str
     setup: Sequence[Command] = ()
     bystander: str = ""  # what each of `CLIENTS` other clients has sent; `{i}` is its number
     connects: bool = False  # each call has its own connection, and awaits each reply
+    login: str = ""  # sent before the calls, and undone after them
+    reader: str = (
+        ""  # what each of `READERS` other clients sends before each call, which answers it
+    )
     title: str = ""
 
     def name(self, place: str) -> str:
@@ -55,6 +63,16 @@ _ITEMS = [{"id": at, "name": f"item{at}", "price": at % 97 + 0.5} for at in rang
 _DOCUMENT = ["JSON.SET d $ " + json.dumps({"items": _ITEMS}, separators=(",", ":"))]
 _BITMAPS = [f"SET day{at} " + "ab"[at] * 100_000 for at in range(2)]
 _KEYS = ["MSET " + " ".join([f"user:{at} 1" for at in range(1_000)])]
+_PATTERNS = ["ACL SETUSER few on >secret +@all " + " ".join([f"~app{at}:*" for at in range(10)])]
+_PLACES = [f"GEOADD places {at % 32 / 100} {at // 32 / 100} m{at}" for at in range(1_000)]
+_LIBRARY = "#!lua name=l{0}\nredis.register_function('f{0}', function() end)"
+_LIBRARIES = [("FUNCTION", "LOAD", "REPLACE", _LIBRARY.format(at)) for at in range(1_000)]
+
+
+def _visitors(count: int) -> Row:
+    setup = ["PFADD day " + " ".join([f"v{at}" for at in range(count)])]
+    return Row("PFADD day v{i}", setup, title=f"PFADD of one element among {count:,}")
+
 
 ROWS = [
     *map(Row, ("COMMAND", "COMMAND DOCS", "COMMAND INFO get", "INFO", "INFO server")),
@@ -74,6 +92,17 @@ ROWS = [
         ["BF.RESERVE seen 0.001 200000"], title="BF.MADD of 100 items"),
     Row("JSON.GET d $.items[?(@.id==7)]", _DOCUMENT, title="a JSON filter over 1,000 items"),
     Row("SCAN 0 MATCH user:7* COUNT 100", _KEYS),
+    Row("SCAN 0 COUNT 100 TYPE hash", _KEYS),
+    Row("WATCH c{i}; GET c{i}; MULTI; SET c{i} 1; EXEC", title="WATCH, GET and a transaction"),
+    Row("; ".join([f"GET app{at}:{{i}}" for at in range(10)]), _PATTERNS, login="AUTH few secret",
+        title="10 GETs by a user with 10 key patterns"),
+    Row("XADD feed {i}-1 f v", reader="XREAD BLOCK 9000 STREAMS feed {i}-0",
+        title=f"one entry for {READERS} clients in XREAD BLOCK"),
+    *map(_visitors, (1_000, 10_000)),
+    Row("GEOSEARCH places FROMLONLAT 0.1 0.1 BYRADIUS 3 km COUNT 10 WITHDIST", _PLACES,
+        title="GEOSEARCH for the 10 nearest places"),
+    Row("FUNCTION|LOAD|REPLACE|" + _LIBRARY.format(7), _LIBRARIES,  # last, as the libraries stay
+        title="FUNCTION LOAD among 1,000 libraries"),
 ]  # fmt: skip
 SEARCH_ROWS = [
     Row(line, setup, title=title) for setup, lines in SEARCHES for title, line in lines.items()
@@ -112,6 +141,7 @@ class _Target:
     processes: Sequence[MeasuredProcess]
     client: Client
     setup: Sequence[Command] = ()  # of the last row; the next one may share its data
+    readers: list[Client] = field(default_factory=list)
 
     def run(self, commands: Sequence[Command]) -> None:
         for reply in self.client.pipeline(*commands):
@@ -124,9 +154,21 @@ class _Target:
         if row.connects:
             for first in range(0, len(calls), CONNECTIONS):
                 self._run_on_new_connections(calls[first : first + CONNECTIONS])
+        elif row.reader:
+            for number, call in zip(numbers, calls, strict=True):
+                self._run_for_readers(call, row.reader.replace("{i}", str(number)))
         else:
-            self.run([command for call in calls for command in call])
+            lines = [line for call in calls for line in call]
+            self.run([line.split("|") if "|" in line else line for line in lines])
         return (self._used_seconds() - before) / len(calls)
+
+    def _run_for_readers(self, call: list[str], read: str) -> None:
+        for reader in self.readers:
+            reader.send_all(read)
+        self.run(["PING"])  # the reads have arrived by then
+        self.run(call)
+        for reader in self.readers:
+            _check(reader.reply())
 
     def _run_on_new_connections(self, calls: list[list[str]]) -> None:
         with contextlib.ExitStack() as stack:
@@ -174,6 +216,11 @@ def _measure(row: Row, targets: list[_Target]) -> dict[_Target, float]:
                 bystander = stack.enter_context(Client(target.port))
                 bystander.call("PING")  # so that the listen queue does not overflow
                 bystander.send_all(row.bystander.replace("{i}", str(number)))
+            readers = range(READERS if row.reader else 0)
+            target.readers = [stack.enter_context(Client(target.port)) for _ in readers]
+            if row.login:
+                target.run([row.login])
+                stack.callback(target.run, ["RESET"])
             samples[target] = []
         numbers = {target: count(1) for target in samples}
         calls = dict.fromkeys(samples, 1)
