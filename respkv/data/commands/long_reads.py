@@ -9,6 +9,7 @@ from respkv.data.keyspace.keyspace import Keyspace
 from respkv.data.keyspace.types.collection import Collection, Rows
 from respkv.data.keyspace.types.streams.stream import Stream
 from respkv.data.keyspace.types.values import Container
+from respkv.data.keyspace.types.zset_index import ScoreOrder
 from respkv.data.storage.prefetch import Probe
 from respkv.data.wire.reply import LARGE_BYTES, Reply, SteppedReply
 from respkv.data.wire.streamed_reply import LONG_ITEMS, PART_BYTES
@@ -31,7 +32,8 @@ def by_position(value: Any, start: int, end: int) -> Rows:
 
 def by_rank(zset: Any, start: int, end: int) -> Rows:
     """Read the members and scores of a sorted set in their order."""
-    return zset.order.members(start, end), zset.order.scores(start, end)
+    order: ScoreOrder = zset.order
+    return order.members(start, end), order.scores(start, end)
 
 
 def members_by_rank(zset: Any, start: int, end: int) -> Rows:

@@ -21,11 +21,15 @@ SPELLINGS_MAX: Final = 1_024  # of command names, cached for handlers that are w
 SlowCallHook = Callable[[list[bytes], float, object, bool], None]
 
 _numbers: Final[dict[str, int]] = {}
+_names: Final[list[str]] = []  # by number
 
 
 def number_of(name: str) -> int:
     """Return the number under which a command's calls are counted in this process."""
-    return _numbers.setdefault(name, len(_numbers))
+    if name not in _numbers:
+        _numbers[name] = len(_names)
+        _names.append(name)
+    return _numbers[name]
 
 
 class CommandTimes:
@@ -38,7 +42,8 @@ class CommandTimes:
 
     def durations(self) -> dict[int, int]:
         """Return the call count of each non-empty bucket, in ascending order of duration."""
-        return {bucket: calls for bucket, calls in enumerate(list(self.by_bucket)) if calls}
+        counts = self.by_bucket
+        return {int(at): int(counts[at]) for at in range(len(counts)) if counts[at] != 0}
 
     def percentile_us(self, percent: float) -> float:
         """Return the upper bound of the bucket that has a percentile of the durations."""
@@ -151,9 +156,8 @@ class CommandStats:
 
     def calls(self) -> dict[str, int]:
         """Return the number of calls of each command that has any."""
-        return {
-            name: calls for name, calls in zip(_numbers, list(self._calls), strict=False) if calls
-        }
+        counts = self._calls
+        return {_names[at]: int(counts[at]) for at in range(len(counts)) if counts[at] != 0}
 
     def note_observer(self, name: str, calls: int) -> None:
         """Mark calls that were counted as not those of an application."""

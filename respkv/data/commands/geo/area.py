@@ -66,12 +66,13 @@ class Area:
         if self.is_box:
             if distance(longitude, latitude, longitude, self.latitude) > self.height_m / 2:
                 return -1.0
-            if distance(longitude, latitude, self.longitude, latitude) > self.width_m / 2:
+            half_m = self.width_m / 2
+            if distance(longitude, latitude, self.longitude, latitude, half_m) > half_m:
                 return -1.0
             return distance(self.longitude, self.latitude, longitude, latitude)
         if abs(latitude - self.latitude) * _DEGREE_M_MIN > self.reach_m + 1.0:
             return -1.0  # saves the trigonometry; the margins exceed its rounding errors
-        meters = distance(self.longitude, self.latitude, longitude, latitude)
+        meters = distance(self.longitude, self.latitude, longitude, latitude, self.reach_m)
         return -1.0 if meters > self.reach_m else meters
 
     def score_ranges(self) -> list[tuple[int, int]]:

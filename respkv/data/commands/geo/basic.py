@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from respkv.base.digits import fixed_point
 from respkv.base.errors import BadSyntax, CommandError
 from respkv.data.commands.common.scores import parse_score
 from respkv.data.commands.geo import geohash as geo
@@ -96,7 +97,7 @@ def parse_unit(raw: bytes) -> float:
 
 def distance_reply(distance: float) -> bytes:
     """Format a distance, which is a bulk string in both RESP2 and RESP3."""
-    return b"%.4f" % distance
+    return fixed_point(distance, 4)
 
 
 def point_reply(point: geo.Point) -> Reply:

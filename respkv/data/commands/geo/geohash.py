@@ -5,11 +5,11 @@ score identifies a larger cell around the point, so each cell is a range of scor
 operations run in the same order as in Redis 7.0, because replies expose the last digit.
 """
 
-from math import asin, cos, pi, sin, sqrt
+from math import asin, cos, inf, pi, sin, sqrt
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
-    from mypy_extensions import i64, u64
+    from mypy_extensions import u64
 
 LONGITUDE_MAX: Final = 180.0
 LATITUDE_MAX: Final = 85.05112878  # the limit of EPSG:900913, which excludes the poles
@@ -19,6 +19,7 @@ ALPHABET: Final = b"0123456789bcdefghjkmnpqrstuvwxyz"
 _LETTER_PAIRS: Final = [bytes((one, other)) for one in ALPHABET for other in ALPHABET]
 UINT32: Final = (1 << 32) - 1
 RADIAN: Final = pi / 180.0
+_CELL_SHARE: Final = 1.0 / (1 << STEPS_MAX)  # of an axis; multiplying by it is exact
 _asin: Final = asin  # compiled code would look it up each time
 
 Cell = tuple[int, int]  # column (longitude) and row (latitude), each below 2 ** steps
@@ -35,9 +36,14 @@ def decode(score: float) -> Point:
     """Return the center of a score's cell. Any score decodes to some cell, as in Redis."""
     bits = _uint64(score)
     column, row = _compact_bits(bits >> 1), _compact_bits(bits)
-    longitude = (longitude_of(column, STEPS_MAX) + longitude_of(column + 1, STEPS_MAX)) / 2
-    latitude = (latitude_of(row, STEPS_MAX) + latitude_of(row + 1, STEPS_MAX)) / 2
-    return min(longitude, LONGITUDE_MAX), min(latitude, LATITUDE_MAX)
+    return _middle(column, LONGITUDE_MAX), _middle(row, LATITUDE_MAX)
+
+
+def _middle(cell: int, limit: float) -> float:
+    """Return the mean of a finest cell's edges, as `longitude_of` or `latitude_of` has them."""
+    low = -limit + float(cell) * _CELL_SHARE * (2 * limit)
+    high = -limit + float((cell + 1) & UINT32) * _CELL_SHARE * (2 * limit)
+    return min((low + high) / 2, limit)
 
 
 def standard_geohash(score: float) -> bytes:
@@ -52,8 +58,10 @@ def standard_geohash(score: float) -> bytes:
     return b"".join([_LETTER_PAIRS[bits >> shift & 1023] for shift in (42, 32, 22, 12, 2)]) + b"0"
 
 
-def distance(longitude: float, latitude: float, longitude2: float, latitude2: float) -> float:
-    """Return the haversine distance between two points, in meters."""
+def distance(
+    longitude: float, latitude: float, longitude2: float, latitude2: float, reach_m: float = inf
+) -> float:
+    """Return the haversine distance of two points in meters. Beyond `reach_m` it may be too low."""
     from_latitude, to_latitude = latitude * RADIAN, latitude2 * RADIAN
     across = sin((longitude2 * RADIAN - longitude * RADIAN) / 2)
     if across == 0.0:
@@ -61,7 +69,9 @@ def distance(longitude: float, latitude: float, longitude2: float, latitude2: fl
     up = sin((to_latitude - from_latitude) / 2)
     root = sqrt(up * up + cos(from_latitude) * cos(to_latitude) * across * across)
     # Rounding can push `root` above 1. Redis then gets NaN, which must not become a score.
-    return 2.0 * EARTH_RADIUS_M * _asin(min(root, 1.0))
+    root = min(root, 1.0)
+    chord_m = 2.0 * EARTH_RADIUS_M * root
+    return chord_m if chord_m > reach_m else 2.0 * EARTH_RADIUS_M * _asin(root)
 
 
 def cell_of(longitude: float, latitude: float, steps: int) -> Cell:
@@ -73,16 +83,12 @@ def cell_of(longitude: float, latitude: float, steps: int) -> Cell:
 
 def longitude_of(column: int, steps: int) -> float:
     """Return a column's western edge."""
-    return -LONGITUDE_MAX + _fraction(column, steps) * (2 * LONGITUDE_MAX)
+    return -LONGITUDE_MAX + (column & UINT32) / (1 << steps) * (2 * LONGITUDE_MAX)
 
 
 def latitude_of(row: int, steps: int) -> float:
     """Return a row's southern edge."""
-    return -LATITUDE_MAX + _fraction(row, steps) * (2 * LATITUDE_MAX)
-
-
-def _fraction(cell: i64, steps: i64) -> float:
-    return float(cell & UINT32) / float(1 << steps)
+    return -LATITUDE_MAX + (row & UINT32) / (1 << steps) * (2 * LATITUDE_MAX)
 
 
 def interleave(column: int, row: int) -> int:

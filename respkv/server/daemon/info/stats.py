@@ -3,7 +3,6 @@
 from typing import Final
 
 from respkv.data.acl import denial
-from respkv.data.keyspace.command_stats import CommandTimes
 from respkv.replication.replica.execution import call
 from respkv.server.daemon.info.keyspace import stale_percent
 from respkv.server.daemon.info.text import fixed
@@ -67,6 +66,7 @@ def stats_fields(node: Node) -> dict[str, object]:
     spent, recent = node.command_stats.spent, samples.recent.growth(_harm(node))
     feeds = [keyspace.feed.stream for keyspace in keyspaces if keyspace.has_feed]
     deliveries = [replica.committed_deliveries for replica in replicas]
+    expired_fields = sum([keyspace.local.stats.expired_fields for keyspace in keyspaces])
     return {
         "total_connections_received": node.stats.connections_received,
         "total_commands_processed": totals.commands,
@@ -82,10 +82,8 @@ def stats_fields(node: Node) -> dict[str, object]:
         "rejected_connections": node.stats.connections_rejected,
         "sync_full": sum([manager.transfers for manager in node.snapshot_managers()]),
         "expired_keys": sum([keyspace.local.stats.expired for keyspace in keyspaces]),
-        **dict.fromkeys(
-            ("expired_fields", "expired_subkeys"),  # Valkey's name, and Redis'
-            sum([keyspace.local.stats.expired_fields for keyspace in keyspaces]),
-        ),
+        "expired_fields": expired_fields,  # Valkey's name
+        "expired_subkeys": expired_fields,  # Redis' name
         "expired_stale_perc": fixed(stale_percent(node), 2),
         "expire_cycle_cpu_milliseconds": int(
             1000
@@ -124,7 +122,7 @@ def stats_fields(node: Node) -> dict[str, object]:
         "tracking_total_prefixes": len(tracking.prefixes),
         "total_error_replies": node.stats.error_replies,
         "unexpected_error_replies": call.internal_errors,
-        "dump_payload_sanitizations": spent.get("restore", CommandTimes()).calls,
+        "dump_payload_sanitizations": spent["restore"].calls if "restore" in spent else 0,
         "total_reads_processed": node.stats.socket_reads,
         "total_writes_processed": node.stats.socket_writes,
         "client_query_buffer_limit_disconnections": node.stats.input_limit_closes,

@@ -4,10 +4,11 @@ from typing import Final
 
 from librt.strings import BytesWriter
 
+from respkv.base.digits import fixed_point
+
 Fields = dict[str, object]  # the values are immutable; a tuple repeats its field
 
 _UNWRITTEN: Final = object()
-_SCALES: Final = [10**places for places in range(7)]
 
 
 class SectionText:
@@ -41,16 +42,13 @@ def _lines_of(key: str, value: object) -> bytes:
     """Line breaks become spaces: a path may contain them, and so may the code of a script's error."""
     if isinstance(value, tuple):
         return b"".join([_lines_of(key, each) for each in value])
-    line = f"{key}:{value!s}".encode()
+    shown = str(value)
+    line = f"{key}:{shown}".encode()
     if ord("\n") in line or ord("\r") in line:
         line = line.replace(b"\r", b" ").replace(b"\n", b" ")
     return line + b"\r\n"
 
 
 def fixed(number: float, places: int) -> str:
-    """Format a finite number with 1 to 6 decimal places, faster than `format` does."""
-    if number < 0.0:
-        return "-" + fixed(-number, places)
-    scale = _SCALES[places]
-    steps = round(number * scale)
-    return f"{steps // scale}.{str(scale + steps % scale)[1:]}"
+    """Format a number with 1 to 6 decimal places."""
+    return fixed_point(number, places).decode()

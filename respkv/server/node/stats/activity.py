@@ -4,7 +4,6 @@ The percentiles of INFO latencystats cover the whole uptime, exclude fsync and r
 cannot be combined across nodes. Histograms can be subtracted and added.
 """
 
-from collections import Counter
 from typing import Final
 
 from respkv.data.commands.table import READONLY, lookup
@@ -36,8 +35,9 @@ def activity_fields(stats: CommandStats, own_clients: int) -> dict[str, object]:
 
 def _histogram(parts: list[CommandTimes]) -> str:
     """Format the sum of histograms as `upper bound=calls,...`."""
-    merged: Counter[int] = Counter()
+    merged: dict[int, int] = {}
     for times in parts:
         for bucket, calls in times.durations().items():
-            merged[bucket_upper_bound(bucket | (MERGED_BUCKETS - 1)) // MICROSECOND + 1] += calls
-    return ",".join([f"{bound}={calls}" for bound, calls in sorted(merged.items())])
+            bound = bucket_upper_bound(bucket | (MERGED_BUCKETS - 1)) // MICROSECOND + 1
+            merged[bound] = merged.get(bound, 0) + calls
+    return ",".join([f"{bound}={merged[bound]}" for bound in sorted(merged)])

@@ -2,7 +2,7 @@
 
 from librt.strings import BytesWriter
 
-from respkv.server.daemon.info.text import Fields, SectionText, fixed
+from respkv.server.daemon.info.text import Fields, SectionText
 
 
 def test_a_section_follows_its_fields() -> None:
@@ -19,9 +19,3 @@ def test_a_section_follows_its_fields() -> None:
         text = BytesWriter()
         section.write(fields, text)
         assert text.getvalue() == b"# Title\r\n" + lines
-
-
-def test_fractions_are_rounded_as_by_format() -> None:
-    for number in [0.0, -2.5, 0.9999999, 123456789.0000004, *[n / 1024 for n in range(2_048)]]:
-        for places in range(1, 7):
-            assert fixed(number, places) == f"{number:.{places}f}"
