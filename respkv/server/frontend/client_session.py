@@ -302,6 +302,8 @@ class ClientSession(Session):
         self.output.release(self, self.awaited_message, self.awaited_report)
         self.stop_requests()
         self.node.end_blocking(self)
+        if self.has_closed:
+            self.awaits_receipt()  # notes the jobs that it has not got, which then return
         self._close_transport()
 
     def close_cancelled(self) -> None:

@@ -246,7 +246,7 @@ def test_a_close_after_a_slow_command_returns_the_job_if_that_ended_the_term(
     worker = take(leader, "job", has_polled=True)
     for node in [leader] if is_deposed else cluster.nodes:
         node.work(2)
-    cluster.advance(1.9)
+    cluster.advance(3)
     worker.close()
     cluster.advance(0.8)
     if not is_deposed:
@@ -405,6 +405,22 @@ def test_a_node_that_is_cut_off_closes_a_worker_and_its_job_returns(cluster):
     leader.call("LPUSH", QUEUE, "job")
     assert worker.reply() == "closed"
     cluster.advance(1)
+    assert items(leader) == [b"job"]
+
+
+def test_a_job_returns_if_its_client_has_left_and_is_then_abandoned(cluster):
+    leader = cluster.leader()
+    leader.call("LPUSH", QUEUE, "job")
+    worker = worker_at(leader)
+    number = worker.call("CLIENT", "ID")
+    for follower in cluster.followers():
+        cluster.delay(follower, leader, 0.1)
+    worker.send_all(f"BLPOP {QUEUE} 1", "SET later 1")
+    cluster.advance(0.06)
+    worker.close()
+    cluster.advance(0.05)  # the pop is answered, and the SET is not
+    leader.machine.node.clients[number].close_unknown()  # as when the leader is lost
+    cluster.advance(RETURN_SECONDS)
     assert items(leader) == [b"job"]
 
 

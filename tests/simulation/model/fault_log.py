@@ -118,5 +118,6 @@ class FaultLog:
         return (
             (replica.serving or replica.follows)
             and not (node.paused or replica.state.is_lost or replica.refusals.all_writes)
+            and not any([leader.refusals.all_writes for leader in self._cluster.leading(0)])
             and proposals.done_serial >= min(awaited, proposals.last_serial)
         )
