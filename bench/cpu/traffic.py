@@ -15,6 +15,22 @@ from respkv.data.wire.run import encode_command
 WARM_UP_CLIENTS = 20
 
 
+def _repeated(line: str, length: int) -> Workload:
+    """Return the pipelines of redis-benchmark. In the line, `%d` stands for a key's number."""
+    return Workload(
+        f"{line.split()[0]} -P {length}",
+        lambda rng, _: [(line % rng.randrange(100)).encode().split() for _ in range(length)],
+        server_setup=[[b"SET", b"key:%d" % number, b"1"] for number in range(100)],
+    )
+
+
+PIPELINES = [
+    _repeated(line, length)
+    for line in ("GET key:%d", "SET key:%d xxx", "INCR key:%d")
+    for length in (1, 16)
+]
+
+
 class Request(NamedTuple):
     """An encoded unit."""
 
@@ -108,5 +124,5 @@ def traffic_of(name: str, clients: int) -> Traffic:
     """Return an application workload for at most `clients` clients."""
     if name in PROGRAMS:
         return Recorded(recording_of(name), clients)
-    [workload] = [each for each in (*WORKLOADS, *SCRIPT_WORKLOADS) if each.name == name]
-    return Synthetic(workload) if workload in WORKLOADS else Scripted(workload)
+    [workload] = [each for each in (*WORKLOADS, *PIPELINES, *SCRIPT_WORKLOADS) if each.name == name]
+    return Scripted(workload) if workload in SCRIPT_WORKLOADS else Synthetic(workload)

@@ -18,6 +18,7 @@ from bench.cliffs.cost_table import TOTALS, cost_table, row_name
 from bench.cliffs.families import FAMILIES, Family
 from bench.cliffs.scenario import CASES, case_name, cliffs
 from bench.cpu.instructions import instructions
+from bench.cpu.traffic import PIPELINES
 from bench.fixtures import fixtures
 from bench.harness.bench import Bench
 from bench.large import huge_commands
@@ -26,6 +27,7 @@ from bench.overload.rows import ROWS
 from bench.overload.scenario import MODES, SIZES, overload
 from bench.regressions.verdict import Group
 from bench.report import Figure
+from bench.throughput import throughput
 from bench.tools.backup import backup
 from bench.tools.migration import migration
 
@@ -34,6 +36,7 @@ APPLICATION_ROUNDS = 3
 APPLICATION_SECONDS = 0.7
 OVERLOAD_SECONDS = 2
 LATENCY_ROUNDS = 3
+THROUGHPUT_ROUNDS = 3
 HUGE_COMMAND_ROUNDS = 3
 FIXTURE_ROUNDS = 5
 INSTRUCTIONS_TOLERANCE = 0.02
@@ -82,7 +85,7 @@ def _applications(mode: Mode, bench: Bench, repeated: Collection[str]) -> list[F
 
 
 def _instructions(bench: Bench, _: Collection[str]) -> list[Figure]:
-    return instructions(bench, WORKLOAD_NAMES)
+    return instructions(bench, [*WORKLOAD_NAMES, *[each.name for each in PIPELINES]])
 
 
 def _whole(
@@ -112,6 +115,7 @@ GROUPS = [
         for mode in (STANDALONE, REPLICATED, CLUSTER)
     ],
     Group(f"{APPLICATIONS}/instructions", _instructions, tolerance=INSTRUCTIONS_TOLERANCE),
+    Group("throughput", partial(_whole, throughput, THROUGHPUT_ROUNDS)),
     Group("latency", partial(_whole, latency, LATENCY_ROUNDS)),
     Group("huge-commands", partial(_whole, huge_commands, HUGE_COMMAND_ROUNDS)),
     Group("tools/backup", partial(_whole, backup, 1)),
