@@ -15,11 +15,13 @@ MICROSECOND: Final = 1_000
 SECOND: Final = 1_000_000_000  # longer durations share the last bucket
 SLOW_NEVER: Final = 1e9
 SCRIPT_CALLS_MAX: Final = 128  # slow calls that wait for the end of their scripts
+RECENT_HANDLERS: Final = 256  # a power of two
 SPELLINGS_MAX: Final = 1_024  # of command names, cached for handlers that are wrapped
 
 # Gets a call, its duration, its client, and whether it has kept this node's other clients waiting.
 SlowCallHook = Callable[[list[bytes], float, object, bool], None]
 
+_NO_HANDLER: Final = object()
 _numbers: Final[dict[str, int]] = {}
 _names: Final[list[str]] = []  # by number
 
@@ -119,6 +121,9 @@ class CommandStats:
         self._names = {} if names is None else dict(names)
         self._quick = frozenset(quick)
         self._by_handler: dict[Any, CommandTimes] = {}
+        # A cache of that by the handlers' addresses, which saves hashing them.
+        self._recent_handlers: list[object] = [_NO_HANDLER] * RECENT_HANDLERS
+        self._recent_times = [CommandTimes()] * RECENT_HANDLERS
         self._by_spelling: dict[bytes, CommandTimes] = {}
         self._calls = vec[i64]()  # indexed by `number_of`
         self.rejected: dict[str, int] = {}  # calls that were refused before they ran
@@ -301,14 +306,20 @@ class CommandStats:
     def reset(self) -> None:
         """Reset all counts and times (CONFIG RESETSTAT)."""
         self._by_handler.clear()
+        self._recent_handlers = [_NO_HANDLER] * RECENT_HANDLERS
         self._by_spelling.clear()
         self._calls, self.total_calls = vec[i64](), 0
         self.rejected, self.failed, self.observed, self.spent = {}, {}, {}, {}
         self.waits = WaitTimes()
 
     def _times_of(self, handler: Any, argv: list[bytes]) -> CommandTimes:
+        address: i64 = id(handler)
+        slot = (address >> 4) & (RECENT_HANDLERS - 1)
+        if handler is self._recent_handlers[slot]:
+            return self._recent_times[slot]
         spent = self._by_handler.get(handler)
         if spent is not None:
+            self._recent_handlers[slot], self._recent_times[slot] = handler, spent
             return spent
         call = unwrapped(argv)
         if call is not argv:

@@ -10,19 +10,25 @@ from contextlib import closing, suppress
 from typing import Final
 from zlib import crc32
 
+from librt.strings import BytesWriter, write_u32_le, write_u64_le
+
 from respkv.data.log.damage import reading
 from respkv.data.log.files import FileSystem, join
 
 STORED: Final = "log-end"  # overwritten in place, which also works on a full disk
 MAPPED: Final = "log-end-mapped"  # follows every sync, where files can be memory-mapped
 _BODY: Final = struct.Struct("<QQ")  # LSN, number of its segment
-_CHECKSUM: Final = struct.Struct("<I")
-_BYTES: Final[int] = _BODY.size + _CHECKSUM.size
+_BYTES: Final[int] = _BODY.size + 4  # with its checksum
+_crc32: Final = crc32  # compiled code would look it up each time
+_ALL: Final = slice(None)  # likewise make it
 
 
 def _pack(lsn: int, segment: int) -> bytes:
-    body = _BODY.pack(lsn, segment)
-    return body + _CHECKSUM.pack(crc32(body))
+    out = BytesWriter()
+    write_u64_le(out, lsn)
+    write_u64_le(out, segment)
+    write_u32_le(out, _crc32(out.getvalue()))
+    return out.getvalue()
 
 
 def read_durable_end(fs: FileSystem, directory: str) -> tuple[int, int]:
@@ -75,7 +81,7 @@ class DurableEnd:
     def advance(self, lsn: int, segment: int) -> None:
         """Record a durable batch, without a system call."""
         self.lsn, self.segment = lsn, segment
-        self._memory[:] = _pack(lsn, segment)
+        self._memory[_ALL] = _pack(lsn, segment)
 
     def store(self, lsn: int, segment: int, sync: bool = False) -> None:
         """Write the first record; thread-safe, as it touches no other state of the log."""

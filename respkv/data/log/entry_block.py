@@ -6,12 +6,10 @@ entry that it has, and so never joins the logs of two different histories.
 """
 
 import struct
-from collections.abc import Callable
-from functools import cache
 from typing import Final
 
 from respkv.base.entry import Entry
-from respkv.data.log.records import ENTRY_HEAD, entries_of, pack_entry_head
+from respkv.data.log.records import ENTRY_HEAD, crc_of, entries_of, pack_entry_head
 
 _CHECKSUM: Final = struct.Struct("<I")
 
@@ -22,13 +20,13 @@ def pack_block(partition: int, entries: list[Entry]) -> bytes:
     for entry in entries[1:]:
         records += (pack_entry_head(partition, entry), entry.payload)
     body = b"".join(records)
-    return body + _CHECKSUM.pack(_crc32()(body))
+    return body + _CHECKSUM.pack(crc_of(body, 0))
 
 
 def is_intact(block: bytes) -> bool:
     """Return whether a block matches its checksum."""
     body = memoryview(block)[: -_CHECKSUM.size]
-    return len(body) >= ENTRY_HEAD.size and block.endswith(_CHECKSUM.pack(_crc32()(body)))
+    return len(body) >= ENTRY_HEAD.size and block.endswith(_CHECKSUM.pack(crc_of(body, 0)))
 
 
 def unpack_block(block: bytes) -> tuple[int, list[Entry]]:
@@ -41,12 +39,3 @@ def unpack_block(block: bytes) -> tuple[int, list[Entry]]:
         raise ValueError("an entry block does not match its checksum")
     partition: int = ENTRY_HEAD.unpack_from(block)[1]
     return partition, entries_of(block[: -_CHECKSUM.size], partition)
-
-
-@cache
-def _crc32() -> Callable[[bytes | memoryview], int]:
-    """Return zlib's checksum in a faster implementation, which is slow to load."""
-    from anycrc import Model
-
-    calculate: Callable[[bytes | memoryview], int] = Model("CRC32").calc
-    return calculate

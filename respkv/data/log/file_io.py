@@ -163,10 +163,11 @@ class DirectFile:
         self.size = cached.size
         self.allocate = cached.allocate
         self._memory = mmap.mmap(-1, STAGED_BYTES_MAX + 2 * BLOCK)
-        self._view = memoryview(self._memory)
+        view = memoryview(self._memory)
+        self._blocks = [view[:size] for size in range(0, len(view) + 1, BLOCK)]  # by their number
         self.fd = os.open(path, os.O_RDWR | os.O_CLOEXEC | system.direct_flag)
         try:
-            os.preadv(self.fd, [self._view[:BLOCK]], 0)
+            os.preadv(self.fd, [self._blocks[1]], 0)
         except OSError:
             os.close(self.fd)
             raise
@@ -213,7 +214,7 @@ class DirectFile:
         """Return the file offset and the staged data as whole blocks, which may be empty."""
         self._returned_end = self._end
         size = 0 if self._written == self._end else self._end - self._base
-        return self._base, self._view[: -(-size // BLOCK) * BLOCK]
+        return self._base, self._blocks[(size + BLOCK - 1) // BLOCK]
 
     def staged_written(self) -> None:
         """Record that the blocks last returned by `staged` have been written."""
@@ -279,9 +280,9 @@ def read_past_cache(path: str, size: int) -> bytes:
 
 def write_blocks(fd: int, offset: int, blocks: memoryview) -> None:
     """Write whole blocks to a descriptor that is open for direct writes."""
-    written = 0
-    while written < len(blocks):  # a disk that fills up may accept only part of a write
-        count = os.pwrite(fd, blocks[written:], offset + written)
+    written, size = 0, len(blocks)
+    while written < size:  # a disk that fills up may accept only part of a write
+        count = os.pwrite(fd, blocks[written:] if written else blocks, offset + written)
         if not count:
             raise OSError(errno.EIO, os.strerror(errno.EIO))
         written += count

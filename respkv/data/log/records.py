@@ -1,6 +1,8 @@
 """The WAL's on-disk format: segment headers, batches and records, little-endian (see DESIGN.md)."""
 
 import struct
+from collections.abc import Callable
+from functools import cache
 from itertools import groupby
 from typing import TYPE_CHECKING, Final
 from zlib import crc32
@@ -24,6 +26,7 @@ BATCH_ALIGNMENT: Final = 8
 UNCOPIED_BYTES_MIN: Final = 1 << 20  # such a payload gets a write of its own
 _PADDINGS: Final = [bytes(size) for size in range(BATCH_ALIGNMENT)]
 _crc32: Final = crc32  # compiled code would look it up each time
+_LONG_CRC_BYTES: Final = 1_024  # from here on, `_long_crc32` makes up for its slower call
 SALT_AT: Final = 8  # offset of the salt in a batch header
 _BATCH_CHECKED: Final = struct.Struct("<QQQQII")  # offset, salt, LSN, durable LSN, bytes, records
 
@@ -181,6 +184,20 @@ def unpack_segment_header(data: bytes) -> SegmentHeader | None:
     return SegmentHeader(number, salt, size, first_lsn)
 
 
+def crc_of(data: bytes | memoryview, before: int) -> int:
+    """Return zlib's CRC-32 of `data`, continuing from that of the bytes before it."""
+    return _crc32(data, before) if len(data) < _LONG_CRC_BYTES else _long_crc32()(data, before)
+
+
+@cache
+def _long_crc32() -> Callable[[bytes | memoryview, int], int]:
+    """Return an implementation that is six times as fast, but slow to load."""
+    from anycrc import Model
+
+    calculate: Callable[[bytes | memoryview, int], int] = Model("CRC32").calc
+    return calculate
+
+
 def pack_batch(
     offset: int,
     salt: u64,
@@ -209,10 +226,10 @@ def pack_batch(
     if is_short:
         for part in records:
             out.write(part)
-    checksum: i64 = _crc32(out.getvalue())
+    checksum: i64 = crc_of(out.getvalue(), 0)
     if not is_short:
         for part in records:
-            checksum = _crc32(part, checksum)
+            checksum = crc_of(part, checksum)
     at: i64 = 0
     while at < 4:
         out[at] = int(BATCH_MAGIC >> 8 * at & 0xFF)

@@ -29,6 +29,8 @@ from collections.abc import Callable, Sequence
 from math import copysign, floor
 from typing import Any, Final
 
+from librt.strings import BytesWriter, write_u16_le
+
 from respkv.base.errors import CommandError, quoted
 from respkv.base.number_text import fraction_text, number_text
 from respkv.base.steps import Steps, finish
@@ -220,13 +222,18 @@ class Several:
 
 
 CRLF: Final = b"\r\n"
+_CRLF_NUMBER: Final = 0x0A0D  # little-endian; compiled, that is written without a call
 # Headers of short bulk strings come from a table: formatting one takes three times as long.
 SHORT_BULK_BYTES: Final = 1025
 BULK_HEADERS: Final = [b"$%d\r\n" % length for length in range(SHORT_BULK_BYTES)]
+COPIED_BULK_BYTES: Final = 256  # a shorter string is cheaper to copy than to pass on as a piece
+COPIED_ITEMS_MAX: Final = 16  # for more, the join in `encode_items` may be faster
 SHORT_ARRAY_ITEMS: Final = 129
 ARRAY_HEADERS: Final = [b"*%d\r\n" % count for count in range(SHORT_ARRAY_ITEMS)]
 SMALL_INTEGERS: Final = 1025
 INTEGERS: Final = [b":%d\r\n" % number for number in range(SMALL_INTEGERS)]
+_DIGITS: Final = [b"%d" % number for number in range(1000)]
+_THREE_DIGITS: Final = [digits.zfill(3) for digits in _DIGITS]
 JOINED_ITEMS_MIN: Final = 8  # with fewer, items are written one by one
 
 
@@ -238,6 +245,11 @@ def bulk_header(length: int) -> bytes:
 def array_header(count: int) -> bytes:
     """Return the line that precedes an array of `count` items."""
     return ARRAY_HEADERS[count] if count < SHORT_ARRAY_ITEMS else b"*%d\r\n" % count
+
+
+def map_header(count: int, resp: int) -> bytes:
+    """Return the line that precedes `count` keys with a value each."""
+    return array_header(2 * count) if resp == 2 else b"%%%d\r\n" % count
 
 
 def bulk(value: bytes) -> bytes:
@@ -305,21 +317,79 @@ def encode(reply: Reply, resp: int) -> bytes:
     return b"".join(parts)
 
 
+def from_table(reply: Reply, resp: int) -> bytes:
+    """Return the bytes of a null, a small count, OK or QUEUED; none for any other reply."""
+    if reply is OK:
+        return OK_RESP
+    if type(reply) is int:
+        number: int = reply
+        return INTEGERS[number] if 0 <= number < SMALL_INTEGERS else b""
+    if reply is None:
+        return NULL_RESP2 if resp == 2 else NULL_RESP3
+    return b"+QUEUED\r\n" if reply is QUEUED else b""
+
+
+def write_short(reply: Reply, resp: int, out: BytesWriter) -> bool:
+    """Write a short scalar, or a few in an array or a map. Otherwise write nothing; return False."""
+    if _write_scalar(reply, resp, out):
+        return True
+    start, is_short = len(out), False
+    if isinstance(reply, list) and len(reply) <= COPIED_ITEMS_MAX:
+        out.write(array_header(len(reply)))
+        is_short = all(_write_scalar(item, resp, out) for item in reply)
+    elif isinstance(reply, MapReply) and len(reply.keys) <= COPIED_ITEMS_MAX:
+        keys, values = reply.keys, reply.values
+        out.write(map_header(len(keys), resp))
+        is_short = all(
+            _write_scalar(keys[at], resp, out) and _write_scalar(values[at], resp, out)
+            for at in range(len(keys))
+        )
+    if not is_short:
+        out.truncate(start)
+    return is_short
+
+
+def _write_scalar(reply: Reply, resp: int, out: BytesWriter) -> bool:
+    if type(reply) is bytes:
+        text: bytes = reply
+        if len(text) >= COPIED_BULK_BYTES:
+            return False
+        out.write(BULK_HEADERS[len(text)])
+        out.write(text)
+        write_u16_le(out, _CRLF_NUMBER)
+    elif len(piece := from_table(reply, resp)):
+        out.write(piece)
+    elif type(reply) is int:
+        number: int = reply
+        if number < 0:
+            return False
+        out.append(0x3A)  # ":"
+        _write_digits(number, out)
+        write_u16_le(out, _CRLF_NUMBER)
+    else:
+        return False
+    return True
+
+
+def _write_digits(number: int, out: BytesWriter) -> None:
+    if number < 1000:
+        out.write(_DIGITS[number])
+    else:
+        _write_digits(number // 1000, out)
+        out.write(_THREE_DIGITS[number % 1000])
+
+
 def encode_into(reply: Reply, resp: int, parts: list[bytes]) -> None:
     """Append the bytes of one reply to `parts`, in any number of pieces."""
     if type(reply) is bytes:
         parts.append(bulk_header(len(reply)))
         parts.append(reply)
         parts.append(CRLF)
-    elif reply is OK:
-        parts.append(OK_RESP)
-    elif reply is QUEUED:
-        parts.append(b"+QUEUED\r\n")
+    elif len(piece := from_table(reply, resp)):
+        parts.append(piece)
     elif type(reply) is int:
         number: int = reply
-        parts.append(INTEGERS[number] if 0 <= number < SMALL_INTEGERS else b":%d\r\n" % number)
-    elif reply is None:
-        parts.append(NULL_RESP2 if resp == 2 else NULL_RESP3)
+        parts.append(b":%d\r\n" % number)
     elif isinstance(reply, bool):
         if resp == 2:
             parts.append(b":1\r\n" if reply else b":0\r\n")
@@ -334,8 +404,7 @@ def encode_into(reply: Reply, resp: int, parts: list[bytes]) -> None:
         parts.append(array_header(len(reply)))
         encode_items(reply, resp, parts)
     elif isinstance(reply, MapReply):
-        count = len(reply.keys)
-        parts.append(array_header(2 * count) if resp == 2 else b"%%%d\r\n" % count)
+        parts.append(map_header(len(reply.keys), resp))
         values = reply.values
         for position, key in enumerate(reply.keys):
             encode_into(key, resp, parts)

@@ -41,6 +41,7 @@ class RequestParser:
         self.is_over_limit = False  # that error is for an argument above `bulk_bytes_max`
         self.authenticated = True  # False: no more than ten arguments of 16 KiB are accepted
         self.held = False  # True: a command waits for `feed(b"")`, since the one before may be AUTH
+        self.buffered_bytes = 0  # of an incomplete command
         self.bulk_bytes_max = bulk_bytes_max
         self.checks_crlf = True  # False: any two bytes may follow an argument, and any byte a CR
         self.keeps_raw = True  # False: a run may come without a copy of its bytes
@@ -58,11 +59,6 @@ class RequestParser:
         self._collected_bytes = 0
 
     @property
-    def buffered_bytes(self) -> int:
-        """Bytes of an incomplete command."""
-        return len(self._rest) + self._collected_bytes
-
-    @property
     def parsed_bytes(self) -> int:
         """The part of `buffered_bytes` that belongs to complete arguments."""
         return self._at
@@ -75,7 +71,7 @@ class RequestParser:
     def feed(self, data: bytes) -> list[Run]:
         """Return the commands that `data` completes."""
         runs: list[Run] = []
-        if len(self._rest):
+        if self.buffered_bytes:
             if self._length > COLLECT_FROM_BYTES:
                 self._collect(data, runs)
                 return runs
@@ -91,7 +87,7 @@ class RequestParser:
             return runs
         consumed = 0
         if self.authenticated and (COMPILED or len(data) <= SPLIT_BYTES_MAX):
-            if not data or data[0] != 0x2A:  # "*"
+            if not len(data) or data[0] != 0x2A:  # "*"
                 consumed = parse_inline(data, runs)
             elif COMPILED:
                 consumed = parse_by_scanning(data, runs, keeps_raw=self.keeps_raw)
@@ -123,6 +119,7 @@ class RequestParser:
         """
         self._collected.append(data)
         self._collected_bytes += len(data)
+        self.buffered_bytes += len(data)
         if (
             self.in_long_argument
             and self._collected_bytes < COLLECTED_BYTES_MAX
@@ -137,7 +134,7 @@ class RequestParser:
     def _reset(self) -> None:
         self.held = False
         self._rest.clear()
-        self._at = self._searched = self._missing = 0
+        self._at = self._searched = self._missing = self.buffered_bytes = 0
         self._length = -1
         self._argv = []
 
@@ -178,6 +175,7 @@ class RequestParser:
             del rest[:start]
             self._at = max(0, self._at - start)
             self._searched = max(0, self._searched - start)
+        self.buffered_bytes = len(rest)
 
     def _read_count(self, start: int) -> bool:
         """Read the number of arguments; return False while that line is incomplete."""

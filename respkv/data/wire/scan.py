@@ -11,7 +11,7 @@ from librt.strings import read_u64_le
 from respkv.data.wire.run import Argv, Run
 
 if TYPE_CHECKING:
-    from mypy_extensions import i64
+    from mypy_extensions import i64, u64
 
 LENGTH_MAX: Final = 1 << 30  # `request.py` reads longer arguments
 COMPARED_BYTES_MAX: Final = 64
@@ -54,14 +54,21 @@ def parse_by_scanning(
     last: i64 = until if 0 < until < len(data) else len(data)
     run = _NO_RUN
     name = key = b""  # of the last command
-    count = 0
+    count: i64 = 0
+    head_bytes: i64 = 0  # of the run's first command, up to the end of its name
+    head_word: u64 = 0  # the first 8 of those; no command is shorter than 10
     try:
         while start < last and data[start] == 0x2A:  # "*"
-            arguments, at = _read_length(data, start + 1, is_lenient)
-            if arguments <= 0 or ARGUMENT_BYTES_MIN * arguments > end - at:
+            position: i64 = 0
+            word = read_u64_le(data, start)
+            if word == head_word and _repeats(data, run_start, start, head_bytes):
+                arguments, at, position = count, start + head_bytes, 1
+            else:
+                arguments, at = _read_length(data, start + 1, is_lenient)
+            if arguments <= 0 or ARGUMENT_BYTES_MIN * (arguments - position) > end - at:
                 break
             argv = _argv_of(arguments, name)
-            position: i64 = 0
+            name_end = at
             while position < arguments and data[at] == 0x24:  # "$"
                 length, at = _read_length(data, at + 1, is_lenient)
                 if length < 0:
@@ -70,23 +77,24 @@ def parse_by_scanning(
                 if data[stop + 1] != 0x0A or data[stop] != 0x0D:
                     break
                 if position == 0 and length:
-                    if length != len(name) or not _matches_at(name, data, at):
-                        known = _names[_find_slot(data, at, length)]
-                        argv[0] = known if len(known) else data[at:stop]
+                    known = _names[_find_slot(data, at, length)]
+                    argv[0] = known if len(known) else data[at:stop]
                 elif position == 1 and length == len(key) and _matches_at(key, data, at):
                     argv[1] = key  # reuse the object, and its cached hash
                 else:
                     argv[position] = data[at:stop]
                 at = stop + 2
+                if position == 0:
+                    name_end = at
                 position += 1
             if position < arguments:
                 break
-            if len(argv) != count or argv[0] != name:
+            if arguments != count or argv[0] != name:
                 if run:
                     runs.append((run, data[run_start:start] if keeps_raw else b""))
                     run_start = start
                 run = [argv]
-                name, count = argv[0], len(argv)
+                name, count, head_bytes, head_word = argv[0], arguments, name_end - start, word
             else:
                 run.append(argv)
             if count > 1:
@@ -131,6 +139,17 @@ def _read_length(data: bytes, at: i64, is_lenient: bool) -> tuple[i64, i64]:
             break
         length = length * 10 + byte - 0x30
     return -1, at
+
+
+def _repeats(data: bytes, first: i64, start: i64, size: i64) -> bool:
+    """Return whether the bytes at `first` recur at `start`, given that the first 8 do."""
+    if start + size > len(data):
+        return False
+    while size > 8:
+        size -= 8
+        if read_u64_le(data, first + size) != read_u64_le(data, start + size):
+            return False
+    return True
 
 
 def _find_slot(data: bytes, start: i64, length: i64) -> i64:

@@ -21,15 +21,12 @@ from respkv.base.config import BufferLimit
 from respkv.base.errors import StillIndexing, TryAgain
 from respkv.base.system import system
 from respkv.data.wire.reply import (
-    BULK_HEADERS,
-    CRLF,
-    OK,
-    OK_RESP,
-    SHORT_BULK_BYTES,
     Reply,
     Several,
     encode_into,
+    from_table,
     is_error,
+    write_short,
 )
 from respkv.data.wire.streamed_reply import Encoded, StreamedReply, is_long
 from respkv.server.frontend.buffers.streamed_output import StreamedOutput, is_too_large_to_join
@@ -156,6 +153,8 @@ class Output:
 
     def reply(self, session: Session, reply: Reply) -> None:
         """Append one reply, unless CLIENT REPLY suppresses it."""
+        if self._appends_from_table(session, reply):
+            return
         if is_error(reply):
             if isinstance(reply, StillIndexing) and self._node.search.retries(session, reply.argv):
                 self._node.client_totals.mark(session)
@@ -176,21 +175,31 @@ class Output:
             out[before:] = [b"".join(out[before:])]
 
     def reply_all(self, session: Session, replies: list[Reply]) -> None:
-        """Append the replies to a run of commands. The most common types are encoded inline."""
-        out: list[Any] = session.replies
+        """Append the replies to a run of commands. Adjacent short ones become one piece."""
+        if len(replies) == 1 and self._appends_from_table(session, replies[0]):
+            return
+        short = self._node.short_replies
+        short.truncate(0)  # an exception may have left another client's replies
         for reply in replies:
-            if self.muted or self.mute_next:
+            if self.muted or self.mute_next or not write_short(reply, session.resp, short):
+                self._end_piece(session)
                 self.reply(session, reply)
-            elif type(reply) is bytes and len(reply) < SHORT_BULK_BYTES:
-                out.append(BULK_HEADERS[len(reply)])
-                out.append(reply)
-                out.append(CRLF)
-            elif reply is OK:
-                out.append(OK_RESP)
-            elif reply is None or type(reply) is int:
-                encode_into(reply, session.resp, out)
-            else:
-                self.reply(session, reply)
+            elif len(short) >= CHUNK_BYTES:  # the buffer never shrinks
+                self._end_piece(session)
+        self._end_piece(session)
+
+    def _appends_from_table(self, session: Session, reply: Reply) -> bool:
+        piece = from_table(reply, session.resp)
+        if self.muted or self.mute_next or not len(piece):
+            return False
+        session.replies.append(piece)
+        return True
+
+    def _end_piece(self, session: Session) -> None:
+        short = self._node.short_replies
+        if len(short):
+            session.replies.append(short.getvalue())
+            short.truncate(0)
 
     def append_encoded(self, session: Session, replies: list[Encoded]) -> None:
         """Append replies that the cluster router has already encoded and counted."""

@@ -7,6 +7,8 @@ from functools import partial
 from itertools import count
 from typing import Final
 
+from librt.strings import BytesWriter
+
 from respkv.base.config import BufferLimit, Config
 from respkv.base.config.tokenizer import to_bytes
 from respkv.base.errors import CommandError, RelayedError
@@ -143,6 +145,7 @@ class Node:
         self.clients: dict[int, Session] = {}
         self.client_totals = ClientTotals(self.clients)
         self.stats = NodeStats()
+        self.short_replies = BytesWriter()  # empty, except within `Output.reply_all`
         self.stats_reset_ms = runtime.monotonic_ms()
         self.client_memory = ClientMemory(self.clients, memory_limit.has_free, self._count_eviction)
         self.loaded_keys = 0  # at startup

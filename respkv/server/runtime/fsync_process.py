@@ -13,6 +13,7 @@ import socket
 import struct
 import time
 from collections.abc import Callable
+from typing import Final
 
 from respkv.base.errors import LogFailed
 from respkv.base.system import system
@@ -20,9 +21,14 @@ from respkv.data.log.file_io import BLOCK, STAGED_BYTES_MAX, write_blocks
 from respkv.data.log.files import File
 from respkv.server.runtime.fsync import Fail, OnSynced, Syncer
 
-_REQUEST = struct.Struct("<QQ")  # LSN, file offset of the staged blocks that follow, if any
+_REQUEST: Final = struct.Struct("<QQ")  # LSN, file offset of the staged blocks that follow, if any
 _FD = struct.Struct("@i")
-_ANSWER = struct.Struct("<Q?Id")  # LSN, write succeeded, errno (0: durable), duration in seconds
+_ANSWER: Final = struct.Struct(
+    "<Q?Id"
+)  # LSN, write succeeded, errno (0: durable), duration in seconds
+_ANSWER_BYTES: Final[int] = _ANSWER.size
+_pack_request: Final = _REQUEST.pack  # compiled code would look these up each time
+_unpack_answer: Final = _ANSWER.unpack
 _EXITED_MESSAGE = (
     "the process that syncs the log has exited, possibly killed for lack of memory, so the server "
     "stops: restart the server"
@@ -56,7 +62,7 @@ class SyncHelper(Syncer):
     def sync(self, file: File, lsn: int) -> None:
         """Ask the sync process to write the staged blocks of `file`, and to fdatasync it."""
         offset, blocks = file.staged()
-        request: list[bytes | memoryview] = [_REQUEST.pack(lsn, offset), blocks]
+        request: list[bytes | memoryview] = [_pack_request(lsn, offset), blocks]
         if file is self._shared:
             self._socket.sendmsg(request)
         else:
@@ -72,14 +78,14 @@ class SyncHelper(Syncer):
 
     def _readable(self, loop: asyncio.AbstractEventLoop, fail: Fail) -> None:
         try:
-            answer = self._socket.recv(_ANSWER.size)
+            answer = self._socket.recv(_ANSWER_BYTES)
         except ConnectionResetError:  # the process exited with a request unread
             answer = b""
         if not answer:
             loop.remove_reader(self._socket.fileno())
             fail(LogFailed(_EXITED_MESSAGE))
             return
-        lsn, written, error, seconds = _ANSWER.unpack(answer)
+        lsn, written, error, seconds = _unpack_answer(answer)
         if written and self._shared is not None:
             self._shared.staged_written()
         self._on_synced(lsn, written, error, seconds)

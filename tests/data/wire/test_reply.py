@@ -6,18 +6,21 @@ import hiredis
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from librt.strings import BytesWriter
 
 from respkv.base.errors import CommandError
 from respkv.data.wire.reply import (
     NULL_ARRAY,
     OK,
     DoubleText,
+    MapReply,
     Push,
     SetReply,
     Verbatim,
     bulk,
     encode,
     format_double,
+    write_short,
 )
 
 scalars = st.one_of(
@@ -111,6 +114,20 @@ def test_bulk_strings_of_any_length(length: int) -> None:
 @pytest.mark.parametrize("number", [-(1 << 63), -1, 0, 1, 1024, 1025, (1 << 63) - 1])
 def test_integers_of_any_size(number: int) -> None:
     assert decode(encode(number, 2)) == decode(encode([number], 3))[0] == number
+
+
+@pytest.mark.parametrize("resp", [2, 3])
+def test_a_short_reply_is_written_as_it_is_encoded(resp: int) -> None:
+    short = [None, OK, b"", b"v" * 255, 0, 999, 1000, 1001, 1_000_000, 1_020_003, (1 << 63) - 1]
+    short += [[], list(short), MapReply([], []), MapReply([b"a", b"b"], [b"1", None])]
+    others = [-1, True, b"v" * 256, 1.5, "PONG", CommandError(b"ERR no"), [1] * 17, [[1]]]
+    nested = [*[[1, each] for each in others], *[MapReply([b"a"], [each]) for each in others]]
+    for reply in [*short, *others, *nested]:
+        out = BytesWriter()
+        out.write(b"earlier")
+        is_written = write_short(reply, resp, out)
+        assert out.getvalue() == b"earlier" + (encode(reply, resp) if is_written else b"")
+        assert is_written == any(reply is each for each in short)
 
 
 def test_out_of_band_data_is_a_push_in_resp3_only() -> None:

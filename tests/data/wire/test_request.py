@@ -71,6 +71,17 @@ def test_pipelines_of_gets_parse_back(keys: list[bytes], places: list[int]) -> N
     assert parsed.outcome() == (pipeline, encode_pipeline(pipeline), None, 0)
 
 
+@pytest.mark.parametrize("name", [b"", b"GET", b"PEXPIREAT", b"RESPKV.LONGER.THAN.THREE.WORDS"])
+def test_scanning_notices_any_change_in_a_repeated_command(name: bytes) -> None:
+    first = encode_command([name, b"key"])
+    changed = [first[:at] + b"1" + first[at + 1 :] for at in range(len(first))]
+    for second in [first, encode_command([b"A"]), *changed]:
+        data, runs, alone = first + first + second, list[Run](), list[Run]()
+        assert parse_by_scanning(data, runs) == 2 * len(first) + parse_by_scanning(second, alone)
+        expected = [[name, b"key"]] * 2 + [argv for argvs, _ in alone for argv in argvs]
+        assert [argv for argvs, _ in runs for argv in argvs] == expected
+
+
 @given(commands, st.integers(0, 1 << 16))
 def test_scanning_stops_before_an_incomplete_command(argv: list[bytes], place: int) -> None:
     data = encode_command(argv)

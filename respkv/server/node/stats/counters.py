@@ -3,6 +3,8 @@
 from collections.abc import Collection
 from typing import Final
 
+from mypy_extensions import i64
+
 from respkv.base.errors import DISCARDED, REFUSAL_PREFIXES, CommandError, RelayedError
 from respkv.server.node.stats.samples import Samples
 
@@ -19,10 +21,10 @@ class NodeStats:
         self.unknown_outcomes = unknown_outcomes  # carried over: it counts since the start
         self.connections_received = 0
         self.connections_rejected = 0
-        self.input_bytes = 0  # from clients
-        self.output_bytes = 0
-        self.socket_reads = 0
-        self.socket_writes = 0
+        self.input_bytes: i64 = 0  # from clients
+        self.output_bytes: i64 = 0
+        self.socket_reads: i64 = 0
+        self.socket_writes: i64 = 0
         self.input_limit_closes = 0  # clients closed by client-query-buffer-limit
         self.output_limit_closes = 0
         self.evicted_clients = 0  # by maxmemory-clients
