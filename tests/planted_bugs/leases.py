@@ -38,7 +38,7 @@ BUGS = [
     PlantedBug(
         "local reads: a lease outlives its configuration",
         RAFT,
-        [(" and self._configurations.latest_index <= floor", "")],
+        [(" and self.configuration_index <= floor", "")],
         test=f"{GRANTS}a_configuration_after_the_floor_ends_the_lease",
     ),
     PlantedBug(

@@ -23,9 +23,7 @@ from respkv.server.runtime.fsync import Fail, OnSynced, Syncer
 
 _REQUEST: Final = struct.Struct("<QQ")  # LSN, file offset of the staged blocks that follow, if any
 _FD = struct.Struct("@i")
-_ANSWER: Final = struct.Struct(
-    "<Q?Id"
-)  # LSN, write succeeded, errno (0: durable), duration in seconds
+_ANSWER: Final = struct.Struct("<Q?Id")  # LSN, write succeeded, errno (0: durable), seconds
 _ANSWER_BYTES: Final[int] = _ANSWER.size
 _pack_request: Final = _REQUEST.pack  # compiled code would look these up each time
 _unpack_answer: Final = _ANSWER.unpack
