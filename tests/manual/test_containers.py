@@ -234,14 +234,14 @@ class Composed:
             "/data": str(self._directory / name),
         }
         words = []
-        for word in text.split(" "):
+        for word in re.split("([ ,])", text):
             host, colon, port = word.partition(":")
             if colon and port.isdigit():
                 locate = self.inside if host in self._addresses else self.outside
                 words.append("{}:{}".format(*locate(host, int(port))))
             else:
                 words.append(known.get(word, word))
-        return " ".join(words)
+        return "".join(words)
 
     def environment(self, name: str) -> dict[str, str]:
         given = self.services[name].get("environment", {})
