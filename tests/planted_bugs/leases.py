@@ -141,7 +141,7 @@ BUGS = [
     PlantedBug(
         "local reads: the time of a pending entry is ignored",
         READS,
-        [("self.keyspace.now_ms, earliest_ms)", "self.keyspace.now_ms)")],
+        [("max(now_ms, self.raft.log_time_ms) if self.raft.uses_lease else now_ms", "now_ms")],
         test=f"{LOCAL}a_key_that_has_expired_at_the_leader_is_gone_at_a_follower_with_a_slow_clock",
     ),
     PlantedBug(

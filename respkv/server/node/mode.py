@@ -37,6 +37,9 @@ class Mode(Relay):
         self.replica = replica  # in cluster mode it is left over, and serves no client
         self.router: Replica | ClusterRouter = replica
         self.view = view
+        # Each turn calls these, so a mode binds them directly to compiled code.
+        self.send_messages: Callable[[], None] = lambda: None  # those that are queued for peers
+        self.end_turn: Callable[[], None] = lambda: None  # answers what replication has satisfied
 
     def replicas(self) -> list[Replica]:
         """Return the local data replicas."""
@@ -67,12 +70,6 @@ class Mode(Relay):
 
     def command_progressed(self) -> None:
         """Called from within a command that does not yield, after each part of its work."""
-
-    def send_messages(self) -> None:
-        """Send the messages that are queued for peers."""
-
-    def end_turn(self) -> None:
-        """Answer the requests that this turn's replication progress has satisfied."""
 
     def call_peers(
         self, peers: list[int], argv: Argv, done: Callable[[dict[int, Reply]], None]

@@ -39,6 +39,7 @@ class MemberMode(Mode):
         self.cluster = self._member = member
         self._partitions = member.partitions
         self._relay = member.relay
+        self.send_messages, self.end_turn = self._partitions.flush, self._partitions.end_turn
 
     def relay(
         self, channel: bytes, message: bytes, to_shard: bool, publisher: Publisher | None
@@ -54,10 +55,6 @@ class MemberMode(Mode):
     def messages_lost(self) -> None:
         self._relay.messages_lost()
 
-    def end_turn(self) -> None:
-        self._partitions.end_turn()
-        self._member.splits.advance()
-
     def replicas(self) -> list[Replica]:
         return list(self._partitions.replicas.values())
 
@@ -66,9 +63,6 @@ class MemberMode(Mode):
 
     def links(self) -> list[Link]:
         return self._member.links()
-
-    def send_messages(self) -> None:
-        self._partitions.flush()
 
     def call_peers(
         self, peers: list[int], argv: Argv, done: Callable[[dict[int, Reply]], None]
@@ -115,7 +109,11 @@ class ClusterMode(_RunningMode):
         self, member: ClusterMember, coordinator: Coordinator, router: ClusterRouter
     ) -> None:
         super().__init__(member, member.node.replica, coordinator)
-        self.router = router
+        self.router, self.end_turn = router, self._end_turn
+
+    def _end_turn(self) -> None:
+        self._partitions.end_turn()
+        self._member.splits.advance()
 
 
 class ReplicatedMode(_RunningMode):

@@ -86,7 +86,7 @@ class LeaderRpc:
         self._clock = clock
         self._number = starts << 32  # above every request number of earlier processes
         self._unanswered: dict[int, PendingCall] = {}
-        self._behind: list[PendingCall] = []
+        self.behind: list[PendingCall] = []
         # By sender and partition: the last write's number.
         self._last_write: dict[tuple[int, int], int] = {}
 
@@ -162,11 +162,10 @@ class LeaderRpc:
         )
 
     def poll(self) -> None:
-        """Run the reads whose replica has reached the read index; called once per turn."""
-        if self._behind:
-            behind, self._behind = self._behind, []
-            for pending in behind:
-                self._read_or_wait(pending)
+        """Run the reads whose replica has reached the read index; each turn calls it if any wait."""
+        behind, self.behind = self.behind, []
+        for pending in behind:
+            self._read_or_wait(pending)
 
     def _read_or_wait(self, pending: PendingCall) -> None:
         replica = self._replicas.get(pending.partition)
@@ -175,7 +174,7 @@ class LeaderRpc:
         elif pending.read is not None and replica.applied_index >= pending.index:
             pending.read()
         else:
-            self._behind.append(pending)
+            self.behind.append(pending)
 
     def tick(self) -> None:
         """Fail RPCs that timed out or whose peer is unreachable, and reads sent to a former leader.
@@ -194,8 +193,8 @@ class LeaderRpc:
                     pending.client.close_unknown()
                 else:
                     pending.client.reply(LeadersChanged())
-        late = [pending for pending in self._behind if pending.deadline_ms <= now_ms]
-        self._behind = [pending for pending in self._behind if pending.deadline_ms > now_ms]
+        late = [pending for pending in self.behind if pending.deadline_ms <= now_ms]
+        self.behind = [pending for pending in self.behind if pending.deadline_ms > now_ms]
         for pending in late:
             pending.client.reply(LeadersChanged())
 
