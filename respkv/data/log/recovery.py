@@ -33,6 +33,7 @@ class Recovery:
         self.segments: list[Segment] = []  # without their batches, which may be large
         self.unused: list[str] = []  # recycled, or created and never used
         self.torn: Segment | None = None  # the segment that may contain remnants of torn batches
+        self._last_indexes: dict[int, int] = {}  # of the last entry replayed, by partition
         self._fs = fs
         self._directory = directory
         self._cut: tuple[str, int] | None = None  # file and offset where the valid batches end
@@ -114,7 +115,11 @@ class Recovery:
                     if partition is not None and entry.index == partition.snapshot_index + 1:
                         # Every entry still needed is in this segment or later
                         self._forget(segment, number)
+                    elif entry.index <= self._last_indexes.get(number, 0):
+                        for earlier in (*self.segments, segment):
+                            earlier.note_replaced(number, entry.index)
                     segment.note_entries(number, entry.index)
+                    self._last_indexes[number] = entry.index
                 elif isinstance(record, Dropped) or (
                     isinstance(record, SnapshotMark) and record.restarts
                 ):

@@ -76,6 +76,12 @@ class Segment:
             pin = self.pins[partition] = Pin()
         pin.index = max(pin.index, last_index)
 
+    def note_replaced(self, partition: int, first_index: int) -> None:
+        """Record that entries are replaced from an index on. The log may never grow that far again."""
+        pin = self.pins.get(partition)
+        if pin is not None:
+            pin.index = min(pin.index, first_index - 1)
+
     def forget(self, partition: int) -> None:
         """Record that the partition no longer needs any entry in this segment."""
         self.pins.pop(partition, None)

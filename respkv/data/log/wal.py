@@ -396,6 +396,10 @@ class Wal:
         kind, state, first, second, entries, position = added
         state.added_index = 0
         if kind == ENTRY:
+            if entries[0].index <= state.last_index:
+                for segment in self._segments:
+                    segment.note_replaced(state.partition, entries[0].index)
+                self._release_lsn = lsn
             state.record_entries(entries, self._current, self._offset)
             if entries[0].index == state.snapshot_index + 1:
                 # Every entry still needed is in this batch or later

@@ -74,8 +74,8 @@ class SealedLog:
         wal.add_hard_state(0, 2, 3)
         wal.add_entries(0, [_entry(2, 7), _entry(2, 8)])  # a new leader replaces two
         self._write()
-        self._snapshot(0, 6, 1)
-        wal.add_snapshot(0, 6, 1)
+        self._snapshot(0, 5, 1)
+        wal.add_snapshot(0, 5, 1)
         self._write()
         wal.add_entries(1, [_entry(1, 1), _entry(1, 2)])
         self._write()

@@ -124,6 +124,35 @@ def test_a_restarted_node_knows_which_partitions_pin_its_segments() -> None:
     assert open_wal(disk.after_kill()).recovered[1].entries == [entry(1), entry(2)]
 
 
+@pytest.mark.parametrize("seed", range(40))
+def test_replaced_entries_pin_no_segment_and_the_others_survive_recycling(seed: int) -> None:
+    """An idle group's log may never again reach the index of an entry that a leader has replaced."""
+    rng = SeededRng(seed)
+    disk = FaultyDisk(rng)
+    wal, logs, covered = open_wal(disk), [[], []], [0, 0]
+    for term in range(1, 40):
+        partition = rng.below(2)
+        log = logs[partition]
+        first = covered[partition] + 1 + rng.below(len(log) - covered[partition] + 1)
+        log[first - 1 :] = [entry(first + at, term) for at in range(1 + rng.below(6))]
+        wal.add_entries(partition, log[first - 1 :])
+        wal.write()
+        if rng.below(2):
+            wal.roll()
+        if rng.below(2):
+            covered[partition] += 1 + rng.below(len(log) - covered[partition])
+            wal.add_snapshot(partition, covered[partition], log[covered[partition] - 1].term)
+            wal.write()
+        wal.sync()
+        if rng.below(2):
+            wal.recycle()
+        if not rng.below(4):
+            disk = disk.after_power_loss()
+            wal = open_wal(disk)
+            assert wal.recovered[partition].entries == log[covered[partition] :]
+        assert all([covered[each] < len(logs[each]) for each in wal.pinning()])
+
+
 def test_closed_segments_report_allocated_and_used_bytes() -> None:
     disk = FaultyDisk(SeededRng(1))
     wal = open_wal(disk)
