@@ -40,9 +40,12 @@ FILES_WITH_LIBRARIES = (
     "tests/tools/http/api/test_proxy.py",
     "tests/tools/http/dashboard/test_changing_cluster.py",
     "tests/tools/http/dashboard/test_cluster_pages.py",
+    "tests/tools/http/dashboard/test_console.py",
+    "tests/tools/http/dashboard/test_deleting.py",
     "tests/tools/http/dashboard/test_editing.py",
     "tests/tools/http/dashboard/test_looking.py",
     "tests/tools/http/dashboard/test_server_pages.py",
+    "tests/tools/http/dashboard/test_true_figures.py",
     "tests/tools/http/test_command.py",
     "tests/client/test_libraries.py",
 )
