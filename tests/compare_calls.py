@@ -185,6 +185,7 @@ CLUSTER_CALLS: Final = """
     ASKING
     CLUSTER FAILOVER
 """
+NEW_NODE_CALLS: Final = ("CLUSTER ADDSLOTS 1", "CLUSTER ADDSLOTSRANGE 2 3", "CLUSTER RESET")
 
 REFUSALS: Final = (
     b"Cursor not found",  # its IDs are random, so no fixed call can name one
@@ -317,6 +318,15 @@ def cluster_calls(local_cluster: LocalCluster) -> Compared:
         yield argv, reply, others
 
 
+def new_node_calls(directory: Path) -> Compared:
+    """Send the commands that only a node without a cluster accepts."""
+    one, other = [ServerProcess(directory / name, "--cluster-enabled", "yes") for name in "ab"]
+    one.is_interpreted = True
+    with one, other, BytesClient(one.port) as first, BytesClient(other.port) as second:
+        for argv in map(split, NEW_NODE_CALLS):
+            yield argv, first.call(argv), second.call(argv)
+
+
 def scan_own_slot(node: LocalNode) -> object:
     """Return the reply to a CLUSTERSCAN of a slot that the node leads."""
     [[slot, _]] = node.call("CLUSTER", "SLOT-STATS", "ORDERBY", "key-count", "LIMIT", "1")
@@ -382,6 +392,7 @@ def main() -> int:
             findings.record(sessions(one.server, other.server))
             findings.record(node_scripts(one.path, other.path))
             findings.record(other_calls(one, other))
+        findings.record(new_node_calls(directory))
         local_cluster = LocalCluster(directory)
         local_cluster.nodes[0].is_interpreted = True
         with local_cluster:
