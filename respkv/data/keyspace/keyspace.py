@@ -845,7 +845,7 @@ class Keyspace:
 
         The replaced keyspace must no longer be in use: its data is queued for lazy freeing.
         """
-        replaced._release_data()
+        replaced.release_data()
         self.node = replaced.node
         self.local, replaced.local = replaced.local, LocalState()
         self.local.seen_expired.clear()
@@ -863,11 +863,12 @@ class Keyspace:
 
     def drop_data(self) -> None:
         """Queue all keys for lazy freeing, before another keyspace is built to replace this one."""
-        self._release_data()
+        self.release_data()
         backing = self.backing.another()
         self.use_backing(backing, Database(backing))
 
-    def _release_data(self) -> None:
+    def release_data(self) -> None:
+        """Give up the files, also those of a split; the keyspace is unusable afterwards."""
         self.abort_split()
         self.backing.close()  # first, so that no `KeyWalk` holds files it will not read
         for database in self.databases.values():

@@ -64,17 +64,12 @@ def drop_results(speculation: Speculation, keyspace: Keyspace, undone: ScriptUnd
     return Undo(cost_ms, traits_of(argv), speculation.pop_running_call(), error_line)
 
 
-def rebuilding(
-    dropped: Keyspace, loading: Steps[Keyspace], entries: Iterator[Entry], runtime: Runtime
-) -> Steps[Keyspace]:
-    """Return the keyspace of `loading` with all later entries, committed or not.
+def replaying(keyspace: Keyspace, entries: Iterator[Entry], runtime: Runtime) -> Steps[None]:
+    """Apply all entries after a saved state, committed or not.
 
     Raises:
         LogDamaged, OSError: a file cannot be read.
     """
-    yield from _freeing_dropped(dropped)  # two indexes may not fit into the memory limit
-    keyspace = yield from loading
-    keyspace.node = dropped.node  # a split in progress needs the files of its child
     time_slice = TimeSlice(runtime, SLICE_MS)
     for entry in entries:
         replay = EntryReplay(keyspace, entry, None, None, time_slice)
@@ -82,16 +77,16 @@ def rebuilding(
         while not is_finished:
             time_slice.begin()
             is_finished = replay.run()
-            yield from _freeing_dropped(keyspace)
+            child, keyspace.split_off = keyspace.split_off, None
+            if child is not None:  # the first run of this entry has started it
+                child.drop_data()
+                yield from freeing_dropped(child)
+            yield from freeing_dropped(keyspace)
             yield 0
-        child, keyspace.split_off = keyspace.split_off, None
-        if child is not None:  # the first run of this entry has started it
-            child.drop_data()
-            yield from _freeing_dropped(child)
-    return keyspace
 
 
-def _freeing_dropped(keyspace: Keyspace) -> Steps[None]:
+def freeing_dropped(keyspace: Keyspace) -> Steps[None]:
+    """Free the memory that `Keyspace.drop_data` has queued."""
     while keyspace.free_some(FREED_PER_STEP):
         yield 0
 

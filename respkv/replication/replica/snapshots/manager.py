@@ -21,7 +21,7 @@ from respkv.data.storage.damage import damage_in, is_shortage
 from respkv.replication.consensus.configuration import Configuration, decode_configuration
 from respkv.replication.consensus.raft import LEADER
 from respkv.replication.replica.core.keyspace_state import DIVERGED, UNDOING
-from respkv.replication.replica.execution.undo import FREED_PER_STEP, rebuilding
+from respkv.replication.replica.execution.undo import FREED_PER_STEP, freeing_dropped, replaying
 from respkv.replication.replica.protocol.snapshot_transfer import (
     SnapshotAck,
     SnapshotChunk,
@@ -212,15 +212,20 @@ class SnapshotManager:
 
     def _undoing(self, state: SnapshotName, backing: Backing) -> Work[None]:
         replica = self.replica
-        loading = loading_state(backing, state, replica.initial_databases)
-        entries = self._entries_after(state.index)
+        keyspace: Keyspace | None = None
         try:
-            keyspace = yield from rebuilding(replica.keyspace, loading, entries, replica.runtime)
+            yield from freeing_dropped(replica.keyspace)  # two indexes may not fit into memory
+            keyspace = yield from loading_state(backing, state, replica.initial_databases)
+            keyspace.node = replica.keyspace.node  # a split in progress needs its child's files
+            yield from replaying(keyspace, self._entries_after(state.index), replica.runtime)
         except (LogDamaged, OSError) as error:
             self.recovery.begin(damage_in(error, self._directory))
-            return
-        if replica.state.value == UNDOING:
-            replica.end_undo(keyspace)
+        else:
+            if replica.state.value == UNDOING:
+                replica.end_undo(keyspace)
+        finally:
+            if keyspace is not None and keyspace is not replica.keyspace:
+                keyspace.release_data()  # a replayed split has other stores than `backing`
 
     def _entries_after(self, index: int) -> Iterator[Entry]:
         replica, log = self.replica, self.replica.raft.log

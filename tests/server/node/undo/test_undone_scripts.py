@@ -9,6 +9,7 @@ from tests.replication.cluster.split.splits import partitions_at, request_split,
 from tests.replication.cluster.split.test_split import assert_filled, fill, one_partition
 from tests.server.node.replicated.test_batches_with_scripts import send_together
 from tests.server.node.undo.calls import JOBS, KEYS, MOVE, TOO_MANY, UNDONE, undo_count
+from tests.simulation.model.saved_states import misplaced_files
 
 pytestmark = pytest.mark.slow
 
@@ -255,6 +256,31 @@ def test_a_split_keeps_its_keys(count, phase):
         assert UNDONE in str(leader.call("EVAL", MOVE, "2", "{b}due", "{b}queue"))
         wait_for_split(cluster, 2)
         assert_filled(cluster, others=1)
+
+
+@pytest.mark.parametrize("phase", ["copying", "done"])
+def test_an_undo_that_is_given_up_leaves_no_file_of_the_split_that_it_replayed(phase):
+    with one_partition() as cluster:
+        fill(cluster)
+        leader = cluster.leader_of(b"{b}")
+        leader.call("RPUSH", "{b}due", *JOBS)
+        machine = leader.machine
+        machine.node.runtime.storage.volume.buffer_bytes = 1
+        machine.node.mode.is_log_needed = lambda _: True  # delays its checkpoints
+        leader.raw_client().send("RESPKV.MEMBERS", "PARTITIONS", "2")
+        while not machine.member.splits.progress()[1]:
+            cluster.advance(0.001)
+        while phase == "done" and partitions_at(leader) == 1:
+            cluster.advance(0.001)
+        leader.raw_client().send("EVAL", MOVE, "2", "{b}due", "{b}queue")
+        wait_until(lambda: machine.snapshot_managers[0].saved.pinned, "no rebuild")
+        assert machine.groups[0].state.value == UNDOING
+        machine.groups[0].give_up_proposals()
+        del machine.node.mode.is_log_needed
+        wait_for_split(cluster, 2)
+        assert_filled(cluster, others=1)
+        cluster.advance(5)
+        assert misplaced_files(machine) == []
 
 
 def test_the_unsaved_child_of_a_split_gets_its_keys_from_another_replica():
