@@ -17,7 +17,6 @@ from typing import Final
 from mypy_extensions import mypyc_attr
 
 from respkv.data.keyspace.cache.miss_sample import MissSample
-from respkv.data.keyspace.cache.position_map import PositionMap
 from respkv.data.keyspace.cache.sharded_dict import ShardedDict
 from respkv.data.keyspace.cache.value_records import (
     ATTACHED_ELEMENTS,
@@ -211,7 +210,7 @@ class Cache:
 
     def __init__(self, table: Table, budget: CacheBudget) -> None:
         self.by_key: ShardedDict[bytes, CachedKey] = ShardedDict()
-        self.by_position: PositionMap[CachedKey] = PositionMap()
+        self.by_position: ShardedDict[int, CachedKey] = ShardedDict()
         self.table = table
         self.budget = budget
         self.epoch: int = 1  # counts the checkpoints
@@ -235,7 +234,7 @@ class Cache:
         assert len(keys) == len(self.by_position) <= self.table.count
         for cached in keys:
             assert self.by_key[cached.key] is cached
-            assert self.by_position.get(cached.position) is cached
+            assert self.by_position[cached.position] is cached
             assert cached.is_pinned != self._evictable.holds(cached)
         epochs = [cached.dirty_in for cached in keys if cached.dirty_in != CLEAN]
         assert self.dirty_count == len(epochs)

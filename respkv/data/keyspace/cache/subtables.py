@@ -300,7 +300,9 @@ class Subtable(Cache):
         return keys, values
 
     def _cached_at(self, position: int) -> CachedKey | None:
-        cached, source = self.by_position.get(position), self._source
+        listed, source = self._evictable.keys, self._source
+        is_in_order = position < len(listed) and listed[position].position == position
+        cached = listed[position] if is_in_order else self.by_position.get(position)
         if cached is not None:
             cached.is_used = True
         elif source is not None and (cached := source._cached_at(position)) is not None:
