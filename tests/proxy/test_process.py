@@ -72,11 +72,13 @@ def test_tls_gives_no_login_and_survives_a_pinned_half_close(tmp_path) -> None:
     options = "--tls-port", str(port), "--tls-auth-clients-user", "CN", *of_node
     with ServerProcess(tmp_path / "data", *options) as server, Client(server.port) as direct:
         assert direct.pipeline("ACL SETUSER admin on ~* +@all") == [b"OK"]
-        with ProxyProcess(tmp_path, [port], *of_proxy) as proxy, Client(proxy.port) as client:
-            assert client.call("ACL", "WHOAMI") == b"default"
-            client.send_all("CLIENT REPLY ON", "INCR n")
-            client.socket.shutdown(socket.SHUT_WR)
-            assert client.replies(3) == [b"OK", 1, "closed"]
+        with ProxyProcess(tmp_path, [port], *of_proxy) as proxy:
+            for count in range(1, 30):  # the last reply may arrive together with the node's EOF
+                with Client(proxy.port) as client:
+                    assert client.call("ACL", "WHOAMI") == b"default"
+                    client.send_all("CLIENT REPLY ON", "INCR n")
+                    client.socket.shutdown(socket.SHUT_WR)
+                    assert client.replies(3) == [b"OK", count, "closed"]
             assert "Traceback" not in proxy.log_text()
 
 

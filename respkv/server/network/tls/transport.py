@@ -219,6 +219,8 @@ class TlsTransport:
             except ssl.SSLWantReadError:  # incomplete record
                 if at == len(records):
                     break
+            except ssl.SSLZeroReturnError:  # EOF, once this side has sent close_notify too
+                is_eof = True
             except ssl.SSLError as error:
                 self._fail(error)
                 return
