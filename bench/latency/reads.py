@@ -1,6 +1,9 @@
 """The scenario `reads`: `read-consistency local` beside the default, with clients in three zones."""
 
+import json
 import signal
+import subprocess
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -13,12 +16,12 @@ from random import Random
 from bench.applications.driver import flush, run_units, send_to_all
 from bench.applications.units import prepare_streams
 from bench.applications.workloads import Unit
+from bench.harness import delays
 from bench.harness.bench import Bench
 from bench.harness.client import Client, percentile, probe
 from bench.harness.processes import Build
 from bench.harness.three_nodes import ReplicatedNodes, RespNodes
 from bench.latency.loads import KEYS, VALUE_BYTES, Mix, Request, deployed, read, script, write
-from bench.latency.virtual import virtual_figures
 from bench.report import BASELINE, Figure
 from bench.storage.meters import Figures
 
@@ -169,7 +172,18 @@ def reads(bench: Bench) -> list[Figure]:
     if figures:
         replace(bench, builds=bench.builds + local).run_rounds("reads", measure)
     found = [each for row in figures.values() for each in _with_ratios(row.all(), own)]
-    return found + (virtual_figures(bench, READS) if VIRTUAL in selected else [])
+    return found + (_virtual_figures(bench) if VIRTUAL in selected else [])
+
+
+def _virtual_figures(bench: Bench) -> list[Figure]:
+    active = delays.active()
+    assert active is not None
+    load = active.rtt_ms, active.sync_ms, max(bench.rates), READS, KEYS, bench.rng.getrandbits(32)
+    command = [sys.executable, "-m", "bench.latency.virtual", json.dumps(load)]
+    figures = {name: Figure(f"{_MIX} SET: median {name}", "virtual ms") for name in ("GET", "SET")}
+    for name, consistency, median_ms in json.loads(subprocess.check_output(command)):
+        figures[name].add(f"simulated, {consistency}", median_ms)
+    return list(figures.values())
 
 
 def _with_ratios(figures: list[Figure], builds: list[Build]) -> Iterator[Figure]:
