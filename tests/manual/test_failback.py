@@ -15,6 +15,7 @@ SERVER = (
     "cluster-secret --cluster-election-timeout-ms 2000"
 )
 CLUSTER = "--cluster-enabled yes --cluster-replication-factor {} --cluster-partitions 2"
+ALONE = " --cluster-peers 10.0.0.1:6379"
 FOUNDERS = '--cluster-peers "10.0.0.1:6379 10.0.0.3:6379"'
 
 
@@ -42,7 +43,9 @@ def test_old_nodes_take_no_write_and_get_all_data(operator, first, mode, is_shar
     count = 2 if first else 1
     east, west = ["10.0.0.1", "10.0.0.3"][:count], ["10.0.0.2", "10.0.0.4"][:count]
     operator.run('export RESPKV_REQUIREPASS_FILE="$PWD/password"')
-    operator.install(f"{SERVER} {mode} --cluster-zone east --bind 10.0.0.1 {first}")
+    operator.install(
+        f"{SERVER} {mode} --cluster-zone east --bind 10.0.0.1 {first or (mode and ALONE)}"
+    )
     operator.run("respkv wait-ready --host 10.0.0.1")
     if not (first or mode):
         operator.run("respkv cluster grow --host 10.0.0.1")

@@ -23,7 +23,7 @@ from respkv.base.system.cgroup import cgroup_memory_limits
 from respkv.base.system.portable import NowaitRead
 from respkv.base.system.posix import Posix
 
-_libc: Final = ctypes.CDLL(None)
+_libc: Final = ctypes.CDLL(None, use_errno=True)
 _SYNC_FILE_RANGE_WRITE: Final = 2
 _PR_SET_PDEATHSIG: Final = 1
 _PR_SET_CHILD_SUBREAPER: Final = 36
@@ -115,9 +115,8 @@ class Linux(Posix):
     def nowait_read(self) -> NowaitRead | None:
         if _passes_flags():
             return NowaitRead(os.preadv, lambda view: (view,), _RWF_NOWAIT)
-        libc = ctypes.CDLL(None, use_errno=True)
         # The offset has 64 bits in glibc's first function, and in musl's second.
-        function = getattr(libc, "preadv64v2", None) or getattr(libc, "preadv2", None)
+        function = getattr(_libc, "preadv64v2", None) or getattr(_libc, "preadv2", None)
         if function is None:
             return None
         function.restype = ctypes.c_ssize_t
@@ -236,7 +235,7 @@ class Linux(Posix):
     def disable_huge_pages(self) -> None:
         self._wants_huge_pages = False
         arguments = map(ctypes.c_ulong, (1, 0, 0, 0))  # the kernel checks the unused ones
-        if ctypes.CDLL(None, use_errno=True).prctl(_PR_SET_THP_DISABLE, *arguments):
+        if _libc.prctl(_PR_SET_THP_DISABLE, *arguments):
             raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
     def use_huge_pages(self) -> Iterator[float]:

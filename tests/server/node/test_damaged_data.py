@@ -129,10 +129,12 @@ def test_a_lost_key_can_be_deleted_and_used_in_one_request(server, lines) -> Non
 
 
 def test_a_replay_that_needs_a_lost_value_presents_no_wrong_one(server: ServerProcess) -> None:
-    lines = "SET copy old|COPY key copy REPLACE|APPEND key !|RENAME copy renamed|SET copy new|"
-    lines += "WATCH key|MULTI|SET watching 1|EXEC|WATCH other|MULTI|SET unrelated 1|EXEC"
+    lines = "SET copy old|COPY key copy REPLACE|APPEND key !|RENAME copy renamed|SET copy new"
     with Client(server.port) as client:
         client.pipeline(*lines.split("|"))
+        for watched, written in ("key", "watching"), ("other", "unrelated"):
+            client.call("WATCH", watched)  # in EXEC's batch it could not fail, and is not logged
+            client.pipeline("MULTI", f"SET {written} 1", "EXEC")
     restart_damaged(server)
     for _ in range(2):
         with Client(server.port) as client:

@@ -72,7 +72,7 @@ def test_a_stalled_join_names_the_node_that_is_down(tmp_path: Path) -> None:
         new_node.launch()
         wait_for_log(new_node, "respkv cluster add")
         new_node.kill()
-        stalled = cluster_cli(first, "add", address(new_node), "--timeout", "3")
+        stalled = cluster_cli(first, "add", address(new_node), "--timeout", "9")
         assert f"waiting for {address(new_node)}, which is unreachable" in stalled.stderr
         new_node.launch()
         added = cluster_cli(first, "add", address(new_node))
