@@ -1,6 +1,7 @@
 """The scenario `reads`: `read-consistency local` beside the default, with clients in three zones."""
 
 import json
+import os
 import signal
 import subprocess
 import sys
@@ -181,7 +182,8 @@ def _virtual_figures(bench: Bench) -> list[Figure]:
     load = active.rtt_ms, active.sync_ms, max(bench.rates), READS, KEYS, bench.rng.getrandbits(32)
     command = [sys.executable, "-m", "bench.latency.virtual", json.dumps(load)]
     figures = {name: Figure(f"{_MIX} SET: median {name}", "virtual ms") for name in ("GET", "SET")}
-    for name, consistency, median_ms in json.loads(subprocess.check_output(command)):
+    printed = subprocess.check_output(command, env={**os.environ, "RESPKV_COMPILED": "no"})
+    for name, consistency, median_ms in json.loads(printed):
         figures[name].add(f"simulated, {consistency}", median_ms)
     return list(figures.values())
 
