@@ -423,7 +423,7 @@ def encode_into(reply: Reply, resp: int, parts: list[bytes]) -> None:
     elif isinstance(reply, bytearray):
         parts.append(bulk(bytes(reply)))
     elif isinstance(reply, dict):
-        parts.append(b"*%d\r\n" % (2 * len(reply)) if resp == 2 else b"%%%d\r\n" % len(reply))
+        parts.append(map_header(len(reply), resp))
         for entry in reply.items():
             encode_items(entry, resp, parts)
     elif isinstance(reply, DoubleText):

@@ -26,6 +26,7 @@ from respkv.data.wire.reply import (
     encode_items,
     encode_pairs,
     interleave,
+    map_header,
 )
 
 LONG_ITEMS: Final = 20_000  # fewer take only a few milliseconds
@@ -99,7 +100,7 @@ class StreamedReply:
         elif isinstance(reply, MapReply):
             count = len(reply.keys)
             self._prepare_pairs(reply.keys, reply.values)
-            self._header = b"*%d\r\n" % (2 * count) if self._resp == 2 else b"%%%d\r\n" % count
+            self._header = map_header(count, self._resp)
         elif isinstance(reply, PairMap) and _has_parts(reply):
             self._header = (b"*%d\r\n" if self._resp == 2 else b"%%%d\r\n") % len(reply.items)
             for pair in reply.items[::-1]:
