@@ -74,7 +74,7 @@ class Terminal:
             done = subprocess.run(
                 words, capture_output=True, text=True, timeout=WAIT_TIMEOUT_SECONDS, **self._place()
             )
-            assert done.returncode == (3 if "Left 1 key" in shown else 0), (
+            assert done.returncode == (3 if "1 key alone" in shown else 0), (
                 f"{command}\n{done.stdout}{done.stderr}"
             )
             assert is_as_shown(done.stdout, shown), f"{command}\n{done.stdout}"
@@ -159,6 +159,12 @@ def test_each_runbook_restores_lost_data_and_keeps_live_data(
     production.set("user:10", "changed since")
     wait_until_stored()
     terminal.follow("Undo a bad deploy")
+    production.set("wallet:1", 100)
+    with redis.Redis(port=first.port, username="canary", password="secret") as canary:
+        canary.set("wallet:1", 999)
+    production.incrby("wallet:1", 5)
+    terminal.follow("Busy counters")
+    assert production.getdel("wallet:1") == "1004"
     production.acl_deluser("canary")
     assert production.getdel("old:user:10") == "changed since"
     assert contents(production) == before_flush

@@ -4,8 +4,22 @@ from tests.planted_bugs.bug import PlantedBug
 
 FOLLOW = "tests/tools/backup/test_follow.py::"
 UNDO = "tests/tools/backup/test_undo.py::"
+REPLAY = "tests/tools/backup/test_undo_replay.py::"
+BUSY = "tests/tools/backup/test_undo_busy.py::"
 
 BUGS = [
+    PlantedBug(
+        "undo replays a repeat under RESPKV.ONCE",
+        "tools/backup/undo/trace.py",
+        [("call = call_to_run(keyspace, argv)", "call = unwrapped(argv)")],
+        test=REPLAY + "test_each_key_ends_as_on_a_server_that_the_bad_user_never_reached",
+    ),
+    PlantedBug(
+        "undo ends the pause of another client",
+        "tools/backup/undo/pause.py",
+        [("return left_ms > 0 and", "return False and")],
+        test=BUSY + "test_the_pause_of_somebody_else_is_not_ended",
+    ),
     PlantedBug(
         "undo writes keys that have changed since the tool's last read",
         "data/commands/generic/restores.py",

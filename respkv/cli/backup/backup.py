@@ -32,8 +32,8 @@ def backup(arguments: list[str]) -> int:
     options = common.parse(parser, arguments)
     if options.subcommand == "prune" and options.keep is None and options.keep_last is None:
         parser.error("state what to keep: --keep DURATION, --keep-last NUMBER, or both")
-    if options.subcommand in ("list", "verify", "copy", "prune"):
-        common.check_no_login(parser, options)
+    if options.subcommand in ("list", "verify", "copy", "prune", "log"):
+        common.check_offline(parser, options)
     return common.run_reporting_errors("respkv backup", options, options.run)
 
 

@@ -32,6 +32,8 @@ def shared_options() -> argparse.ArgumentParser:
     drop_service_variables()
     shared = argparse.ArgumentParser(add_help=False)
     add_options(shared)
+    address = shared.get_default("host"), shared.get_default("port")
+    shared.set_defaults(host=None, port=None, default_address=address)  # see `parse`
     shared.add_argument("--json", action="store_true", help="print the result as JSON")
     return shared
 
@@ -83,11 +85,15 @@ def parse_user(text: str) -> str:
     return text
 
 
-def check_no_login(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:
-    """For a tool that connects to no server: refuse --user, unless it has a password.
+def check_offline(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:
+    """For a tool that connects to no server: refuse an address, and --user without a password.
 
     A script may pass the same login to all tools, so that only gets a warning.
     """
+    if options.has_address:
+        parser.error(
+            "this command reads only stored data, and connects to no server; omit --host and --port"
+        )
     message = (
         "--user is a login and no filter, and this command connects to no server; to find a "
         "user's writes, run respkv backup log --user"
@@ -165,6 +171,10 @@ def parse(
         tls = tls_context(options, reloads=True)
     except ValueError as error:
         parser.error(str(error))
+    options.has_address = options.host is not None or options.port is not None
+    host, port = options.default_address
+    options.host = host if options.host is None else options.host
+    options.port = port if options.port is None else options.port
     options.target = Target(options.host, options.port, options.password, 5.0, tls, options.user)
     if options.password and options.password == current_file_password():
         options.target.reread_password = current_file_password

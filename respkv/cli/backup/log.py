@@ -20,12 +20,11 @@ from respkv.tools.backup.history.stored import StoredHistories
 from respkv.tools.backup.history.survivors import history_of_directories
 from respkv.tools.backup.history.writes import EVENT, Write, parse_command_name
 from respkv.tools.backup.store import open_store
-from respkv.tools.backup.times import format_time
+from respkv.tools.backup.times import format_deadline, format_time
 from respkv.tools.http.codec.values import text_or_base64
 
 KEYS_SHOWN: Final = 5
 ARGUMENTS_SHOWN: Final = 50
-_LAST_TIME_MS: Final = 253_402_300_799_999  # in the year 9999; a deadline may be later
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -157,7 +156,7 @@ def _fields(write: Write, has_values: bool) -> dict[str, Any]:
     }
     if has_values:
         fields["arguments"] = list(map(text_or_base64, write.argv[1:]))
-        fields["expires"] = [_expiry(each) if each else None for each in write.deadlines]
+        fields["expires"] = [format_deadline(each) if each else None for each in write.deadlines]
     return fields
 
 
@@ -171,14 +170,12 @@ def _line(write: Write, has_values: bool) -> str:
     if len(rest) > limit:
         words.append(f"(and {len(rest) - limit:,} more {noun})")
     deadlines = [each for each in zip(write.named_keys(), write.deadlines, strict=False) if each[1]]
-    words += [f" ({_quoted(key)} expires {_expiry(at)})" for key, at in deadlines[:KEYS_SHOWN]]
+    words += [
+        f" ({_quoted(key)} expires {format_deadline(at)})" for key, at in deadlines[:KEYS_SHOWN]
+    ]
     time, user = format_time(write.time_ms), _quoted(write.user or b"-")
     write_id = "-" if write.id.step == EVENT else str(write.id)
     return f"{write_id:18}  {time}  {write.db:2}  {user:10}  {' '.join(words)}"
-
-
-def _expiry(time_ms: int) -> str:
-    return format_time(time_ms) if time_ms <= _LAST_TIME_MS else f"@{time_ms}"
 
 
 def _quoted(word: bytes) -> str:

@@ -32,7 +32,7 @@ _NO_DEFAULT_USER: Final = (
     "and set it with ACL SETUSER."
 )
 _NOT_FOR_UNDO: Final = (
-    "from-dir", "at", "before", "every-write", "generation", "match", "keep-existing", "db",
+    "from-dir", "at", "before", "every-write", "generation", "keep-existing", "db",
     "shift-deadlines", "no-users", "no-indexes",
 )  # fmt: skip
 _KEYS_SHOWN: Final = 20
@@ -56,12 +56,21 @@ def restore(arguments: list[str]) -> int:
 
 
 def _check_undo_options(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:
+    if options.pause and not options.replay:
+        parser.error("--pause requires --replay; no other restore needs to pause clients")
+    if options.replay and not (options.undo_user and options.match):
+        parser.error(
+            "--replay requires --undo-user, and --match for the keys whose increments may be "
+            "replayed; use --match '*' for all keys"
+        )
     if not options.undo_user:
         if options.since or options.until:
             parser.error("--since and --until require --undo-user; choose a moment with --at")
         return
     if not options.since:
         parser.error("--undo-user requires --since TIME; respkv backup log --user finds it")
+    if options.match and not options.replay:
+        parser.error("--match cannot be combined with --undo-user, except for --replay")
     for name in _NOT_FOR_UNDO:
         value = getattr(options, name.replace("-", "_"))
         if value is not None and value is not False:
@@ -79,7 +88,9 @@ def _parser() -> argparse.ArgumentParser:
     add_moment_options(parser)
     add = parser.add_argument
     common.add_match_option(
-        parser, "restore only these keys, into a live deployment, replacing keys of the same name"
+        parser,
+        "restore only these keys, into a live deployment, replacing keys of the same name; with "
+        "--replay: the keys whose increments may be replayed",
     )
     add("--keep-existing", action="store_true", help="with --match: do not replace any key")
     add(
@@ -90,6 +101,17 @@ def _parser() -> argparse.ArgumentParser:
         "written since; exit with 3 if any such conflicts remain",
     )
     common.add_period_options(parser, "with --undo-user: the writes")
+    add(
+        "--replay",
+        action="store_true",
+        help="with --undo-user and --match: give a key that was only incremented since its old "
+        "state plus those increments",
+    )
+    add(
+        "--pause",
+        action="store_true",
+        help="with --replay: if keys are too busy, pause writes for at most a second per partition",
+    )
     add(
         "--prefix",
         metavar="TEXT",

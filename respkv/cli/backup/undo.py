@@ -9,6 +9,7 @@ from contextlib import ExitStack, closing
 from typing import Any, Final
 
 from respkv.cli.backup import common
+from respkv.cli.backup.undo_values import Values
 from respkv.tools.admin.formatting import plural, shown
 from respkv.tools.backup.errors import BackupError
 from respkv.tools.backup.fence import Fence
@@ -16,6 +17,7 @@ from respkv.tools.backup.restore import unfinished_restore
 from respkv.tools.backup.store import open_store
 from respkv.tools.backup.times import format_time
 from respkv.tools.backup.undo.live_log import LiveLog
+from respkv.tools.backup.undo.pause import Pause
 from respkv.tools.backup.undo.trace import RUN_PREFIX, Selection
 from respkv.tools.backup.undo.undo import Conflict, Undo, UndoOutcome
 from respkv.tools.http.codec.values import text_or_base64
@@ -36,17 +38,22 @@ def run(options: argparse.Namespace) -> int:
     """Undo, and return the exit status."""
     since_ms, until_ms = common.period(options)
     assert since_ms is not None
-    selection = Selection(os.fsencode(options.undo_user), since_ms, until_ms)
+    selection = Selection(os.fsencode(options.undo_user), since_ms, until_ms, options.match)
     with ExitStack() as resources:
         router = resources.enter_context(closing(Router(options.target, options.timeout)))
         target_status(router)  # which refuses a target that cannot undo
         fence = Fence(router, RUN_PREFIX)
         unfinished_restore(router, None)
         log = LiveLog(open_store(options.url), since_ms, options.target, options.timeout, resources)
-        undo = Undo(log, selection, router, None if options.dry_run else fence, resources)
+        values = resources.enter_context(closing(Values(options.json)))
+        shows_values = options.dry_run and options.replay
         if options.dry_run:
+            on_undone = values.add if shows_values else None
+            undo = Undo(log, selection, router, None, resources, on_undone=on_undone)
             undo.run(os.fsencode(options.prefix or ""))
         else:
+            pause = Pause(router) if options.pause else None
+            undo = Undo(log, selection, router, fence, resources, pause)
             _run_fenced(undo, fence, options)
         findings = undo.outcome.findings
         may_have_written = findings.has_user or findings.unjudged or log.gaps
@@ -55,21 +62,27 @@ def run(options: argparse.Namespace) -> int:
                 f"there is no user {options.undo_user!r}, and the log has no write of that name in "
                 "that time: respkv backup log shows who wrote when"
             )
-    outcome, end_ms = undo.outcome, min(log.gaps.values(), default=None)
+        outcome, end_ms = undo.outcome, min(log.gaps.values(), default=None)
+        earlier = _earlier_writes(log, selection)
     is_cut_short = end_ms is not None and (until_ms is None or until_ms > end_ms)
     warnings = _warnings(outcome, end_ms if is_cut_short else None)
     is_complete = not (outcome.conflicts or warnings)
+    warnings += earlier  # the period is the operator's choice
     result = {
         "restored": outcome.restored,
         "deleted": outcome.deleted,
         "unchanged": outcome.unchanged,
+        "replayed": outcome.replayed,
+        "increments": outcome.increments,
+        **({"values": values.listed()} if shows_values else {}),
         "conflicts": [_fields(each, options) for each in outcome.conflicts],
         "unjudged": outcome.findings.unjudged,
         "complete": is_complete,
         "warnings": warnings,
         "dry_run": options.dry_run,
     }
-    lines = _summary(outcome, options) + [f"Warning: {each}" for each in warnings]
+    lines = _summary(outcome, options, [] if options.json else values.listed())
+    lines += [f"Warning: {each}" for each in warnings]
     common.show(options, result, lines)
     return 0 if is_complete else INCOMPLETE
 
@@ -86,6 +99,20 @@ def _run_fenced(undo: Undo, fence: Fence, options: argparse.Namespace) -> None:
         if isinstance(error, KeyboardInterrupt):
             print(f"respkv restore: interrupted. {note}", file=sys.stderr)
         raise
+
+
+def _earlier_writes(log: LiveLog, selection: Selection) -> list[str]:
+    """Return a warning if the user has written before the period. The undo itself is over."""
+    try:
+        time_ms = log.first_write_ms(selection.user, selection.since_ms)
+    except (BackupError, OSError) as error:
+        return [f"Could not search the backup for earlier writes of this user: {error}."]
+    if time_ms is None:
+        return []
+    return [
+        "This user also wrote before --since, which this run leaves as it is. To undo those "
+        f"writes too, repeat with --since {format_time(time_ms)}"
+    ]
 
 
 def _period(options: argparse.Namespace) -> str:
@@ -116,7 +143,7 @@ def _fields(conflict: Conflict, options: argparse.Namespace) -> dict[str, Any]:
     }
 
 
-def _summary(outcome: UndoOutcome, options: argparse.Namespace) -> list[str]:
+def _summary(outcome: UndoOutcome, options: argparse.Namespace, values: list[str]) -> list[str]:
     is_dry_run, conflicts = options.dry_run, outcome.conflicts
     restored, deleted = plural(outcome.restored, "key"), plural(outcome.deleted, "key")
     lines = [f"Restored {restored}, and deleted {deleted}."]
@@ -124,6 +151,11 @@ def _summary(outcome: UndoOutcome, options: argparse.Namespace) -> list[str]:
         lines = [f"Nothing was written. This would restore {restored}, and delete {deleted}."]
     if outcome.unchanged:
         lines.append(f"Already in the old state: {plural(outcome.unchanged, 'key')}.")
+    if outcome.replayed:
+        increments, keys = plural(outcome.increments, "increment"), plural(outcome.replayed, "key")
+        lines.append(f"{'It would replay' if is_dry_run else 'Replayed'} {increments} on {keys}.")
+    if values:
+        lines += ["Each key's present and resulting value; --json gives them whole:", *values]
     if not (outcome.restored or outcome.deleted or outcome.unchanged or conflicts):
         lines.append(
             f"Found no write of {options.undo_user!r} in that time that is left to undo. respkv "
@@ -143,6 +175,11 @@ def _summary(outcome: UndoOutcome, options: argparse.Namespace) -> list[str]:
         lines.append(f"  These are the first {_KEYS_SHOWN}; --json lists all.")
     lines.append("This shows their history, as far as the backup has it:")
     lines.append(f"  {_history_command(conflicts[:_KEYS_SHOWN], options)}")
+    if outcome.findings.has_unmatched:
+        lines.append(
+            "To keep later increments on top of the old states, name those keys with --replay "
+            "--match PATTERN, and check the result with --dry-run."
+        )
     if not options.prefix:
         lines.append(f"To get their old states too, repeat with {_period(options)} --prefix old:")
     return lines

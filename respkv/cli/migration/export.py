@@ -32,7 +32,7 @@ def export(arguments: list[str]) -> int:
         parser.error("a past moment requires --from-backup URL")
     check_moment_options(parser, options)
     if options.url or options.from_dir:
-        common.check_no_login(parser, options)
+        common.check_offline(parser, options)
     if options.follow is not None:
         server = parse_server(parser, options.follow, TARGET_PASSWORD)
         if options.file or options.dialect or server.db:

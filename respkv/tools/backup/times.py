@@ -21,6 +21,7 @@ _LAYOUTS: Final = (
 )
 _EPOCH: Final = datetime.fromtimestamp(0, UTC)
 _MILLISECOND: Final = timedelta(milliseconds=1)
+_LAST_TIME_MS: Final = 253_402_300_799_999  # in the year 9999
 
 
 def now_ms() -> int:
@@ -93,6 +94,11 @@ def format_time(time_ms: int) -> str:
     """Return Unix milliseconds in ISO 8601, in UTC."""
     moment = _EPOCH + time_ms * _MILLISECOND
     return moment.isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+def format_deadline(time_ms: int) -> str:
+    """Like `format_time`, for a deadline, which may be too late for that."""
+    return format_time(time_ms) if time_ms <= _LAST_TIME_MS else f"@{time_ms}"
 
 
 def format_duration(duration_ms: int) -> str:

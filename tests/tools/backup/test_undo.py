@@ -24,7 +24,7 @@ from tests.tools.backup.tools import (
     run,
     wait_past,
 )
-from tests.tools.backup.undoing import logged_in, undo
+from tests.tools.backup.undoing import conflicts_of, logged_in, undo
 
 pytestmark = pytest.mark.system
 
@@ -39,10 +39,6 @@ def bad(source):
 @pytest.fixture
 def good(source):
     return logged_in(source, "good")
-
-
-def conflicts_of(result):
-    return {each["key"]: each["reason"].partition(" at 2")[0] for each in result["conflicts"]}
 
 
 def test_every_type_returns_with_its_deadline_and_created_keys_go(source, bad, url):
@@ -296,6 +292,24 @@ def test_a_repeat_keeps_later_writes_and_a_longer_period_goes_further_back(sourc
     assert source.run("MGET a b c") == [[b"1", b"1", b"0"]]
     assert undo(source, url, early)["complete"]
     assert source.run("MGET a b c") == [[b"0", b"1", b"0"]]
+
+
+def test_an_earlier_write_of_the_user_gets_a_warning_with_its_time(source, bad, good, url):
+    good.run("SET bad 0")
+    early = quiet_moment()
+    bad.run("INCR bad")
+    create(url, source)
+    assert undo(source, url, early, "--dry-run")["warnings"] == []
+    source.call("SAVE")
+    create(url, source)  # a generation whose base has that write
+    since = quiet_moment()
+    bad.run("INCR bad")
+    result = undo(source, url, since)
+    (warning,) = result["warnings"]
+    assert "also wrote before --since" in warning
+    assert (result["complete"], source.run("GET bad")) == (True, [b"1"])
+    assert undo(source, url, warning.split()[-1])["warnings"] == []
+    assert source.run("GET bad") == [b"0"]
 
 
 def test_the_period_may_span_generations(source, bad, good, url):

@@ -1,6 +1,9 @@
 """Users of a deployment, and the undo of one of them."""
 
 import json
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 
 from tests.tools.backup.deployment import Deployment
 from tests.tools.backup.tools import run
@@ -23,3 +26,32 @@ def undo(deployment, url, since, *options):
     assert (done.status == 0) == result["complete"]
     assert not (result["complete"] and result["conflicts"])
     return result
+
+
+def replay(deployment, url, since, *options, match="*"):
+    """Like `undo`, with the increments of the matching keys replayed."""
+    return undo(deployment, url, since, "--replay", "--match", match, *options)
+
+
+def conflicts_of(result):
+    """Return each conflict's reason, up to its time."""
+    return {each["key"]: each["reason"].partition(" at 2")[0] for each in result["conflicts"]}
+
+
+@contextmanager
+def repeating(*writes, seconds=0.0):
+    """Call each function again and again on its own thread, with a wait in between."""
+    stop = threading.Event()
+
+    def repeat(write):
+        while not stop.wait(seconds):
+            write()
+
+    with ThreadPoolExecutor(len(writes)) as pool:
+        running = [pool.submit(repeat, write) for write in writes]
+        try:
+            yield
+        finally:
+            stop.set()
+        for each in running:
+            each.result()

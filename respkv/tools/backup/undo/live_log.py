@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, closing
 from dataclasses import replace
 from functools import partial
+from itertools import chain
 from typing import Final
 
 from respkv.base.entry import Entry
@@ -16,6 +17,7 @@ from respkv.tools.backup.catalog import read_catalog
 from respkv.tools.backup.errors import BackupError
 from respkv.tools.backup.history.source import History, PartitionHistory
 from respkv.tools.backup.history.stored import Spool, StoredHistories
+from respkv.tools.backup.history.writes import writes_in
 from respkv.tools.backup.log_range import SPLIT_OFF, LogRange, Position, position_of
 from respkv.tools.backup.store.interface import Store
 from respkv.tools.remote.client import ErrorReply, Unreachable
@@ -55,6 +57,8 @@ class LiveLog:
             resources.callback(self._nodes.broadcast, *self._hold[:2], 0)
             self._nodes.broadcast(*self._hold)
         self._stored = StoredHistories(store, catalog, resources).since(since_ms)
+        older = replace(catalog, heads=catalog.heads[: -len(self._stored)])
+        self._older = StoredHistories(store, older, resources)
         self.layout = layout_of(status)
         self._spool = resources.enter_context(closing(Spool(self.layout.count)))
         self._ends: dict[int, tuple[Position, int]] = {}  # the last entry, and when it was current
@@ -73,6 +77,14 @@ class LiveLog:
             for each in first.partitions + children
         ]
         return replace(first, partitions=partitions, layout=self.layout)
+
+    def first_write_ms(self, user: bytes, before_ms: int) -> int | None:
+        """Return the time of a user's first write, also in older generations, if it is so early."""
+        for history in chain(self._older.logs(None, before_ms), [self.history()]):
+            times = [_first_write_ms(each, user, before_ms) for each in history.partitions]
+            if any(times):
+                return min(filter(None, times))
+        return None
 
     def _entries(self, partition: PartitionHistory) -> Iterator[Entry]:
         number, last, end_ms = partition.number, partition.log_range.base, self._stored[0].end_ms
@@ -123,6 +135,16 @@ class LiveLog:
         while (replica := self._nodes.poll().confirmed(partition)) is None:
             retrier.wait(f"partition {partition} has no leader; see respkv cluster check")
         return replica
+
+
+def _first_write_ms(partition: PartitionHistory, user: bytes, before_ms: int) -> int | None:
+    for entry in partition.entries():
+        if partition.log_range.to_unix_ms(entry.time_ms) >= before_ms:
+            break
+        for write in writes_in(partition, entry) if user in entry.payload else ():
+            if write.user == user:
+                return write.time_ms
+    return None
 
 
 def _check_continues(last: Position, other: Position) -> None:

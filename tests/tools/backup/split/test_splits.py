@@ -104,6 +104,9 @@ def test_an_undo_follows_the_keys_through_splits_that_the_backup_lacks(url, tmp_
         source.run(*[("INCR", key) for key in KEYS[::7]])
         assert {each["key"] for each in undo(source, url, since)["conflicts"]} == set(KEYS[::7])
         assert [value == 2 for value in increment(cluster)] == [at % 7 > 0 for at in range(60)]
+        split(cluster, 8)
+        assert undo(source, url, since, "--replay", "--match", "*")["complete"]
+        assert increment(cluster) == [3 if at % 7 else 4 for at in range(60)]
 
 
 def test_no_tool_writes_by_an_outdated_layout(source, url, tmp_path):
