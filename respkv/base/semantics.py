@@ -90,3 +90,5 @@ CLUSTER_RDB_SEMANTICS: Final = 11  # by default, a save in cluster mode writes a
 TERM_HISTORY_SEMANTICS: Final = 11  # the state has the index at which each recent term began
 RENAMED_LIST_SEMANTICS: Final = 11  # deliveries follow their list in RENAME and MOVE
 LOCAL_READ_SEMANTICS: Final = 11  # leases are shorter, and followers may ask for them
+# Cluster mode has search indexes: partitions copy their definitions, and split with them.
+CLUSTER_SEARCH_SEMANTICS: Final = 11

@@ -31,7 +31,7 @@ BUGS = [
     PlantedBug(
         "an automatic split overlooks a new feed",
         "server/member/split/leader.py",
-        [("self._is_automatic and replica.keyspace.has_feed", "False")],
+        [("self._is_automatic and _needs_operator(replica)", "False")],
         test="tests/data/feed/test_split.py::test_turning_it_on_stops_an_automatic_split_that_has_begun",
     ),
     PlantedBug(

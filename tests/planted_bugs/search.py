@@ -5,6 +5,7 @@ from functools import partial
 from tests.planted_bugs.bug import PlantedBug
 
 _simulated = partial(PlantedBug, simulation="tests.simulation --with search --seconds 40")
+_in_cluster = partial(PlantedBug, simulation="tests cluster-search")
 _modelled = partial(PlantedBug, test="tests/data/search/test_model.py")
 _paused = partial(PlantedBug, test="tests/data/search/test_long_searches.py")
 
@@ -127,8 +128,8 @@ BUGS = [
         "data/search/indexer.py",
         [
             (
-                "return keyspace.touched is",
-                "return keyspace is not self._keyspace or keyspace.touched is",
+                "return keyspace.unindexed is",
+                "return keyspace is not self.keyspace or keyspace.unindexed is",
             )
         ],
     ),
@@ -168,6 +169,47 @@ BUGS = [
                 "self.failures.discard(key)\n            self.failures.add",
             )
         ],
+    ),
+    _in_cluster(
+        "search: the child of a new split is not asked",
+        "server/daemon/search/cluster/gather.py",
+        [("if self._covers_all:", "if False:")],
+    ),
+    _in_cluster(
+        "search: a partition without a leader is left out",
+        "server/daemon/search/cluster/gather.py",
+        [
+            (
+                "        if not self._retry(since_ms,",
+                "        if partition and len(self._unfinished) == 1 and self._finished:\n"
+                "            self._finish([self._finished[at] for at in sorted(self._finished)])\n"
+                "        elif not self._retry(since_ms,",
+            )
+        ],
+    ),
+    _in_cluster(
+        "search: a part keeps the hits of its former leader",
+        "server/daemon/search/cluster/gather.py",
+        [
+            (
+                "self._unfinished[partition], self._bytes[partition] = None, 0",
+                "if (begun := self._unfinished[partition]) and begun.chunks:\n"
+                "            begun.position = []\n"
+                "            return self._take(partition, 0, Part())",
+            )
+        ],
+    ),
+    _in_cluster(
+        "search: a split takes the changed keys from the indexes",
+        "data/keyspace/keyspace.py",
+        [("if unindexed is not None:", "if unindexed is not None and halves is None:")],
+    ),
+    PlantedBug(
+        "search: a flush drops a partition's copy of the definitions",
+        "data/keyspace/keyspace.py",
+        [("if db == 0 and self.orders_indexes():", "if db == 0:")],
+        test="tests/data/search/cluster/test_cluster.py::"
+        "test_a_flush_that_reaches_a_partition_late_leaves_its_new_index",
     ),
     PlantedBug(
         "json: a change has no event",

@@ -6,7 +6,7 @@ from respkv.base.groups import TAKEOVER_VERSIONS
 from respkv.data.commands.streams.feed import recheck_waiting_readers
 from respkv.data.commands.table import INTERNAL, WRITE, Argv, command
 from respkv.data.keyspace.cluster_wide.settings import EDIT, RESET, setting_item
-from respkv.data.keyspace.cluster_wide.versioned import PUT
+from respkv.data.keyspace.cluster_wide.versioned import ALL, PUT
 from respkv.data.keyspace.eviction import evict_keys
 from respkv.data.keyspace.keyspace import Keyspace
 from respkv.data.keyspace.slots import Layout
@@ -147,10 +147,11 @@ def dropping(keyspace: Keyspace, argv: Argv) -> str:
     return OK
 
 
-@command(name="RESPKV.SETINDEXES", arity=4, flags=WRITE | INTERNAL, group="internal")
+@command(name="RESPKV.SETINDEXES", arity=-3, flags=WRITE | INTERNAL, group="internal")
 def set_indexes(keyspace: Keyspace, argv: Argv) -> str:
     """Apply a change to the definitions of search indexes, like RESPKV.LIBRARIES."""
     keyspace.indexes.change(int(argv[1]), argv[2], argv[3:])
+    keyspace.indexes.is_copy |= argv[2] == ALL  # only propagation logs that
     return OK
 
 

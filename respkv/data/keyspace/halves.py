@@ -91,6 +91,7 @@ class Halves:
         self.upper = upper
         self.first_upper_slot: int = layout.slots[-1].start
         source.use_origins(None)  # or a key could rise above the end, and never be copied
+        self.changed: set[bytes] = set()  # since the last step
         self._end = source.size()
         self._large: dict[bytes, Half] = {}  # keys with a placeholder, until `move_large_values`
 
@@ -111,14 +112,14 @@ class Halves:
             )
         return end - position
 
-    def step(self, changed: set[bytes], count: int) -> None:
+    def step(self, count: int) -> None:
         """Update the keys that may have changed, and copy `count` more.
 
         Further keys in `changed` do not affect the result, so replicas may differ in them.
         """
         self.source.use_origins(None)
         self._end = self.keys_left()
-        for key in sorted(changed):
+        for key in sorted(self.changed):
             self.source.cache.budget.trim()
             position = self.source.cache.position_of(key)
             if position >= self._end:
@@ -126,6 +127,7 @@ class Halves:
             elif position < 0 and (half := self._half_of(key)) is not None:
                 self._large.pop(key, None)
                 half.discard(key)
+        self.changed.clear()
         for key in [key for key in self._large if key not in self.source.cache.by_key]:
             self._copy(self.source.cache.position_of(key), False)  # it was evicted
         for _ in range(min(count, self._end)):

@@ -106,9 +106,9 @@ class Keyspace:
         self.context: CommandContext = CommandContext()
         self.node: NodeEnvironment = NodeEnvironment(CommandStats(), NoNode())
         self.local: LocalState = LocalState()
-        # Collects the keys, of any database, that entries may have changed. It has one consumer: a
-        # split in cluster mode, and the search indexes otherwise.
+        # Collects the keys, of any database, that entries may have changed; see `share_touched`.
         self.touched: KeySet | None = None
+        self.unindexed: KeySet | None = None  # the search indexes' share of them
         # In a tool's replay: collects the database and the key of each change that WATCH would see.
         self.written: list[tuple[int, bytes]] | None = None
         self.split_off: Keyspace | None = None  # the child of a split, until it is taken
@@ -775,7 +775,7 @@ class Keyspace:
         removed = database.size()
         self.restore.note_flush()
         self.deliveries.flush(db)
-        if db == 0:
+        if db == 0 and self.orders_indexes():
             self.indexes.clear()
         if self.imports.is_used():  # its positions would vouch for keys that are gone
             self.imports, self.watches_writes = Imports(), False
@@ -797,6 +797,14 @@ class Keyspace:
                 self.blocked.mark_database(db)
             self.select(self.db_index)
         return removed
+
+    def orders_indexes(self) -> bool:
+        """Return False if any definitions of search indexes are copies of those of partition 0."""
+        return not (self.indexes.is_copy or self.split.partition)
+
+    def indexes_rank(self) -> tuple[bool, int]:
+        """Of several partitions' definitions, those with the highest rank are the cluster's."""
+        return self.indexes.version > 0 and self.orders_indexes(), self.indexes.version
 
     def flush_all(self) -> int:
         """Empty every database and return how many keys there were."""
@@ -869,6 +877,7 @@ class Keyspace:
 
     def release_data(self) -> None:
         """Give up the files, also those of a split; the keyspace is unusable afterwards."""
+        self.unindexed = None
         self.abort_split()
         self.backing.close()  # first, so that no `KeyWalk` holds files it will not read
         for database in self.databases.values():
@@ -876,9 +885,24 @@ class Keyspace:
 
     def abort_split(self) -> None:
         """Discard the halves of an unfinished split, if there are any."""
-        halves, self.split.halves, self.touched = self.split.halves, None, None
+        halves, self.split.halves = self.split.halves, None
+        self.share_touched()
         if halves is not None:
             halves.discard(self.local.lazy_free)
+
+    def share_touched(self) -> None:
+        """Move the touched keys to a split and to the indexes; collect more while either exists."""
+        touched, halves, unindexed = self.touched, self.split.halves, self.unindexed
+        if halves is None and unindexed is None:
+            self.touched = None
+        elif touched is None:
+            self.touched = set()
+        else:
+            if halves is not None:
+                halves.changed.update(touched)
+            if unindexed is not None:
+                unindexed.update(touched)
+            touched.clear()
 
     def tables(self) -> list[Table]:
         """Return the table of each database, followed by all subtables."""

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from respkv.base.errors import BadSyntax, CommandError, StillIndexing
+from respkv.base.errors import BadSyntax, CommandError, StillIndexing, TryAgain
 from respkv.base.semantics import AGGREGATE_SEMANTICS, HYBRID_SEMANTICS, SEARCH_SEMANTICS
 from respkv.data.acl.selector import READ
 from respkv.data.commands.common.lost_values import lost_error
@@ -13,6 +13,7 @@ from respkv.data.commands.table import HOST_DEPENDENT, INDEXED, READONLY, VARIES
 from respkv.data.keyspace.keyspace import Keyspace
 from respkv.data.keyspace.snapshots.unsaved import lost_values
 from respkv.data.scripts.preemption import checkpoint, in_steps
+from respkv.data.search.aggregation.cursors import Cursors
 from respkv.data.search.aggregation.replies import (
     Shape,
     aggregate_reply,
@@ -24,6 +25,7 @@ from respkv.data.search.arguments import Arguments, parse_count, quoted, unsuppo
 from respkv.data.search.definitions import checked_schema, index_name
 from respkv.data.search.documents import Sources
 from respkv.data.search.indexer import NO_MEMORY, Indexer, LocalIndex
+from respkv.data.search.parts import Part, PartRequest
 from respkv.data.search.result_guard import ResultGuard
 from respkv.data.storage.damage import RecordLost
 from respkv.data.wire.reply import OK, Reply, SteppedReply
@@ -34,6 +36,7 @@ _FLAGS: Final = READONLY | HOST_DEPENDENT | INDEXED
 @command(name="FT.SEARCH", arity=-3, flags=_FLAGS, group="search", since=SEARCH_SEMANTICS,
          size=UNPREDICTABLE)  # fmt: skip
 def search(keyspace: Keyspace, argv: Argv) -> Reply:
+    _check_whole(keyspace)
     local, sources = _complete(keyspace, argv), Sources(keyspace)
     return _run(local, sources, partial(local.index.search, argv[2:], sources))
 
@@ -55,6 +58,13 @@ def hybrid(keyspace: Keyspace, argv: Argv) -> Reply:
 @command(name="FT.CURSOR", arity=-4, flags=_FLAGS, group="search", tips=VARIES,
          since=AGGREGATE_SEMANTICS, size=UNPREDICTABLE)  # fmt: skip
 def cursor(keyspace: Keyspace, argv: Argv) -> Reply:
+    number, count = parse_cursor(argv)
+    cursors = _find(keyspace, argv)[1].cursors
+    return _paced(keyspace, use_cursor(cursors, number, count, ResultGuard(keyspace)))
+
+
+def parse_cursor(argv: Argv) -> tuple[int, int | None]:
+    """Return the cursor of FT.CURSOR, and its COUNT: 0 without one, and None for DEL."""
     action, arguments, count = argv[1].upper(), Arguments(argv[4:]), 0
     if action not in (b"READ", b"DEL"):
         raise unsupported(f"FT.CURSOR {quoted(argv[1])}")
@@ -65,28 +75,59 @@ def cursor(keyspace: Keyspace, argv: Argv) -> Reply:
         count = parse_count(arguments.take("COUNT"), "COUNT", 1)
     if arguments.remaining:
         raise BadSyntax
-    cursors = _find(keyspace, argv)[1].cursors
+    return number, None if action == b"DEL" else count
+
+
+def use_cursor(cursors: Cursors, number: int, count: int | None, guard: ResultGuard) -> Reply:
+    """Answer FT.CURSOR, given the result of `parse_cursor`."""
     found = cursors.find(number)
-    if action == b"DEL":
+    if count is None:
         cursors.remove(found)
         return OK
     found.count = count or found.count
-    return _paced(keyspace, next_part(cursors, found, ResultGuard(keyspace)))
+    return next_part(cursors, found, guard)
 
 
 @command(name="FT.INFO", arity=2, flags=_FLAGS, group="search", tips=VARIES, since=SEARCH_SEMANTICS,
          size=UNPREDICTABLE)  # fmt: skip
 def info(keyspace: Keyspace, argv: Argv) -> Reply:
+    _check_whole(keyspace)
+    counted, fraction = _counted(keyspace, argv)
+    return counted.index.info(fraction, len(counted.cursors))
+
+
+def read_part(keyspace: Keyspace, argv: Argv, request: PartRequest, part: Part) -> Reply:
+    """Fill in one partition's part of FT.INFO or a query; return its `Hits`, if it has any.
+
+    The result is a `SteppedReply` if the search has paused.
+    """
+    if argv[0].upper() == b"FT.INFO":
+        counted, fraction = _counted(keyspace, argv)
+        part.figures = counted.index.figures(fraction)
+        return None
+    local, sources = _complete(keyspace, argv), Sources(keyspace)
+    return _run(local, sources, partial(local.index.hits, argv, sources, request, part))
+
+
+def _counted(keyspace: Keyspace, argv: Argv) -> tuple[LocalIndex, float | None]:
+    """Return the index that FT.INFO describes, and the fraction that is indexed."""
     indexer, local = _find(keyspace, argv)
     counted = indexer.previous.get(argv[1], local)
     if local.is_stopped:
-        return counted.index.info(None, len(local.cursors))
+        return counted, None
     if not local.is_in_long_build():
         counted = _current(keyspace, argv)
-    return counted.index.info(local.fraction_indexed(), len(local.cursors))
+    return counted, local.fraction_indexed()
+
+
+def _check_whole(keyspace: Keyspace) -> None:
+    """Refuse a call from replicated mode that runs only after the first split."""
+    if keyspace.split.partitions > 1:
+        raise TryAgain
 
 
 def _aggregate(keyspace: Keyspace, argv: Argv, is_hybrid: bool, shape: Shape) -> Reply:
+    _check_whole(keyspace)
     local, sources = _complete(keyspace, argv), Sources(keyspace)
     begin = local.index.hybrid if is_hybrid else local.index.aggregate
     return _run(

@@ -4,7 +4,7 @@ from functools import lru_cache
 from typing import Final
 
 from respkv.base.errors import BadSyntax, CommandError, NeedsUpgrade, quoted
-from respkv.base.semantics import AGGREGATE_SEMANTICS, SEARCH_SEMANTICS
+from respkv.base.semantics import AGGREGATE_SEMANTICS, CLUSTER_SEARCH_SEMANTICS, SEARCH_SEMANTICS
 from respkv.data.acl import selector
 from respkv.data.acl.denial import KEY, Denial
 from respkv.data.acl.user import User
@@ -40,7 +40,6 @@ DROP_STEP_KEYS: Final = 1_000  # that FT.DROPINDEX DD examines for one log entry
 FROM_THE_END: Final = 1 << 62  # the cursor of its first step
 DROP_AT_ONCE_KEYS: Final = 50_000  # that it examines in a transaction or a script
 
-IN_CLUSTER_MODE: Final = b"ERR respkv does not support search in cluster mode; use replicated mode or a standalone server"
 OTHER_DATABASE: Final = b"ERR indexes cover only database 0; send SELECT 0 first"
 NOT_AT_ONCE: Final = (
     b"ERR the database has too many keys for DD in a transaction or a script; send FT.DROPINDEX by "
@@ -105,19 +104,25 @@ def drop_step(keyspace: Keyspace, argv: Argv) -> Reply:
     ticket = argv[3:]
     if ticket and (result := keyspace.requests.find(ticket[0], ticket[1], int(ticket[2]))):
         return revived(result.reply)
-    call = [b"FT.DROPINDEX", argv[1], b"DD"]
-    schema = checked_schema(keyspace, call, selector.READ | selector.WRITE)
-    if int(argv[2]) == FROM_THE_END:
-        run_logged(keyspace, [b"RESPKV.DROPPING", argv[1]])
-    end = min(int(argv[2]), keyspace.database.scan_end())
-    start = max(0, end - DROP_STEP_KEYS)
-    _delete_documents(keyspace, schema, start, end)
-    if start:
-        return start
+    if cursor := delete_some(keyspace, argv[1], int(argv[2])):
+        return cursor
     _change(keyspace, DROP, argv[1])
     if ticket:
         remember(keyspace, argv[2:], int(ticket[2]), OK, False)
     return OK
+
+
+def delete_some(keyspace: Keyspace, name: bytes, cursor: int) -> int:
+    """Delete an index's documents among the keys just below a cursor; return the next one, or 0."""
+    schema = checked_schema(
+        keyspace, [b"FT.DROPINDEX", name, b"DD"], selector.READ | selector.WRITE
+    )
+    if cursor == FROM_THE_END:
+        run_logged(keyspace, [b"RESPKV.DROPPING", name])
+    end = min(cursor, keyspace.database.scan_end())
+    start = max(0, end - DROP_STEP_KEYS)
+    _delete_documents(keyspace, schema, start, end)
+    return start
 
 
 @command(name="FT._LIST", arity=1, flags=READONLY, group="search", tips=UNORDERED,
@@ -154,7 +159,7 @@ def checked_schema(keyspace: Keyspace, argv: Argv, access: int) -> Schema:
         # Clients look for one of three phrases. After FT.DROPINDEX, some compare the whole text.
         more = b": no such index; '%b' not found" % quoted(name[:128])
         raise CommandError(b"Unknown index name" + more * (argv[0].upper() != b"FT.DROPINDEX"))
-    schema = _schema_of(*arguments)
+    schema = schema_of(*arguments)
     _check_access(keyspace, argv, schema, access)
     return schema
 
@@ -165,7 +170,7 @@ def index_denial(keyspace: Keyspace, user: User, argv: Argv) -> Denial | None:
     if arguments is None:
         return None
     deletes = argv[0].upper() == b"FT.DROPINDEX" and deletes_documents(argv)
-    schema, access = _schema_of(*arguments), selector.READ | (selector.WRITE if deletes else 0)
+    schema, access = schema_of(*arguments), selector.READ | (selector.WRITE if deletes else 0)
     if _has_access(user, argv, schema, access):
         return None
     lacking = [each for each in schema.prefixes if not user.root.allows_prefix(each, access)]
@@ -173,20 +178,20 @@ def index_denial(keyspace: Keyspace, user: User, argv: Argv) -> Denial | None:
 
 
 @lru_cache(maxsize=INDEXES_MAX)
-def _schema_of(*arguments: bytes) -> Schema:
+def schema_of(*arguments: bytes) -> Schema:
+    """Return the schema of a definition, which the caller must not change."""
     return parse_schema(list(arguments))
 
 
 def _new_schema(keyspace: Keyspace, arguments: list[bytes]) -> Schema:
     schema = parse_schema(arguments)
-    if schema.needed_semantics() > semantics_in_use(keyspace):
+    needed = CLUSTER_SEARCH_SEMANTICS if keyspace.node.in_cluster else 0
+    if max(needed, schema.needed_semantics()) > semantics_in_use(keyspace):
         raise NeedsUpgrade
     return schema
 
 
 def _check_database(keyspace: Keyspace) -> None:
-    if keyspace.node.in_cluster or keyspace.split.partitions:
-        raise CommandError(IN_CLUSTER_MODE)
     if keyspace.db_index:
         raise CommandError(OTHER_DATABASE)
 

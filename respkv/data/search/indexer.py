@@ -300,7 +300,7 @@ class Indexer:
         self.by_name: dict[bytes, LocalIndex] = {}
         # The indexes from before FT.ALTER or `rebuild`, kept current until their successors take over.
         self.previous: dict[bytes, LocalIndex] = {}
-        self._keyspace = keyspace
+        self.keyspace = keyspace
         self._database = keyspace.databases[0]
         self._new = new
         self._new_cursors = new_cursors
@@ -312,16 +312,18 @@ class Indexer:
         self._failed_ticks = 0
         self._retry_ticks = RETRY_TICKS
         self._touched: set[bytes] = set()
-        keyspace.touched = self._touched
+        keyspace.unindexed = self._touched
+        keyspace.share_touched()
 
     def follows(self, keyspace: Keyspace) -> bool:
         """Return False if the keyspace or its database 0 has been replaced."""
-        return keyspace.touched is self._touched and keyspace.databases[0] is self._database
+        return keyspace.unindexed is self._touched and keyspace.databases[0] is self._database
 
     def close(self) -> None:
         """Stop collecting changes, and free the indexes."""
-        if self._keyspace.touched is self._touched:
-            self._keyspace.touched = None
+        if self.keyspace.unindexed is self._touched:
+            self.keyspace.unindexed = None
+            self.keyspace.share_touched()
         for local in self._all():
             self._drop(local)
         self.by_name, self.previous = {}, {}
@@ -343,7 +345,7 @@ class Indexer:
         else:
             empty = self._new(name, local.schema)
             self.by_name[name] = LocalIndex(
-                self._keyspace, empty, local.arguments, None, local.cursors
+                self.keyspace, empty, local.arguments, None, local.cursors
             )
             local.is_stopped = True
             self._drop(local)
@@ -356,11 +358,11 @@ class Indexer:
             self._drop(old)
         else:
             self.previous[name] = old
-        self._add(name, old.arguments, Walk(self._keyspace), old.cursors)
+        self._add(name, old.arguments, Walk(self.keyspace), old.cursors)
 
     def _add(self, name: bytes, arguments: list[bytes], walk: Walk, cursors: Cursors) -> None:
         index = self._new(name, parse_schema(arguments))
-        self.by_name[name] = LocalIndex(self._keyspace, index, arguments, walk, cursors)
+        self.by_name[name] = LocalIndex(self.keyspace, index, arguments, walk, cursors)
         self._added(self.by_name[name])
 
     def previous_for(self, argv: list[bytes]) -> LocalIndex | None:
@@ -376,7 +378,7 @@ class Indexer:
 
     def count_memory(self) -> None:
         """Update the estimated memory of all indexes, which counts toward `maxmemory`."""
-        memory = self._keyspace.local.index_memory
+        memory = self.keyspace.local.index_memory
         memory.used_bytes, memory.building_bytes, memory.key_bytes = 0, 0, []
         for local in self._all():
             size = local.memory_bytes()
@@ -394,13 +396,15 @@ class Indexer:
         """Move the changed keys to the backlogs, and adopt the current definitions."""
         if self.previous:
             self._drop_superseded()
+        if self.keyspace.touched:
+            self.keyspace.share_touched()
         if self._touched:
             changed = sorted(self._touched)  # so that a simulation does not depend on the hash seed
             self._touched.clear()
             for local in self._all():
                 prefixes = () if local.is_stopped else local.schema.prefixes
                 local.backlog |= {key: None for key in changed if key.startswith(prefixes)}
-        if self._version != self._keyspace.indexes.version:
+        if self._version != self.keyspace.indexes.version:
             self._adopt_definitions()
 
     def _drop_superseded(self) -> None:
@@ -425,7 +429,7 @@ class Indexer:
             self._adopt_definitions()
 
     def _adopt_definitions(self) -> None:
-        keyspace, definitions = self._keyspace, self._keyspace.indexes
+        keyspace, definitions = self.keyspace, self.keyspace.indexes
         walk = Walk(keyspace)
         cursors: dict[bytes, Cursors] = {}
         for name, local in list(self.by_name.items()):
@@ -460,6 +464,13 @@ class Indexer:
     def built(self) -> list[LocalIndex]:
         """Return the indexes whose build has ended."""
         return [local for local in self._all() if not local.is_building]
+
+    def can_answer(self) -> bool:
+        """Return whether each definition has a complete index, if only that from before FT.ALTER."""
+        for name, local in self.by_name.items():
+            if (local.is_building or local.has_failed) and name not in self.previous:
+                return False
+        return True
 
     def walks(self) -> list[Walk]:
         """Return the unfinished walks."""
@@ -508,6 +519,6 @@ class Indexer:
                 return False
         if local.has_failed:
             raise CommandError(INCOMPLETE)
-        if local.deadlines.count_before(self._keyspace.context.leader_ms):
+        if local.deadlines.count_before(self.keyspace.context.leader_ms):
             raise LogTimeBehind
         return True

@@ -13,8 +13,11 @@ ADVICE: Final = b"Ask for fewer documents or fields at a time"
 class ResultGuard:
     """That of one call. Its steps may run later, so it notes now whether it may be refused."""
 
-    def __init__(self, keyspace: Keyspace | None = None) -> None:
-        self._budget: MemoryBudget | None = None
+    def __init__(
+        self, keyspace: Keyspace | None = None, budget: MemoryBudget | None = None
+    ) -> None:
+        """A call that merges the parts of partitions has no `keyspace`, but the node's `budget`."""
+        self._budget = budget
         self._copies = self._checked_bytes = 0
         if keyspace is None:
             return

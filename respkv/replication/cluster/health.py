@@ -102,6 +102,7 @@ class HealthReport(NamedTuple):
     unreached: Sequence[int] = ()  # the peers that it does not hear
     behind: Sequence[int] = ()  # the partitions whose replicas are catching up
     is_outside_leader_zones: bool = False  # by its own options
+    unindexed: Sequence[int] = ()  # in cluster mode: the partitions that it cannot search yet
 
 
 class Health:
@@ -171,7 +172,8 @@ class Health:
     ) -> list[int]:
         """Return the candidates that can lead and reach most of the group, or else the least bad.
 
-        Among equals, one that clients cannot reach by its name yet comes last.
+        Among equals, those whose search indexes are built come first, and then those that clients
+        can reach by their names.
         """
         reports, scores = self._reports, {}
         for at in candidates:
@@ -180,7 +182,8 @@ class Health:
                 deaf = {peer for peer, report in reports.items() if at in report.unreached}
                 missed = len(deaf.union(reports[at].unreached).intersection(members))
                 rank = GOOD + 1 if condition.abilities & LEAD else condition.rank
-                scores[at] = rank, -missed, at not in self._stale_names
+                is_indexed = partition not in reports[at].unindexed
+                scores[at] = rank, -missed, is_indexed, at not in self._stale_names
         return [at for at, score in scores.items() if score == max(scores.values())]
 
     def failures_tolerated(self, voter_sets: Iterable[Collection[int]]) -> int:

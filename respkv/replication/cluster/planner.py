@@ -28,6 +28,7 @@ class NodeReport(NamedTuple):
     has_feed: bool = False
     receiving: Sequence[int] = ()  # the partitions whose snapshots it has accepted
     unstable: Sequence[int] = ()  # the peers that keep failing and returning
+    has_indexes: bool = False
 
 
 class Facts(NamedTuple):

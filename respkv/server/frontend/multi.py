@@ -45,8 +45,7 @@ from respkv.server.frontend.loading import run_without_data
 from respkv.server.frontend.once import record_name
 from respkv.server.node.clients.session import Session
 from respkv.server.node.node import Node
-from respkv.server.node.routing.fan_out import FAN_OUT_COMMANDS
-from respkv.server.node.routing.router import ClusterRouter
+from respkv.server.node.routing.router import ClusterRouter, covers_all_slots
 from respkv.server.node.waiting import reasons
 
 # These commands are answered asynchronously, so MULTI cannot queue them.
@@ -490,7 +489,7 @@ def fits_one_slot(transaction: Transaction, watches: list[Watched]) -> bool:
             return False
         if slot >= 0:
             slots.add(slot)
-        elif command.name in FAN_OUT_COMMANDS or (command.name == b"SELECT" and argv[1] != b"0"):
+        elif covers_all_slots(command) or (command.name == b"SELECT" and argv[1] != b"0"):
             return False
         if len(slots) > 1:
             return False

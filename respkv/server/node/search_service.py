@@ -1,13 +1,18 @@
 """The interface through which the node uses `daemon/search`, which imports the node itself."""
 
-from typing import Protocol
+from collections.abc import Callable
+from typing import Final, Protocol
 
 from respkv.data.acl.denial import Denial
 from respkv.data.acl.user import User
 from respkv.data.commands.table import Argv, Command
 from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.wire.reply import Reply
 from respkv.server.node.clients.session import Session
 from respkv.server.node.waiting.inbox import Wait
+
+# A node RPC with a `PartRequest` and a client's FT command; the reply is a `Part`.
+SEARCH_PART: Final = b"SEARCH-PART"
 
 
 class SearchService(Protocol):
@@ -21,6 +26,17 @@ class SearchService(Protocol):
 
     def startup_progress(self) -> str:
         """Describe the builds that a starting node has yet to finish; empty if there are none."""
+
+    def unindexed(self) -> list[int]:
+        """Return the partitions of a cluster whose local replicas cannot answer every search."""
+
+    def run_in_cluster(
+        self, client: Session, command: Command, argv: Argv, done: Callable[[Reply], None]
+    ) -> None:
+        """Run an FT command on all partitions. `done` gets None if the outcome is unknown."""
+
+    def answer_part(self, sender: int, argv: Argv, answered: Callable[[Reply], None]) -> None:
+        """Serve SEARCH_PART."""
 
     def for_client(self, client: Session, command: Command) -> Command:
         """Return an INDEXED command, or a copy with the replies that this client's library needs."""

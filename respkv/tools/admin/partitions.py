@@ -16,6 +16,10 @@ from respkv.tools.admin.waiting import REQUEST_TIMEOUT_SECONDS
 from respkv.tools.remote.target import Target
 
 RATE_SECONDS = 1.0  # between the two samples of `list_partitions`
+REBUILDS_INDEXES = (
+    "each split rebuilds the search indexes of its partition. Meanwhile searches wait, and get "
+    "TRYAGAIN after 3 s"
+)
 
 
 def show_partitions(target: Target, show: Callable[[str], None]) -> dict[str, Any]:
@@ -91,10 +95,12 @@ def plan_split(target: Target, wanted: int) -> dict[str, Any]:
     """
     count, membership = _count(target), target.call_json("RESPKV.MEMBERS")
     is_needed = wanted != count or bool(membership["split"])
+    warnings = []
     if is_needed:
         target = target.with_timeout(REQUEST_TIMEOUT_SECONDS)
-        count = target.call_json("RESPKV.MEMBERS", "PARTITIONS", str(wanted), "CHECK")["from"]
-    return {"partitions": count, "to": wanted, "changes": is_needed, "warnings": []}
+        plan = target.call_json("RESPKV.MEMBERS", "PARTITIONS", str(wanted), "CHECK")
+        count, warnings = plan["from"], [REBUILDS_INDEXES] * bool(plan.get("indexes"))
+    return {"partitions": count, "to": wanted, "changes": is_needed, "warnings": warnings}
 
 
 def _count(target: Target) -> int:

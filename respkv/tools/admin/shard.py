@@ -6,6 +6,7 @@ from typing import Any
 from respkv.tools.admin.formatting import plural, shown
 from respkv.tools.admin.members import submit_change
 from respkv.tools.admin.membership import MembershipReader
+from respkv.tools.admin.partitions import REBUILDS_INDEXES
 from respkv.tools.admin.waiting import REQUEST_TIMEOUT_SECONDS, wait
 from respkv.tools.remote.client import ErrorReply
 from respkv.tools.remote.target import Target
@@ -80,6 +81,8 @@ def _breakage(report: dict[str, Any]) -> list[str]:
         found.append(
             "readers of __feed__ will get an error: see docs/change-feed.md for the new streams"
         )
+    if report.get("has_indexes"):
+        found.append(f"{REBUILDS_INDEXES}. Transactions and scripts can no longer search")
     if report.get("saves_rdb_file"):  # likewise
         found.append(
             "each node's RDB file will have only the keys of its own slots, and a stop will not "

@@ -6,7 +6,6 @@ from respkv.data.search.schema import parse_schema
 from respkv.tools.admin.formatting import shown
 from respkv.tools.backup.errors import BackupError
 from respkv.tools.remote.indexes import (
-    NO_SEARCH_IN_CLUSTER,
     Definitions,
     creating_command,
     is_same_index,
@@ -16,9 +15,9 @@ from respkv.tools.remote.router import Router
 
 
 def plan_indexes(
-    keyspace: Keyspace, matches: Matcher | None, router: Router
+    definitions: Definitions, keyspace: Keyspace, matches: Matcher | None, router: Router
 ) -> tuple[Definitions, list[str]]:
-    """Return the indexes to restore, and warnings about the others.
+    """Return the indexes to restore with one partition's keys, and warnings about the others.
 
     With `matches`, these are the indexes that the target lacks, if a matching key has their prefix.
 
@@ -26,15 +25,13 @@ def plan_indexes(
         BackupError: the restore is full, and the target cannot take an index.
     """
     planned, warnings = {}, []
-    own = read_indexes(router.call) if keyspace.indexes.by_name else {}
-    for name, arguments in keyspace.indexes.by_name.items():
+    own = read_indexes(router.call) if definitions else {}
+    for name, arguments in definitions.items():
         if matches is not None:
             prefixes, keys = parse_schema(arguments).prefixes, keyspace.databases[0].iter_keys()
             if not any(key.startswith(prefixes) and matches(key) for key in keys):
                 continue
-        if router.is_cluster_mode:
-            problem = NO_SEARCH_IN_CLUSTER
-        elif own is None:
+        if own is None:
             problem = "the user needs the permission +@search"
         elif name in own and not is_same_index(arguments, own[name]):
             problem = "the target has a different index of that name, which FT.DROPINDEX removes"

@@ -157,7 +157,8 @@ class Restore:
         self._now_ms = 0  # by the target's clock
         self._partitions = 0  # that have been replayed
         self._libraries = Libraries()
-        self._indexes: Definitions = {}
+        self._indexes: Definitions = {}  # that are to be created
+        self._definitions: tuple[tuple[bool, int], Definitions] = (False, 0), {}  # with their rank
         self._users = Users()
         self._forgotten = Forgotten()
         self._conflicts = Conflicts(router)
@@ -202,12 +203,15 @@ class Restore:
             self._fence.finish(has_marker=False)
 
     def _plan_indexes(self, keyspace: Keyspace) -> None:
-        """Only a single partition can have indexes, so this fails before anything is written."""
+        """Each partition has all definitions, so this fails before anything is written."""
         options = self._options
         if options.restores_indexes and options.db in (None, 0) and not options.prefix:
-            planned, warnings = plan_indexes(keyspace, options.matches, self._router)
-            self._indexes |= planned
-            self.outcome.warnings += warnings
+            if keyspace.indexes_rank() > self._definitions[0]:
+                self._definitions = keyspace.indexes_rank(), keyspace.indexes.by_name
+            known = self._definitions[1]
+            planned, warnings = plan_indexes(known, keyspace, options.matches, self._router)
+            self._indexes = {name: known[name] for name in self._indexes | planned if name in known}
+            self.outcome.warnings += [at for at in warnings if at not in self.outcome.warnings]
 
     def _create_indexes(self) -> None:
         for name, arguments in self._indexes.items():

@@ -67,7 +67,7 @@ class Inventory:
             self.unsupported.add("search indexes, because the source refuses FT._LIST or FT.INFO")
         own = (indexes and read_indexes(deployment.router.call)) or {}
         for name, arguments in (indexes or {}).items():
-            if can_run([CREATE, name, *arguments], deployment, self.unsupported):
+            if can_run([CREATE, name, *arguments], self.unsupported):
                 self.indexes[name] = arguments
                 if not is_same_index(arguments, own.get(name, arguments)):
                     self.warnings.append(f"the search index {shown(name)} replaces the target's")

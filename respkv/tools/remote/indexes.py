@@ -14,7 +14,6 @@ from respkv.tools.remote.refusals import is_missing_feature, is_transient
 type Definitions = dict[bytes, list[bytes]]  # by name: the other arguments of FT.CREATE
 type Call = Callable[..., Any]  # runs a command in database 0, or raises ErrorReply
 
-NO_SEARCH_IN_CLUSTER: Final = "search needs a standalone or replicated target"
 _NO_SUCH_INDEX: Final = ("unknown index", "no such index", "not found")
 _TUNING_FLAGS: Final = frozenset(("SORTABLE", "UNF", "WITHSUFFIXTRIE"))
 

@@ -80,7 +80,7 @@ def test_any_writes_during_the_copy(seed):
         replicas.apply(f"RESPKV.SPLIT COPY {random.randrange(5)}")
         leader.touched.update(leader.database.copy_keys()[::3])  # as its scripts might
         for _ in range(random.randrange(5)):
-            if not (argv := writes.take())[0].startswith(b"FT."):  # cluster mode has no search
+            if not (argv := writes.take())[0].startswith(b"FT."):  # only a leader runs those
                 replicas.apply(argv)
         replicas.apply(f"SET {random.randrange(9)} v PX {random.randrange(1, 2_000)}")
         replicas.apply("RESPKV.SWEEP 2")

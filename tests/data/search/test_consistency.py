@@ -224,16 +224,3 @@ def test_eviction_allows_for_the_memory_that_the_index_frees(group):
 def test_only_database_0_has_indexes(client):
     replies = client.pipeline(CREATE, "SELECT 1", RED, "FT.CREATE b SCHEMA n TAG")
     assert ["SELECT 0" in reply for reply in replies[2:]] == [True, True]
-
-
-def test_sharding_is_refused_until_the_indexes_are_dropped(group):
-    client = InlineClient(group.leader())
-    assert client.pipeline(CREATE, RED) == [b"OK", [0]]
-    assert "FT.DROPINDEX" in client("RESPKV.MEMBERS SHARD")
-    assert client("FT.DROPINDEX idx") == b"OK"
-    assert client("RESPKV.MEMBERS SHARD") == b"{}"
-    group.advance(1)
-    for node in group.nodes:
-        created, searched, names = InlineClient(node).pipeline(CREATE, RED, "FT._LIST")
-        assert "search in cluster mode" in created
-        assert (searched, names) == (created, [])

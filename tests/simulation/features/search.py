@@ -15,7 +15,7 @@ from respkv.data.keyspace import key_walk
 from respkv.data.search import definitions, documents, indexer
 from respkv.data.search.index import matching
 from respkv.data.search.index.fields import base
-from respkv.server.daemon.search import backpressure, drop, scheduler
+from respkv.server.daemon.search import backpressure, drop, indexing, scheduler
 from respkv.testing.simulation.violation import Violation
 from respkv.testing.simulation.world import MILLISECOND, SECOND
 from tests.data.search.model.changes import KINDS
@@ -35,7 +35,7 @@ SMALL_LIMITS = (
     ("INLINE_BUILD_KEYS", 2, (indexer,)),
     ("PACED_ITEMS", 1, (base,)),
     ("CACHED_BYTES_MAX", 0, (documents,)),
-    ("INLINE_KEYS", 0, (scheduler,)),
+    ("INLINE_KEYS", 0, (indexing,)),
     ("BACKLOG_MAX", 2, (backpressure,)),
     ("DROP_STEP_KEYS", 3, (definitions, drop, scheduler)),
     ("STEP_KEYS", 2, (key_walk,)),
@@ -68,7 +68,7 @@ class Searches:
 
     def node_joined(self, node: Any) -> None:
         if node is self._without_extra:
-            node.node.search.indexing.index_class = NO_EXTRA.encode()
+            node.node.search.indexings.extra.index_class = NO_EXTRA.encode()
 
     @contextmanager
     def running(self) -> Iterator[None]:

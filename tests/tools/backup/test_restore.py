@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from respkv.tools.backup.fence import MARKER
-from respkv.tools.backup.times import now_ms
+from respkv.tools.backup.times import format_time, now_ms
 from tests.harness.process import ServerProcess
 from tests.harness.wait import TimedOut, wait_until
 from tests.tools.backup.deployment import Deployment
@@ -19,6 +19,7 @@ from tests.tools.backup.tools import (
     refused_restore,
     restore_into,
     run,
+    succeed,
     wait_past,
 )
 from tests.tools.backup.workload import FAR_DEADLINE_MS, write_sample
@@ -53,9 +54,9 @@ def test_documents_and_indexes_return_from_before_their_deletion(source, cluster
     (drop,) = logged_writes(url, "--command", "FT.DROPINDEX")
     moment = url, "--before", drop["id"]
 
-    assert "--no-indexes" in refused_restore(cluster, *moment)
     restore_into(cluster, *moment, "--no-indexes")
     assert cluster.run("JSON.GET d:1") == [b'{"t":"a"}']
+    assert cluster.call("FT._LIST") == []
 
     target.run("FT.CREATE idx SCHEMA n NUMERIC")
     assert "a different index" in refused_restore(target, *moment)
@@ -69,6 +70,38 @@ def test_documents_and_indexes_return_from_before_their_deletion(source, cluster
     assert restore_into(source, *moment, "--match", "other")["indexes"] == []
     assert restore_into(source, *moment, "--match", "d:*")["indexes"] == ["idx"]
     assert source.run("FT.SEARCH idx @t:{a} NOCONTENT") == [[1, b"d:1"]]
+
+
+def test_indexes_pass_through_the_backups_and_files_of_a_cluster(source, cluster, target, tmp_path):
+    index, count = b"idx PREFIX 1 d: SCHEMA n NUMERIC".split(), "FT.SEARCH idx * LIMIT 0 0".split()
+    source.run([b"FT.CREATE", *index], *[f"HSET d:{n} n {n}" for n in range(40)])
+    create(tmp_path / "source", source)
+    assert restore_into(cluster, tmp_path / "source")["indexes"] == ["idx"]
+    assert cluster.call(*count) == [40]
+
+    cluster.call("SAVE")
+    url, since = tmp_path / "cluster", ("--since", format_time(now_ms()))
+    with Follow(url, cluster.port) as follow:
+        assert cluster.call("FT.DROPINDEX", "idx", "DD") == b"OK"
+        assert restore_into(cluster, tmp_path / "source", "--match", "d:*")["indexes"] == ["idx"]
+        assert cluster.call("FLUSHALL") == b"OK"
+        follow.wait_current()
+    commands = ("FT.DROPINDEX", "FT.CREATE", "FLUSHALL")
+    (drop,), (_,), (flush,) = [logged_writes(url, *since, "--command", at) for at in commands]
+    for write in (drop, flush):
+        for each in (cluster, target):
+            each.clear()
+            assert restore_into(each, url, "--before", write["id"])["indexes"] == ["idx"]
+            assert (each.call("RESPKV.INDEXES"), each.call(*count)) == ([index], [40])
+
+    assert (
+        "searches wait" in run("cluster", "partitions", 8, "--dry-run", "--port", cluster.port).out
+    )
+    assert succeed("export", tmp_path / "dump.rdb", "--port", cluster.port)["indexes"] == 1
+    cluster.clear()
+    assert succeed("import", tmp_path / "dump.rdb", "--port", cluster.port)["indexes"] == 1
+    assert (cluster.call("RESPKV.INDEXES"), cluster.call(*count)) == ([index], [40])
+    succeed("compare", f"127.0.0.1:{cluster.port}", f"127.0.0.1:{target.port}")
 
 
 def test_a_restored_request_does_not_run_again(cluster, url, tmp_path):

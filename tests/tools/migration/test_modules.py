@@ -62,15 +62,17 @@ def test_a_newer_encoding_is_copied_by_scan(target):
 
 def test_an_index_that_the_target_cannot_take_is_reported_before_any_write(target, cluster):
     with module_source(3, {b"idx": index_info(b"filter", b"@n>1")}) as url:
-        for each, cause in (target, "FILTER"), (cluster, "standalone or replicated"):
+        for each in target, cluster:
             words = "import", url, "--scan", "--port", each.port
-            assert cause in fail(*words)
+            assert "FILTER" in fail(*words)
             assert not each.all_keys()
-            assert cause in str(succeed(*words, "--skip-unsupported")["unsupported"])
+            assert "FILTER" in str(succeed(*words, "--skip-unsupported")["unsupported"])
             assert_has_document(each)
 
 
-def test_a_followed_stream_changes_documents_and_indexes(target):
+@pytest.mark.parametrize("kind", ["target", "cluster"])
+def test_a_followed_stream_changes_documents_and_indexes(request, kind):
+    target = request.getfixturevalue(kind)
     stream = commands(
         f"FT._CREATEIFNX old {SCHEMA}",
         f"_FT.CREATE new {SCHEMA}",

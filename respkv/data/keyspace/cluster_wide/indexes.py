@@ -13,7 +13,8 @@ class IndexDefinitions(VersionedState):
 
     def __init__(self) -> None:
         super().__init__(b"X")
-        self.by_name: dict[bytes, list[bytes]] = {}
+        self.by_name: dict[bytes, list[bytes]] = {}  # a list stays until its definition changes
+        self.is_copy = False  # of those of partition 0, so no flush of this partition drops them
 
     def clear(self) -> None:
         """Drop all definitions. State that was never used stays so."""
@@ -21,14 +22,15 @@ class IndexDefinitions(VersionedState):
             self.change(self.version + 1, ALL, [])
 
     def _apply(self, action: bytes, items: list[bytes]) -> None:
+        before = self.by_name
         if action == ALL:
-            self.by_name.clear()
+            self.by_name = {}
         for item in items:
             if action == DROP:
                 del self.by_name[item]
             else:
-                strings = unpack_counted(item)
-                self.by_name[strings[0]] = strings[1:]
+                name, *arguments = unpack_counted(item)
+                self.by_name[name] = before[name] if before.get(name) == arguments else arguments
 
     def pack(self) -> list[bytes]:
         return [pack_counted([name, *rest]) for name, rest in self.by_name.items()]

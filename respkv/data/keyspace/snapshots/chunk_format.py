@@ -20,6 +20,7 @@ A chunk is one kind byte and a body, little endian throughout:
     users      U  see `cluster_wide/users.py`; omitted if the ACL was never changed
     settings   G  see `cluster_wide/settings.py`; omitted if no option was ever shared
     indexes    X  see `cluster_wide/indexes.py`; omitted if no index was ever created
+    copy       x  no body: the indexes are a copy of those of partition 0
     split      P  see `halves.py`; omitted if the partition took part in no split
     changes    V  see `watch/recent_changes.py`; omitted before semantics 8
     scans      Y  see `scan_generations.py`; omitted before semantics 10, or without counters

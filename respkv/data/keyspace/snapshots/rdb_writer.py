@@ -45,6 +45,7 @@ class RdbWriter:
         self.reduced_streams = 0  # that have lost state which only Redis' newer formats hold
         self.libraries = Libraries()
         self.indexes: dict[bytes, list[bytes]] = {}
+        self._indexes_rank = False, 0
         self.types: set[str] = set()  # of the containers
         self.ambiguous_keys: list[tuple[int, bytes]] = []  # each with its database
         self.dialect = dialects.parse_dialect(dialect) if dialect else dialects.Dialect(REDIS_7_0)
@@ -62,16 +63,14 @@ class RdbWriter:
         return self.version >= REDIS_7_0 or not self.libraries.by_name
 
     def adding_keys(self, keyspace: Keyspace, now_ms: int, offset_ms: int) -> Iterator[int]:
-        """Write the indexes, and the keys alive at a log time; yield STEP_KEYS after that many.
+        """Note the indexes, and write the keys alive at a log time; yield STEP_KEYS after that many.
 
         Raises:
             NeedsDialect: the dialect has no field deadlines.
         """
         write = self._file.write
-        self.indexes.update(keyspace.indexes.by_name)
-        for name, arguments in keyspace.indexes.by_name.items():
-            packed = pack_length(1 + len(arguments)) + pack_strings([name, *arguments])
-            write(b"%c%b" % (opcodes.AUXILIARY, pack_strings([opcodes.INDEX_FIELD, packed])))
+        if keyspace.indexes_rank() > self._indexes_rank:
+            self.indexes, self._indexes_rank = keyspace.indexes.by_name, keyspace.indexes_rank()
         for db, database in keyspace.databases.items():
             if database.size():
                 write(b"%c%b" % (opcodes.SELECT, pack_length(db)))
@@ -122,8 +121,11 @@ class RdbWriter:
         return version
 
     def finish(self) -> None:
-        """Write the functions and the end. Only now is the header known, and so the checksum."""
+        """Write the indexes, the functions and the end, and only then the header and the checksum."""
         file = self._file
+        for name, arguments in self.indexes.items():
+            packed = pack_length(1 + len(arguments)) + pack_strings([name, *arguments])
+            file.write(b"%c%b" % (opcodes.AUXILIARY, pack_strings([opcodes.INDEX_FIELD, packed])))
         for library in self.libraries.by_name.values():
             file.write(b"%c%b" % (opcodes.FUNCTION, pack_string(library.code)))
         file.write(b"%c" % opcodes.END)

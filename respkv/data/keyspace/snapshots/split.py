@@ -1,6 +1,7 @@
 """The logged steps that divide a keyspace in two. One that does not fit the state does nothing."""
 
 from respkv.base.errors import SlotMoved
+from respkv.base.semantics import CLUSTER_SEARCH_SEMANTICS
 from respkv.data.keyspace.deliveries import Deliveries
 from respkv.data.keyspace.halves import Half, Halves
 from respkv.data.keyspace.keyspace import Keyspace
@@ -19,8 +20,9 @@ def split_obstacle(keyspace: Keyspace, layout: Layout | None = None) -> str:
         return "a restore is unfinished: if it has stopped, run the same respkv restore again"
     if any([database.size() for db, database in keyspace.databases.items() if db]):
         return "a database other than 0 has keys"
-    if keyspace.indexes.by_name:
-        return "cluster mode has no search: drop the indexes that FT._LIST shows with FT.DROPINDEX"
+    semantics = keyspace.context.semantics if keyspace.context.applying else keyspace.node.semantics
+    if keyspace.indexes.by_name and semantics < CLUSTER_SEARCH_SEMANTICS:
+        return "there are search indexes: upgrade all nodes, then run respkv cluster upgrade"
     return "" if layout is None else name_obstacle(keyspace, layout)
 
 
@@ -45,27 +47,27 @@ def begin_split(keyspace: Keyspace, layout: Layout) -> None:
             store.prepare_sharing([at.store for at in (own, backing) if at and at.store])
         upper = None if backing is None else Half(backing)
         keyspace.split.halves = Halves(keyspace.databases[0], layout, Half(own), upper)
-        keyspace.touched = set()
+        keyspace.share_touched()
 
 
 def copy_keys(keyspace: Keyspace, count: int) -> None:
     """Bring the halves up to date, and copy `count` more keys."""
-    halves, touched, store = keyspace.split.halves, keyspace.touched, keyspace.backing.store
-    if halves is None or touched is None:
+    halves, store = keyspace.split.halves, keyspace.backing.store
+    if halves is None:
         return
     if halves.source is not keyspace.databases[0]:  # it was flushed
         keyspace.abort_split()
         begin_split(keyspace, halves.layout)
         return
+    keyspace.share_touched()
     try:
-        halves.step(touched, count)
+        halves.step(count)
         for records in halves.records():
             records.check_vital()
     except RecordDamaged as error:  # the child's files report to no replica yet
         if store is not None and store.file_set.on_damage is not None:
             store.file_set.on_damage(error.damage)
         raise
-    touched.clear()
 
 
 def finish_split(keyspace: Keyspace, voters: list[int]) -> None:
@@ -79,7 +81,8 @@ def finish_split(keyspace: Keyspace, voters: list[int]) -> None:
         stream = halves.lower.adopt(keyspace.feed.stream)
         assert isinstance(stream, Stream)
         keyspace.feed.use(stream)
-    keyspace.split.halves = keyspace.touched = None
+    keyspace.split.halves = None
+    keyspace.share_touched()
     layout, number = halves.layout, halves.layout.count - 1
     keyspace.split.record(layout.parent_of(number), layout)
     feed = split_feed(keyspace, layout)

@@ -259,6 +259,15 @@ def _load_split_id(keyspace: Keyspace, chunk: bytes) -> None:
     keyspace.feed.split_id = int.from_bytes(chunk[1:], "little")
 
 
+def _dump_index_copy(keyspace: Keyspace) -> Iterator[bytes]:
+    if keyspace.indexes.is_copy:
+        yield b"x"
+
+
+def _load_index_copy(keyspace: Keyspace, chunk: bytes) -> None:
+    keyspace.indexes.is_copy = True
+
+
 def _versioned(tag: bytes, state_of: Callable[[Keyspace], VersionedState]) -> Section:
     def dump(keyspace: Keyspace) -> Iterator[bytes]:
         state = state_of(keyspace)
@@ -290,6 +299,7 @@ SECTIONS: Final = (
     _versioned(b"U", lambda keyspace: keyspace.users),
     _versioned(b"G", lambda keyspace: keyspace.settings),
     _versioned(b"X", lambda keyspace: keyspace.indexes),
+    Section(b"x", _dump_index_copy, _load_index_copy),
     Section(b"P", _dump_split, lambda keyspace, chunk: keyspace.split.load(chunk)),
     Section(
         b"V",

@@ -219,7 +219,7 @@ class Sort(Stage):
             is_caseless = name in self.caseless and type(value) is bytes
             kind, rank = sort_key(lowercase(value) if is_caseless else value)
             if is_descending:
-                kind, rank = -kind, -rank if kind < 2 else _Reversed(rank)
+                kind, rank = -kind, -rank if kind < 2 else Reversed(rank)
             key += [kind, rank]
         return key
 
@@ -231,12 +231,14 @@ def _consumed(rows: list[Row]) -> Iterator[Row]:
         yield rows.pop()
 
 
-class _Reversed:
+class Reversed:
+    """Sorts in the opposite order of its value."""
+
     def __init__(self, rank: Any) -> None:
         self.rank = rank
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, _Reversed) and bool(other.rank == self.rank)
+        return isinstance(other, Reversed) and bool(other.rank == self.rank)
 
-    def __lt__(self, other: _Reversed) -> bool:
+    def __lt__(self, other: Reversed) -> bool:
         return bool(other.rank < self.rank)

@@ -35,9 +35,16 @@ class Aggregate(Matches):
         self._request = request
 
     def rows(self) -> Rows:
+        copy, count = self._copy(), len(self._matches)
+        size = 8 * self._documents.keys.ids.end * (4 + 2 * len(copy.columns))
+        in_steps = copy.view is not None or is_long(count, copy.sources)
+        columns = None if copy.identifiers or self._request.loads_all else copy.in_columns()
+        return Rows(copy.chunks(), columns, count, size, in_steps, not copy.sources, copy.view)
+
+    def _copy(self) -> RowCopy:
         ids, request, keys = self._matches, self._request, self._documents.keys
         self._context.charge(100 * len(ids))
-        copy = _Copy(ids, keys.strings.copy_of(ids), request)
+        copy = RowCopy(ids, keys.strings.copy_of(ids), request)
         if (order := self._order()) is not None:
             copy.ranks, copy.is_by_key = order, False
         elif keys.has_cheap_order(ids):
@@ -66,10 +73,7 @@ class Aggregate(Matches):
         if self._documents.schema.is_json:
             paths = [identifier for identifier, _ in copy.identifiers.values()]
             copy.paths = dict(zip(paths, compile_paths(paths), strict=True))
-        size = 8 * keys.ids.end * (4 + 2 * len(copy.columns))
-        in_steps = copy.view is not None or is_long(len(ids), copy.sources)
-        columns = None if copy.identifiers or request.loads_all else copy.in_columns()
-        return Rows(copy.chunks(), columns, len(ids), size, in_steps, not copy.sources, copy.view)
+        return copy
 
     def _order(self) -> Array | None:
         """Return a number for each match, if rows are not in the order of their keys."""
@@ -86,7 +90,7 @@ class Aggregate(Matches):
             columns[SCORE] = _numbers(self._final_scores(ids))
         return columns, list(columns)
 
-    def _add(self, copy: _Copy, label: bytes, name: bytes) -> None:
+    def _add(self, copy: RowCopy, label: bytes, name: bytes) -> None:
         request, schema = self._request, self._request.schema
         field, index = schema.fields.get(name), self._documents.fields.get(name)
         work = 20 * len(copy.ids)
@@ -115,7 +119,7 @@ def _numbers(values: Array) -> FirstValues:
     return stored_numbers(values, lambda numbers: numbers == inf)
 
 
-class _Copy:
+class RowCopy:
     """No later change of the index or the keyspace affects its rows."""
 
     def __init__(self, ids: Array, keys_at: FirstValues, request: Aggregation) -> None:
@@ -135,25 +139,28 @@ class _Copy:
         self.is_by_key = True
 
     def in_columns(self) -> Iterator[Columns]:
-        for places in self._ordered(max(_CHUNK_VALUES // (1 + len(self.columns)), 1)):
+        for places in self.ordered(max(_CHUNK_VALUES // (1 + len(self.columns)), 1)):
             yield len(places), {label: column(places) for label, column in self.columns.items()}
 
     def chunks(self) -> Chunks:
-        for places in self._ordered(CHUNK_ROWS):
-            rows = [self.empty_row.copy() for _ in range(len(places))]
-            for label, column in self.columns.items():
-                for row, value in zip(rows, column(places), strict=True):
-                    row[label] = value
-            for label, nulls in self.nulls.items():
-                for row, document in zip(rows, self.ids[places].tolist(), strict=True):
-                    if row[label] is None and document not in nulls:
-                        del row[label]
-            if self.view is not None:
-                yield from self._from_view(self.view, rows, self.keys_at(places))
-            elif self.sources:
-                yield from self._filled(rows, map(self._take_source, places.tolist()))
-            else:
-                yield rows
+        for places in self.ordered(CHUNK_ROWS):
+            yield from self.chunks_at(places)
+
+    def chunks_at(self, places: Array) -> Chunks:
+        """Return the rows at the next places that `ordered` has yielded."""
+        rows = [self.empty_row.copy() for _ in range(len(places))]
+        for label, column in self.columns.items():
+            for row, value in zip(rows, column(places), strict=True):
+                row[label] = value
+        for label, nulls in self.nulls.items():
+            for row, document in zip(rows, self.ids[places].tolist(), strict=True):
+                if row[label] is None and document not in nulls:
+                    del row[label]
+        if self.view is not None:
+            return self._from_view(self.view, rows, self.keys_at(places))
+        if self.sources:
+            return self._filled(rows, map(self._take_source, places.tolist()))
+        return iter([rows])
 
     def _take_source(self, place: int) -> Source:
         source, self.sources[place] = self.sources[place], b""
@@ -183,7 +190,7 @@ class _Copy:
                 chunk, work = [], 0
         yield chunk
 
-    def _ordered(self, size: int) -> Iterator[Array]:
+    def ordered(self, size: int) -> Iterator[Array]:
         """Yield the places of the rows in their order, about `size` at a time."""
         order = self.ranks.argsort()
         if len(order) > size:

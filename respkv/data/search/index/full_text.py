@@ -30,6 +30,16 @@ class HasWord(Union):
         self.is_scored = bool(terms)
         self._is_one_term = sum([len(each) for each in terms.values()]) == 1
         self._count = self.size if self._is_one_term else -1  # of its matches, once that is known
+        self.statistics: tuple[int, int, int] | None = None  # in place of `_own_statistics`
+
+    def count(self) -> int:
+        """Return the number of its matches."""
+        return len(self.matches()) if self._count < 0 else self._count
+
+    def _own_statistics(self) -> tuple[int, int, int]:
+        """Return the number of documents, the length of their texts, and the number of matches."""
+        length = sum([index.total_length for index in self._all_fields])
+        return len(self.context.documents), length, self.count()
 
     def matches(self) -> Array:
         ids = super().matches()
@@ -47,9 +57,9 @@ class HasWord(Union):
         lengths: Array = self._all_fields[0].lengths.values.take(ids).astype(np.float64)
         for index in self._all_fields[1:]:
             lengths += index.lengths.values.take(ids)
-        total = len(self.context.documents)
-        mean_length = sum([index.total_length for index in self._all_fields]) / total
-        matching = len(self.matches()) if self._count < 0 else self._count
+        shared = self.statistics
+        total, length, matching = self._own_statistics() if shared is None else shared
+        mean_length = length / total
         if self.context.scorer.startswith("TFIDF"):
             if self.context.scorer == "TFIDF":
                 lengths = np.max(

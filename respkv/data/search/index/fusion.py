@@ -1,5 +1,7 @@
 """Begins one FT.HYBRID: runs both queries on one state of the index, and combines their scores."""
 
+from typing import Any
+
 import numpy as np
 
 from respkv.data.search.aggregation.hybrid import Hybrid
@@ -19,17 +21,10 @@ class Fusion(Aggregate):
         super().__init__(documents, request, load)
         self._hybrid = request
         by_text = self.best(request.window)
-        nearest = Matches(documents, request.vector_side, load, self._context).best(request.window)
-        metric = request.vector_field.metric
-        by_vector = {each: _similarity(distance, metric) for each, distance in nearest.items()}
-        combined = dict.fromkeys(sorted(by_text.keys() | by_vector.keys()), 0.0)
-        for side, weight in (by_text, request.alpha), (by_vector, request.beta):
-            for rank, (each, score) in enumerate(side.items(), 1):
-                combined[each] += (
-                    weight * score if request.is_linear else 1 / (request.constant + rank)
-                )
-        self._matches = np.array(list(combined), np.uint32)
-        self._by_clause = {"SEARCH": by_text, "VSIM": by_vector, "COMBINE": combined}
+        vector_side = Matches(documents, request.vector_side, load, self._context)
+        self._distances = vector_side.best(request.window)
+        self._by_clause = fused(request, by_text, self._distances)
+        self._matches = np.array(list(self._by_clause["COMBINE"]), np.uint32)
 
     def _order(self) -> Array | None:
         return -np.array(list(self._by_clause["COMBINE"].values()))
@@ -45,6 +40,19 @@ class Fusion(Aggregate):
     def _column(self, clause: str) -> FirstValues:
         scores = list(map(self._by_clause[clause].get, self._matches.tolist()))
         return lambda places: [scores[at] for at in places.tolist()]
+
+
+def fused(
+    request: Hybrid, by_text: dict[Any, float], distances: dict[Any, float]
+) -> dict[str, dict[Any, float]]:
+    """Return the scores of each clause, given the best documents of either side in their order."""
+    metric = request.vector_field.metric
+    by_vector = {each: _similarity(distance, metric) for each, distance in distances.items()}
+    combined = dict.fromkeys(sorted(by_text.keys() | by_vector.keys()), 0.0)
+    for side, weight in (by_text, request.alpha), (by_vector, request.beta):
+        for rank, (each, score) in enumerate(side.items(), 1):
+            combined[each] += weight * score if request.is_linear else 1 / (request.constant + rank)
+    return {"SEARCH": by_text, "VSIM": by_vector, "COMBINE": combined}
 
 
 def _similarity(distance: float, metric: str) -> float:

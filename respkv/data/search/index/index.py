@@ -16,9 +16,11 @@ from respkv.data.search.index.aggregate import Aggregate
 from respkv.data.search.index.documents import Documents
 from respkv.data.search.index.fields.text import TextIndex
 from respkv.data.search.index.fusion import Fusion
-from respkv.data.search.index.info import describe
+from respkv.data.search.index.hits import find_hits
+from respkv.data.search.index.info import describe, figures_of
 from respkv.data.search.index.search import Search
 from respkv.data.search.index.structures.columns import Memory
+from respkv.data.search.parts import Figures, Hits, Part, PartRequest
 from respkv.data.search.query.request import Request
 from respkv.data.search.query.words import stopwords_of
 from respkv.data.search.schema import Schema
@@ -84,6 +86,11 @@ class Index:
         request = Hybrid(arguments, self.schema, self._stopwords)
         return request, Fusion(self._documents, request, load).rows()
 
+    def hits(self, argv: list[bytes], load: Load, request: PartRequest, part: Part) -> Hits | None:
+        """Fill in a partition's part of any of those three commands; see `find_hits`."""
+        query = _PARSERS[argv[0].upper()](argv[2:], self.schema, self._stopwords)
+        return find_hits(self._documents, query, load, request, part)
+
     def begin_build(self, scratch_bytes: int = sys.maxsize) -> None:
         """Index in batches. Until `end_build`, each key is put at most once, and none is searched.
 
@@ -117,9 +124,11 @@ class Index:
 
     def info(self, fraction_indexed: float | None, cursors: int) -> Reply:
         """Answer FT.INFO. The fraction is None if the index does not fit into memory."""
-        return describe(
-            self.name, self.schema, self._documents, self.memory_bytes(), fraction_indexed, cursors
-        )
+        return describe(self.name, self.schema, self.figures(fraction_indexed), cursors)
+
+    def figures(self, fraction_indexed: float | None) -> Figures:
+        """Return what FT.INFO counts."""
+        return figures_of(self._documents, self.memory_bytes(), fraction_indexed)
 
     def memory_bytes(self) -> int:
         """Estimate the memory in use, without space that removed documents left for reuse."""

@@ -7,6 +7,7 @@ from typing import Final
 from respkv.data.search.aggregation.cursors import CURSORS_MAX
 from respkv.data.search.index.documents import Documents
 from respkv.data.search.index.results import format_number
+from respkv.data.search.parts import Figures
 from respkv.data.search.schema import SVS, Field, Schema
 from respkv.data.wire.reply import DoubleText, PerProtocol, Reply
 
@@ -18,22 +19,27 @@ _FOREIGN: Final = (
 ).split()
 
 
-def describe(
-    name: bytes,
-    schema: Schema,
-    documents: Documents,
-    size: int,
-    fraction_indexed: float | None,
-    cursors: int,
-) -> Reply:
-    failures, stopwords = documents.failures, schema.stopwords
-    key, reason = failures.example() if failures else (b"N/A", b"N/A")
+def figures_of(documents: Documents, size: int, fraction_indexed: float | None) -> Figures:
+    return Figures(
+        len(documents.ids),
+        documents.keys.ids.end - 1,
+        sum(len(index.terms.ids) for index in documents.text_fields),
+        size,
+        fraction_indexed,
+        len(documents.failures),
+        documents.failures.example() if documents.failures else None,
+    )
+
+
+def describe(name: bytes, schema: Schema, figures: Figures, cursors: int) -> Reply:
+    fraction_indexed, stopwords = figures.fraction_indexed, schema.stopwords
+    key, reason = figures.failure or (b"N/A", b"N/A")
     state = {
-        "num_docs": len(documents.ids),
-        "max_doc_id": documents.keys.ids.end - 1,
-        "num_terms": sum(len(index.terms.ids) for index in documents.text_fields),
+        "num_docs": figures.documents,
+        "max_doc_id": figures.last_id,
+        "num_terms": figures.terms,
         **dict.fromkeys(_FOREIGN, 0),
-        "hash_indexing_failures": len(failures),
+        "hash_indexing_failures": figures.failures,
         "indexing": int(fraction_indexed is not None and fraction_indexed < 1),
         "percent_indexed": _double(fraction_indexed or 0.0),
         "gc_stats": {"bytes_collected": 0},
@@ -44,9 +50,9 @@ def describe(
             "index_total": cursors,
         },
         **({} if stopwords is None else {"stopwords_list": stopwords}),
-        "total_index_memory_sz_mb": _double(size / 2**20),
+        "total_index_memory_sz_mb": _double(figures.size / 2**20),
         "Index Errors": {
-            "indexing failures": len(failures),
+            "indexing failures": figures.failures,
             "last indexing error": reason,
             "last indexing error key": key,
             **({"background indexing status": b"OOM failure"} if fraction_indexed is None else {}),

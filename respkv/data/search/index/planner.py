@@ -43,8 +43,13 @@ class Plan:
         self._context, self._documents, self._request = context, documents, request
         self._fields: dict[bytes, Any] = documents.fields  # the parser has checked their types
         self.distances: dict[bytes, Distances] = {}
+        self.words: list[HasWord] = []  # in the same order in every partition
         self.nearest = self._distances_from(request.nearest) if request.nearest else None
         self.root = self._build(request.root, _Inherited(1.0, request.slop, request.in_order))
+        if (shared := request.statistics) is not None:
+            for word, matches in zip(self.words, shared.matches, strict=True):
+                # The first documents may have been written since the statistics were summed.
+                word.statistics = max(shared.documents, 1), max(shared.length, 1), matches
 
     def _build(self, node: tree.Node, inherited: _Inherited) -> Condition:
         context = self._context
@@ -68,7 +73,9 @@ class Plan:
                 return Boost(context, self._build(node.child, inherited))
             case tree.Word():
                 terms = self._terms(node)
-                return HasWord(context, terms, inherited.weight, self._documents.text_fields)
+                word = HasWord(context, terms, inherited.weight, self._documents.text_fields)
+                self.words.append(word)
+                return word
             case tree.Stopword():
                 return self._has_stopword(node)
             case tree.Phrase():

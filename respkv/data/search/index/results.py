@@ -101,7 +101,7 @@ class Results:
             return self._finish(None)
         if not self._selected:
             return self._finish([self._whole(loaded(each)) for each in self.sources])
-        contents = [self._fields(at) for at in range(len(self._keys))]
+        contents = [self.fields(at) for at in range(len(self._keys))]
         return stepped_if_large(self._finish(contents), self._size)
 
     def _in_steps(self, guard: ResultGuard) -> Steps[Reply]:
@@ -110,7 +110,7 @@ class Results:
         contents = []
         for at in range(len(self._keys)):
             try:
-                contents.append(self._fields(at))
+                contents.append(self.fields(at))
                 guard.check(self._size, self._size if len(contents) == len(self._keys) else 0)
             except CommandError as error:
                 return copy_of(error)
@@ -118,14 +118,15 @@ class Results:
         return self._finish(contents)
 
     def _finish(self, contents: list[Fields] | None) -> Reply:
-        return PerProtocol(partial(_shape, self._total, self._keys, self.scores, contents))
+        return PerProtocol(partial(search_reply, self._total, self._keys, self.scores, contents))
 
     def _whole(self, source: Source) -> Fields:
         if not isinstance(source, bytes):
             return source
         return {b"$": source if self._request.dialect < 3 else b"[%b]" % source}
 
-    def _fields(self, at: int) -> Fields:
+    def fields(self, at: int) -> Fields:
+        """Return the fields of one result."""
         fields = self._selection(loaded(self.sources[at]) if self.sources else {}, at)
         self._size += size_of(fields)
         check_size(self._size)
@@ -167,13 +168,14 @@ def format_value(value: Any) -> bytes:
     return format_number(value) if isinstance(value, float) else print_json(value)
 
 
-def _shape(
+def search_reply(
     total: int,
     keys: list[bytes],
     scores: list[float] | None,
     contents: list[Fields] | None,
     protocol: int,
 ) -> Reply:
+    """Return the reply of FT.SEARCH in one version of the protocol."""
     columns: dict[bytes, list[Any]] = {b"id": keys}
     if scores is not None:
         columns[b"score"] = [DoubleText(format_number(score)) for score in scores]

@@ -23,6 +23,20 @@ _LOAD_WORK: Final = 6000
 _PAGE_ADVICE: Final = "ask for a smaller page with LIMIT"
 
 
+def final_scores(raw: Array, scorer: str, top: float) -> Array:
+    """Return the scores of a reply. `top` is the highest raw score of all matches."""
+    if scorer == "BM25STD.NORM":
+        return raw / (top or 1)
+    scores: Array = np.tanh(raw / 4) if scorer == "BM25STD.TANH" else raw
+    return scores
+
+
+def check_page(request: Request, total: int) -> None:
+    """Refuse a page that is too large, given the number of matches."""
+    if min(request.count, total - request.offset) > PAGE_MAX:
+        raise invalid(f"a reply may have at most {PAGE_MAX} results; {_PAGE_ADVICE}")
+
+
 class Matches:
     """The documents that a query selects, with their scores and distances."""
 
@@ -82,17 +96,22 @@ class Matches:
     def _is_ranked(self) -> bool:
         return self._plan.root.is_scored and self._query.scorer != "DOCSCORE"
 
-    def _final_scores(self, ids: Array) -> Array:
+    def _raw_scores(self, ids: Array) -> Array:
         if not len(ids) or not self._is_ranked():
             return np.full(
                 len(ids), self._documents.schema.score * (self._query.scorer == "DOCSCORE")
             )
-        scores = self._by_score()(ids)
-        if self._query.scorer == "BM25STD.NORM":
-            scores = scores / (self._by_score()(self._matches).max() or 1)
-        elif self._query.scorer == "BM25STD.TANH":
-            scores = np.tanh(scores / 4)
-        return scores
+        return self._by_score()(ids)
+
+    def _top_score(self) -> float:
+        """Return the highest raw score if the scorer needs that, and otherwise 0."""
+        if self._query.scorer != "BM25STD.NORM" or not len(self._matches):
+            return 0.0
+        return float(self._raw_scores(self._matches).max())
+
+    def _final_scores(self, ids: Array) -> Array:
+        top = self._top_score() if len(ids) else 0.0
+        return final_scores(self._raw_scores(ids), self._query.scorer, top)
 
     def _sources(self, keys: list[bytes], advice: str) -> list[Source | Callable[[], Source]]:
         """Take the documents as they are now. Only those that must be copied cost by their size."""
@@ -117,10 +136,13 @@ class Search(Matches):
         self._request = request
 
     def reply(self) -> Reply:
-        request, total = self._request, len(self._matches)
-        if min(request.count, total - request.offset) > PAGE_MAX:
-            raise invalid(f"a reply may have at most {PAGE_MAX} results; {_PAGE_ADVICE}")
+        request = self._request
+        check_page(request, len(self._matches))
         page = self._page(request.offset, request.offset + request.count)
+        return self._results(page).reply(self._load)
+
+    def _results(self, page: list[int]) -> Results:
+        request, total = self._request, len(self._matches)
         keys = self._documents.keys.strings.take(page)
         distances = {}
         for name in self._plan.distances if request.has_content else ():
@@ -135,7 +157,7 @@ class Search(Matches):
             else:
                 select_fields(self._load, results.needed_fields())
                 results.sources = self._sources(keys, _PAGE_ADVICE)
-        return results.reply(self._load)
+        return results
 
     def _page(self, start: int, stop: int) -> list[int]:
         name = self._request.sort_by

@@ -5,6 +5,7 @@ from typing import Final
 from mypy_extensions import mypyc_attr
 
 from respkv.data.search.arguments import Arguments, invalid, parse_count, quoted, unsupported
+from respkv.data.search.parts import Statistics
 from respkv.data.search.query import tree
 from respkv.data.search.query.needed_fields import fields_of
 from respkv.data.search.query.parser import Parser, parse_slop
@@ -39,6 +40,7 @@ class Query:
     scorer = "BM25STD"
     slop = -1
     in_order = False
+    statistics: Statistics | None = None  # of all partitions, in cluster mode
     _text_fields: tree.Names = None
 
     def __init__(self, items: list[bytes], schema: Schema, stopwords: frozenset[bytes]) -> None:

@@ -7,6 +7,12 @@ from respkv.base.steps import Steps
 from respkv.data.commands.table import Argv, Command, Handler
 from respkv.data.keyspace.keyspace import Keyspace
 from respkv.data.wire.reply import PerProtocol, Reply, SteppedReply
+from respkv.server.node.clients.session import Session
+
+
+def wants_arrays(client: Session) -> bool:
+    """Return whether a client is such a one."""
+    return client.resp == 3 and client.library.name.lower().startswith(b"glide")
 
 
 @cache
@@ -16,7 +22,11 @@ def with_array_replies(command: Command) -> Command:
 
 
 def _run(handler: Handler, keyspace: Keyspace, argv: Argv) -> Reply:
-    reply = handler(keyspace, argv)
+    return array_reply(handler(keyspace, argv))
+
+
+def array_reply(reply: Reply) -> Reply:
+    """Return a reply with the shape of RESP2."""
     if isinstance(reply, SteppedReply):
         return SteppedReply(_in_steps(reply.steps), reply.held)
     return _as_arrays(reply)

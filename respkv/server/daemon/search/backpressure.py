@@ -29,9 +29,9 @@ class Backpressure:
         self._began_ms = 0
         self._is_ending = False
 
-    def update(self, indexer: Indexer | None) -> None:
+    def update(self, indexers: list[Indexer]) -> None:
         """Begin or end, by the present backlog."""
-        node, indexes = self._node, indexer.built() if indexer else []
+        node, indexes = self._node, [local for indexer in indexers for local in indexer.built()]
         backlog = max([local.backlog_size() for local in indexes], default=0)
         now_ms = node.runtime.monotonic_ms()
         if not node.throttles_indexed:

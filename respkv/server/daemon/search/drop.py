@@ -19,6 +19,17 @@ from respkv.server.runtime.loop import Loop
 INTERRUPTED: Final = b"ERR the command has stopped, and may have deleted some of the documents: "
 
 
+def prefetch_step(replica: Replica, cursor: int, then: Callable[[], None]) -> None:
+    """Read the records that the step at a cursor examines, and call `then`."""
+    database, probe = replica.keyspace.databases[0], Probe()
+    end = min(cursor, database.size())
+    database.probe_range(max(0, end - DROP_STEP_KEYS), end, 16 * STEP_BYTES, probe)
+    if probe.cold:
+        replica.runtime.prefetch(probe, then)
+    else:
+        then()
+
+
 class SteppedDrop:
     """Submits RESPKV.DROPSTEP for a waiting client until it has a reply, which `done` gets."""
 
@@ -40,13 +51,7 @@ class SteppedDrop:
 
     def next_step(self) -> None:
         """Read the records that the next step examines, and then submit it."""
-        database, probe = self._replica.keyspace.databases[0], Probe()
-        end = min(self._cursor, database.size())
-        database.probe_range(max(0, end - DROP_STEP_KEYS), end, 16 * STEP_BYTES, probe)
-        if probe.cold:
-            self._replica.runtime.prefetch(probe, self._submit)
-        else:
-            self._submit()
+        prefetch_step(self._replica, self._cursor, self._submit)
 
     def _submit(self) -> None:
         step = self._client.as_user(TABLE[b"RESPKV.DROPSTEP"])

@@ -42,9 +42,9 @@ def _code_digest() -> bytes:
 _CODE_DIGEST: Final = _code_digest()
 
 
-def fingerprint(name: bytes, arguments: list[bytes]) -> str:
-    """Return a text that differs for any other definition, and for any other code."""
-    return xxh3_128(repr((_CODE_DIGEST, name, arguments)).encode()).hexdigest()
+def fingerprint(name: bytes, arguments: list[bytes], slots: tuple[int, int]) -> str:
+    """Return a text that differs for any other definition, slots or code."""
+    return xxh3_128(repr((_CODE_DIGEST, name, arguments, slots)).encode()).hexdigest()
 
 
 class Abandoned(Exception):

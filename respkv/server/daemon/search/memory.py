@@ -29,34 +29,49 @@ class _Retry(NamedTuple):
 
 
 class IndexBudget:
-    """Stops the indexes that do not fit, and starts them again when they might."""
+    """Stops a node's indexes that do not fit, and starts them again when they might."""
 
     def __init__(self, node: Node) -> None:
+        self.indexers: dict[int, Indexer] = {}  # by partition
+        self.freeing = 0  # the number of indexes that are being freed
         self._node = node
-        self._retries: dict[bytes, _Retry] = {}  # by name, until the index is complete or dropped
+        # By partition and name, until the index is complete or dropped.
+        self._retries: dict[tuple[int, bytes], _Retry] = {}
         self._used_bytes = 0  # at the last check
 
-    def check(self, indexer: Indexer) -> None:
+    def check(self) -> None:
         """Stop an index if necessary; call it whenever their memory has been counted."""
-        limit, memory = self._node.memory_limit, self._node.replica.keyspace.local.index_memory
-        used, has_grown = memory.used_bytes, memory.used_bytes > self._used_bytes
+        limit = self._node.memory_limit
+        # Freeing outpaces indexing, and until it ends the process is larger than its indexes need.
+        if self.freeing:
+            return
+        used, before = self._total_bytes(), self._used_bytes
         self._used_bytes = used
         if not limit.limit_bytes or used <= limit.gap_bytes():
             return
-        if memory.building_bytes > limit.gap_bytes() and not limit.may_build(used):
-            candidates = [local for local in indexer.by_name.values() if local.is_building]
-        elif not limit.may_keep(used, has_grown):
-            candidates = [*indexer.by_name.values(), *indexer.previous.values()]
+        indexers = self.indexers.items()
+        building = sum([each.keyspace.local.index_memory.building_bytes for _, each in indexers])
+        candidates = [(at, local) for at, each in indexers for local in each.by_name.values()]
+        if building > limit.gap_bytes() and not limit.may_build(used):
+            candidates = [(at, local) for at, local in candidates if local.is_building]
+        elif not limit.may_keep(used, used > before):
+            candidates += [(at, local) for at, each in indexers for local in each.previous.values()]
         else:
             return
-        self._stop(indexer, max(candidates, key=LocalIndex.memory_bytes))
+        if candidates:
+            self._stop(*max(candidates, key=lambda each: each[1].memory_bytes()))
+
+    def _total_bytes(self) -> int:
+        return sum([each.keyspace.local.index_memory.used_bytes for each in self.indexers.values()])
 
     def scratch_bytes(self) -> int:
-        """Return the memory that one step of a build may take."""
-        return self._node.memory_limit.share_bytes() // SCRATCH_SHARE or sys.maxsize
+        """Return the memory that one step of a build may take. All replicas build at once."""
+        share = SCRATCH_SHARE * max(len(self._node.replicas()), 1)
+        return self._node.memory_limit.share_bytes() // share or sys.maxsize
 
     def freed(self) -> None:
         """Note that an index has been freed. A stopped one returns its memory to the system."""
+        self.freeing -= 1
         if self._retries:
             self._node.memory_limit.release()
 
@@ -65,44 +80,45 @@ class IndexBudget:
         limit = self._node.memory_limit
         return size <= limit.gap_bytes() or not limit.is_exhausted()
 
-    def _stop(self, indexer: Indexer, local: LocalIndex) -> None:
-        node, earlier = self._node, self._retries.get(local.index.name)
+    def _stop(self, partition: int, local: LocalIndex) -> None:
+        node, indexer = self._node, self.indexers[partition]
+        earlier = self._retries.get((partition, local.index.name))
         pause_ms = min(2 * earlier.pause_ms, PAUSE_MS_MAX) if earlier else PAUSE_MS
-        self._retries[local.index.name] = _Retry(
+        self._retries[partition, local.index.name] = _Retry(
             self._room_bytes() + local.memory_bytes() + node.memory_limit.gap_bytes(),
-            node.replica.keyspace.databases[0].size() - len(local.index) // DELETED_SHARE,
+            indexer.keyspace.databases[0].size() - len(local.index) // DELETED_SHARE,
             node.runtime.monotonic_ms() + pause_ms,
             pause_ms,
         )
         indexer.stop(local)
-        self._update_alarm(indexer)
+        self._update_alarm()
 
     def _room_bytes(self) -> int:
-        used = self._node.replica.keyspace.local.index_memory.used_bytes
-        return self._node.memory_limit.search_bytes_max() - used
+        return self._node.memory_limit.search_bytes_max() - self._total_bytes()
 
-    def tick(self, indexer: Indexer | None) -> None:
+    def tick(self) -> None:
         """Build the stopped indexes that may fit now, and forget those that are complete."""
-        node = self._node
-        for name, retry in list(self._retries.items()):
+        for (partition, name), retry in list(self._retries.items()):
+            indexer = self.indexers.get(partition)
             local = indexer.by_name.get(name) if indexer else None
             if indexer is None or local is None or not (local.is_stopped or local.is_building):
-                del self._retries[name]
+                del self._retries[partition, name]
             elif local.is_stopped and (
                 self._room_bytes() > retry.room_bytes
-                or node.replica.keyspace.databases[0].size() < retry.keys
-                or node.runtime.monotonic_ms() > retry.due_ms
+                or indexer.keyspace.databases[0].size() < retry.keys
+                or self._node.runtime.monotonic_ms() > retry.due_ms
             ):
                 indexer.rebuild(name)
-        self._update_alarm(indexer)
+        self._update_alarm()
 
-    def _update_alarm(self, indexer: Indexer | None) -> None:
+    def _update_alarm(self) -> None:
         alarms = self._node.alarms
-        if indexer is None or not self._retries:
+        if not self._retries:
             alarms.clear(ALARM)
             return
-        stopped = [name for name, local in indexer.by_name.items() if local.is_stopped]
-        names = stopped or list(self._retries)
+        indexes = [local for each in self.indexers.values() for local in each.by_name.values()]
+        stopped = {local.index.name for local in indexes if local.is_stopped}
+        names = stopped or {name for _, name in self._retries}
         others = f" (and {len(names) - 1} more)" * (len(names) > 1)
         state = STOPPED if stopped else REBUILDING
         alarms.set(ALARM, f"the search index {quoted(min(names))}{others} {state}")

@@ -60,12 +60,15 @@ class SavedIndexes:
         self._is_saving = False
         self._deadline = float("inf")
 
-    def restore(self, local: LocalIndex, then: Callable[[], None]) -> None:
-        """Let a new index start from its file, if there is one; call `then` once it can go on."""
+    def restore(self, local: LocalIndex, slots: tuple[int, int], then: Callable[[], None]) -> None:
+        """Let a new index start from its file, if there is one; call `then` once it can go on.
+
+        `slots` are identified by the partition and its last split.
+        """
         from respkv.server.daemon.search.index_file import fingerprint
 
         state = self._states[local] = _State(
-            PREFIX + fingerprint(local.index.name, local.arguments)
+            PREFIX + fingerprint(local.index.name, local.arguments, slots)
         )
         if state.file_name in self._unproven:  # it is damaged
             self._unproven.remove(state.file_name)
@@ -92,14 +95,14 @@ class SavedIndexes:
         except Exception as error:
             logger.warning("%s is unusable, so its search index is built anew: %s", name, error)
 
-    def tick(self, indexer: Indexer | None, is_ready: bool, is_disk_full: bool) -> None:
+    def tick(self, indexers: list[Indexer], is_ready: bool, is_disk_full: bool) -> None:
         """Remove stale files, and save an index that has been quiet.
 
         `is_ready`: the node has learned of all definitions that its files may belong to.
         """
         if not (self._states or self._names):
             return
-        current = set(indexer.by_name.values()) if indexer else set()
+        current = {local for indexer in indexers for local in indexer.by_name.values()}
         self._states = {local: at for local, at in self._states.items() if local in current}
         now = time.monotonic()
         for local, state in self._states.items():

@@ -10,7 +10,7 @@ from respkv.replication.cluster.planner import NodeReport
 from respkv.replication.cluster.topology import Topology
 from respkv.server.member.coordination.node_reports import NodeReports
 from respkv.server.member.membership.member import ClusterMember
-from respkv.server.member.split.leader import FEED_IS_ON
+from respkv.server.member.split.leader import automatic_obstacle
 
 logger = logging.getLogger("respkv")
 
@@ -29,7 +29,7 @@ class AutomaticSplits:
         self._ticks = 0
 
     def tick(self, topology: Topology) -> None:
-        """Ask the other nodes about the feed and imports, if the local replicas may not tell."""
+        """Ask the other nodes about their obstacles, if the local replicas may not tell."""
         is_needed = topology.is_next_split_automatic or not self._partitions.replicas
         if not is_needed:
             self._collected, self._ticks = {}, 0
@@ -59,24 +59,31 @@ class AutomaticSplits:
         return {"split": {"from": topology.partitions, "to": needed, "obstacle": obstacle}}
 
     def must_stop(self, topology: Topology) -> bool:
-        """Return whether the feed was turned on after the next split was planned."""
-        return topology.is_next_split_automatic and self._has_feed()
+        """Return whether the feed or an index has appeared since the next split was planned."""
+        return topology.is_next_split_automatic and bool(self._needs_operator())
 
-    def stop_for_feed(self, topology: Topology) -> None:
+    def stop_if_needed(self, topology: Topology) -> None:
         """Drop the remaining splits if they must stop."""
         if self.must_stop(topology):
-            logger.info("splits stop at %d partitions: %s", topology.partitions, FEED_IS_ON)
+            logger.info(
+                "splits stop at %d partitions: %s", topology.partitions, self._needs_operator()
+            )
             topology.stop_splits()
 
-    def _has_feed(self) -> bool:
-        local = [each.keyspace.has_feed for each in self._partitions.replicas.values()]
-        return any(local + [each.has_feed for each in self._collected.values()])
+    def _needs_operator(self) -> str:
+        local = [each.keyspace for each in self._partitions.replicas.values()]
+        reports = self._collected.values()
+        return automatic_obstacle(
+            any([each.has_feed for each in local] + [each.has_feed for each in reports]),
+            any([each.indexes.by_name for each in local])
+            or any([each.has_indexes for each in reports]),
+        )
 
     def _obstacle(self) -> str:
         if self._is_count_set():
             return "cluster-partitions was set"
-        if self._has_feed():
-            return FEED_IS_ON
+        if reason := self._needs_operator():
+            return reason
         local = [split_obstacle(each.keyspace) for each in self._partitions.replicas.values()]
         return max(local + [each.split_obstacle for each in self._collected.values()], default="")
 

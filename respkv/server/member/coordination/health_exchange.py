@@ -59,7 +59,7 @@ class HealthExchange:
                 return True
         return False
 
-    def publish(self, conditions: list[str], behind: list[int]) -> None:
+    def publish(self, conditions: list[str], behind: list[int], unindexed: list[int]) -> None:
         """Update this node's report, and send it if it has changed or is due."""
         view, now_ms = self._view, self._runtime.monotonic_ms()
         unreached = [at for at, peer in view.nodes.items() if not peer.up]
@@ -68,7 +68,7 @@ class HealthExchange:
         zones = self._config["cluster-leader-zones"].split()
         is_outside = bool(zones) and self._config["cluster-zone"] not in zones
         before = view.own.report
-        view.own.report = HealthReport(conditions, unreached, behind, is_outside)
+        view.own.report = HealthReport(conditions, unreached, behind, is_outside, unindexed)
         if before == view.own.report and now_ms < self._due_ms:
             return
         self._due_ms = now_ms + INTERVAL_MS

@@ -267,7 +267,8 @@ class HealthMonitor:
             state = CATCHING_UP
         readiness = self._node.readiness
         readiness.replication, readiness.pace = state, pace
-        self._exchange.publish(readiness.conditions(self._node.loading), sorted(behind))
+        conditions = readiness.conditions(self._node.loading)
+        self._exchange.publish(conditions, sorted(behind), self._node.search.unindexed())
 
     def _is_relied_on(self, partition: int) -> bool:
         """In cluster mode a learner has no clients, and no quorum counts on it."""

@@ -134,7 +134,10 @@ class NodeReports:
         down_ms = {at: self.unchanged_ms(at) for at in view.nodes if self.needs_repair(at)}
         has_feed = any([each.keyspace.has_feed for each in self._partitions.replicas.values()])
         receiving = [at for at in sizes if self._partitions.snapshot_managers[at].is_receiving]
-        return NodeReport(down_ms, sizes, room, obstacle, has_feed, receiving, self.unstable())
+        has_indexes = any([each.keyspace.indexes.by_name for each in self._node.replicas()])
+        return NodeReport(
+            down_ms, sizes, room, obstacle, has_feed, receiving, self.unstable(), has_indexes
+        )
 
 
 def _decoded(reply: bytes) -> NodeReport:

@@ -75,6 +75,7 @@ class Sharding:
                 "warnings": tolerance_warnings(topology, after, down),
                 "obstacle": "",
                 "has_feed": any([each.keyspace.has_feed for each in node.replicas()]),
+                "has_indexes": any([each.keyspace.indexes.by_name for each in node.replicas()]),
                 "saves_rdb_file": node.process.saved_file is not None,
                 "databases": {},
                 "serves_cluster_clients": node.cluster is not None

@@ -37,6 +37,7 @@ def check_split(
         else:
             has_feed = any([each.has_feed for each in reports.values()])
             plan = {"from": topology.partitions, "to": count, "feed": has_feed}
+            plan["indexes"] = any([each.has_indexes for each in reports.values()])
             answered(json.dumps(plan).encode())
 
     cluster.metadata.planning.reports.collect(decide)

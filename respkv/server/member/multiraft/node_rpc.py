@@ -45,11 +45,12 @@ class NodeRpc:
         nodes: list[int],
         argv: Argv,
         done: Callable[[dict[int, Reply]], None],
-        seconds: float = ANSWER_SECONDS,
-    ) -> None:
+        seconds: float | None = ANSWER_SECONDS,
+    ) -> int:
         """Run a command on several nodes. `done` receives the replies by node, in a later turn.
 
         A peer that times out or becomes unreachable is omitted. The local node has no timeout.
+        Returns the call's number. Without `seconds`, the caller must `abandon` a call that is late.
         """
         self._number += 1
         number = self._number
@@ -61,10 +62,15 @@ class NodeRpc:
                 self._run(own, argv, lambda reply: self._answered(number, own, reply))
             else:
                 self._send_message(node, NODE_REQUEST, number, payload)
-        if nodes:
-            self._node.call_later(seconds, lambda: self._wait_only_for(number, []))
-        else:
+        if not nodes:
             self._node.call_soon(lambda: self._end(number))
+        elif seconds is not None:
+            self._node.call_later(seconds, lambda: self.abandon(number))
+        return number
+
+    def abandon(self, number: int) -> None:
+        """Stop waiting for the peers' replies to a call."""
+        self._wait_only_for(number, [])
 
     def notify(self, node: int, argv: Argv) -> None:
         """Run a command on a peer, and ignore its reply."""

@@ -19,6 +19,7 @@ from respkv.server.node.waiting.drain import DONE, TIMED_OUT, Drain
 logger = logging.getLogger("respkv")
 
 FEED_IS_ON: Final = "the change feed is on, and its readers may not follow a split"
+HAS_INDEXES: Final = "there are search indexes, which a split rebuilds while searches wait"
 STEP_KEYS: Final = 400
 STEP_BYTES: Final = 256 << 10
 STEPS_AT_ONCE_MAX: Final = 4  # to keep up with writes, whose log cannot be truncated meanwhile
@@ -146,7 +147,8 @@ class SplitLeader:
             return
         probe, count = Probe(), 0
         if halves.source is replica.keyspace.databases[0]:
-            steps = min(1 + len(replica.keyspace.touched or ()) // STEP_KEYS, STEPS_AT_ONCE_MAX)
+            replica.keyspace.share_touched()
+            steps = min(1 + len(halves.changed) // STEP_KEYS, STEPS_AT_ONCE_MAX)
             steps = STEPS_AT_ONCE_MAX if is_urgent else steps
             count = halves.plan_step(steps * STEP_KEYS, steps * STEP_BYTES, probe)
         if self._wait.needs_probe():
@@ -164,8 +166,8 @@ class SplitLeader:
             self._serial = replica.log_alone(self._command, step, *[b"%d" % n for n in numbers])
 
     def _obstacle(self, replica: Replica, topology: Topology) -> str:
-        if topology.is_next_split_automatic and replica.keyspace.has_feed:
-            return FEED_IS_ON
+        if topology.is_next_split_automatic and (reason := _needs_operator(replica)):
+            return reason
         may_move = topology.placements[replica.partition].may_move
         if (may_move and replica.keyspace.split.halves is None) or not _has_plain_voters(replica):
             return "its replicas are moving"
@@ -180,9 +182,18 @@ class SplitLeader:
         return ""
 
     def _may_finish(self, replica: Replica, halves: Halves) -> bool:
-        if self._is_automatic and replica.keyspace.has_feed:  # turned on since the last tick
+        if self._is_automatic and _needs_operator(replica):  # since the last tick
             return False
         return _has_plain_voters(replica) and not split_obstacle(replica.keyspace, halves.layout)
+
+
+def automatic_obstacle(has_feed: bool, has_indexes: bool) -> str:
+    """Return why only an operator may begin a split; empty if added nodes may."""
+    return FEED_IS_ON if has_feed else HAS_INDEXES if has_indexes else ""
+
+
+def _needs_operator(replica: Replica) -> str:
+    return automatic_obstacle(replica.keyspace.has_feed, bool(replica.keyspace.indexes.by_name))
 
 
 def _has_plain_voters(replica: Replica) -> bool:

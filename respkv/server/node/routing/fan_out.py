@@ -214,9 +214,9 @@ class FanOut:
         """Record a partition's reply, or try again if a leader change has kept it from running."""
         children: list[int] = []
         if not isinstance(reply, CommandError):
-            later = range(self._known_partitions, part.split_partitions)
-            children = [n for n in later if self._view.layout.parent_of(n) == part.partition]
-        elif _is_leader_change(reply):
+            known = self._known_partitions
+            children = new_children(self._view, part.partition, known, part.split_partitions)
+        elif is_leader_change(reply):
             if self._may_retry() and self._retry(partial(self._submit, part.partition)):
                 return
             reply = LeadersChanged()
@@ -246,9 +246,15 @@ class FanOut:
         self.parts.clear()
 
 
-def _is_leader_change(error: CommandError) -> bool:
+def is_leader_change(error: CommandError) -> bool:
+    """Return whether a partition has not run a command, but its next leader would."""
     texts = b"MOVED ", b"CLUSTERDOWN ", LeadersChanged.default_text, TryAgain.default_text
     return error.text.startswith(texts)
+
+
+def new_children(view: ClusterView, partition: int, known: int, splits: int) -> list[int]:
+    """Return a partition's children beyond the `known` partitions, given its last split."""
+    return [each for each in range(known, splits) if view.layout.parent_of(each) == partition]
 
 
 def _first_error(replies: list[tuple[int, Reply]]) -> CommandError | None:

@@ -1,4 +1,4 @@
-"""Cluster mode: propagates ACL users, function libraries and settings to every partition.
+"""Cluster mode: propagates users, libraries, settings and index definitions to every partition.
 
 The leader of partition 0 makes all changes, so its log orders them. It then sends the resulting
 versioned state to the other partitions' leaders, and retries until all have it, whether or not a
@@ -12,9 +12,11 @@ from collections.abc import Callable
 from typing import Final
 
 from respkv.base.errors import CommandError, LeadersChanged
+from respkv.base.semantics import CLUSTER_SEARCH_SEMANTICS
 from respkv.data.commands.table import Command, resolve_logged
 from respkv.data.keyspace.cluster_wide.versioned import ALL, PUT, VersionedState
 from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.scripts.as_user import AsUser
 from respkv.data.scripts.libraries import names_changed, sources_of
 from respkv.data.wire.reply import OK, Reply
 from respkv.data.wire.run import Argv, encode_command
@@ -237,6 +239,54 @@ class Propagator:
 
     def _command(self) -> Command:
         return resolve_logged([self._name, b"", b""])
+
+
+class IndexPropagator(Propagator):
+    """Propagates the definitions of search indexes.
+
+    A search waits until all partitions have the same definition. So a committed change gets OK even
+    if some have not confirmed it in time; repeating it would only fail.
+    """
+
+    def __init__(
+        self,
+        view: ClusterView,
+        replicas: dict[int, Replica],
+        calls: LeaderRpc,
+        now_ms: Callable[[], int],
+    ) -> None:
+        super().__init__(
+            lambda keyspace: keyspace.indexes, b"RESPKV.SETINDEXES", view, replicas, calls, now_ms
+        )
+
+    def change(self, argv: Argv, is_repeat: bool, client: Client) -> None:
+        """Run FT.CREATE, FT.ALTER or FT.DROPINDEX. After any error, nothing has changed."""
+        replica, user = self._replicas.get(SOURCE_PARTITION), client.principal.name
+        if replica is None or not replica.leads:
+            client.reply(LeadersChanged())
+            return
+
+        def succeed() -> None:
+            client.reply(OK)
+
+        def committed(reply: Reply) -> None:
+            if isinstance(reply, CommandError):
+                client.reply(reply)
+            else:
+                waiting = InternalClient(0, lambda _: succeed(), succeed)
+                self._read(lambda: self._wait(argv, reply, waiting), succeed)
+
+        command = resolve_logged(argv)
+        replica.submit_write(
+            InternalClient(0, committed, client.close_unknown, user),
+            command.with_handler(AsUser(user, command.handler)),
+            [argv],
+            encode_command(argv),
+        )
+
+    def tick(self) -> None:
+        if self._view.semantics >= CLUSTER_SEARCH_SEMANTICS:
+            super().tick()
 
 
 # --- function libraries --------------------------------------------------------------------------

@@ -13,7 +13,7 @@ from respkv.server.node.routing.propagation import SOURCE_PARTITION
 # A node RPC with the caller's version; see `Propagator.answer_fetch`.
 FETCH_LIBRARIES: Final = b"LIBRARIES"
 
-CallNodes = Callable[[list[int], Argv, Callable[[dict[int, Reply]], None]], None]
+CallNodes = Callable[[list[int], Argv, Callable[[dict[int, Reply]], None]], object]
 
 
 class RemoteLibraries:

@@ -16,14 +16,24 @@ from respkv.base.errors import (
     KeylessInTransaction,
     LeadersChanged,
     Moved,
+    NeedsUpgrade,
     SlotNotServed,
     StaleSlotMap,
     copy_of,
 )
+from respkv.base.semantics import CLUSTER_SEARCH_SEMANTICS
 from respkv.data.commands.arguments import int64_or_none
 from respkv.data.commands.common.scan_cursor import EXTENDED
 from respkv.data.commands.routing import is_routed, slot_of_command
-from respkv.data.commands.table import BLOCKING, SCRIPT, WRITE, Command, resolve, resolve_logged
+from respkv.data.commands.table import (
+    BLOCKING,
+    INDEXED,
+    SCRIPT,
+    WRITE,
+    Command,
+    resolve,
+    resolve_logged,
+)
 from respkv.data.commands.transactions import condition_keys
 from respkv.data.keyspace.cluster_wide.functions import Libraries
 from respkv.data.keyspace.command_stats import CommandStats
@@ -84,6 +94,7 @@ class ClusterRouter:
         loop: Loop,
         config: Config,
         stats: CommandStats,
+        search: Callable[[Session, Command, Argv, Callable[[Reply], None]], None],
     ) -> None:
         self.view = view
         self._partition_of_slot = view.partition_of_slot
@@ -92,6 +103,7 @@ class ClusterRouter:
         self._loop = loop
         self._config = config
         self._stats = stats
+        self._search = search
         self.replicas = replicas
         self.calls = calls
         self.shares = KeyShares(view, replicas, runtime)
@@ -258,7 +270,7 @@ class ClusterRouter:
         """
         if not is_routed(command):
             return False
-        if command.name in FAN_OUT_COMMANDS:
+        if covers_all_slots(command):
             raise KeylessInTransaction
         slot = slot_of_command(command, argv)
         if slot == UNROUTED:
@@ -402,10 +414,14 @@ class ClusterRouter:
                         self._uncount(connection, len(rest) - 1)
                         break
                     continue
+                if command.group == "search" and self.view.semantics < CLUSTER_SEARCH_SEMANTICS:
+                    if command.flags & INDEXED:
+                        self._reject(connection, NeedsUpgrade())
+                    else:
+                        self.answer(connection, command.handler(self._keyless.keyspace(), argv))
+                    continue
                 # OBJECT HELP and the like need no keyspace. An empty node flushes only itself.
-                if command.name not in FAN_OUT_COMMANDS or (
-                    command.name in FLUSHES and self._is_empty()
-                ):
+                if not covers_all_slots(command) or (command.name in FLUSHES and self._is_empty()):
                     self.answer(
                         connection, execute(command.handler, self._keyless.keyspace(), argv)
                     )
@@ -725,9 +741,10 @@ class ClusterRouter:
             return self.shares.local()
         return self.shares.reported()
 
-    def _retry_fan_out(
+    def retry_fan_out(
         self, writer: Session | None, began_ms: int, submit: Callable[[], None]
     ) -> bool:
+        """Schedule another attempt at a partition; return False if the command has waited enough."""
         waited_ms = self._runtime.monotonic_ms() - began_ms
         if writer is not None and exceeds_limits(self._runtime, writer, waited_ms):
             return False
@@ -746,6 +763,10 @@ class ClusterRouter:
         if writer is not None and is_late_anywhere(self._runtime, self.replicas.values(), writer):
             for _ in argvs:
                 self._reject(connection, CommandError(connection.late_error))
+            return
+        if command.group == "search":
+            self._begin_fan_out(connection, argvs)
+            self._search(connection, command, argvs[0], partial(self._end_search, connection))
             return
         self.shares.note_losses()
         wanted = self._partitions_for(command)
@@ -770,9 +791,7 @@ class ClusterRouter:
             if argvs[1:]:
                 self._fan_out(connection, command, argvs[1:])
             return
-        reply_order.in_fan_out = True
-        self._defer(connection, argvs[1:])
-        connection.inbox.begin_wait(reasons.FAN_OUT)
+        self._begin_fan_out(connection, argvs)
         fan_out: FanOut = FanOut(
             self.view,
             self.replicas,
@@ -780,7 +799,7 @@ class ClusterRouter:
             self.calls,
             command.with_handler(keys_of_partition) if command.name == b"KEYS" else command,
             argvs[0],
-            partial(self._retry_fan_out, writer, self._runtime.monotonic_ms()),
+            partial(self.retry_fan_out, writer, self._runtime.monotonic_ms()),
             lambda reply: self._end_fan_out(connection, reply_order, command, fan_out, reply),
         )
         fan_out.client = connection
@@ -793,6 +812,23 @@ class ClusterRouter:
             )
         else:
             fan_out.start(wanted, self._libraries, self._runtime.rng)
+
+    def _begin_fan_out(self, connection: Session, argvs: list[Argv]) -> None:
+        self._reply_order(connection).in_fan_out = True
+        self._defer(connection, argvs[1:])
+        connection.inbox.begin_wait(reasons.FAN_OUT)
+
+    def _end_search(self, connection: Session, reply: Reply) -> None:
+        """None is the reply to a change whose outcome is unknown."""
+        reply_order = self._reply_orders.get(connection.id)
+        if reply_order is None:
+            return  # the client is gone
+        reply_order.in_fan_out = False
+        if reply is None:
+            connection.close_unknown()
+        else:
+            self.answer(connection, reply)
+            connection.inbox.end_wait(reasons.FAN_OUT)
 
     def _end_fan_out(
         self,
@@ -829,6 +865,11 @@ class ClusterRouter:
             reply_order.drain(connection)
         else:
             push()
+
+
+def covers_all_slots(command: Command) -> bool:
+    """Return whether a command without keys involves all partitions."""
+    return command.name in FAN_OUT_COMMANDS or command.group == "search"
 
 
 def _part_of(whole: Pipeline, reply_order: ReplyOrder, source: PartitionClient) -> Pipeline:

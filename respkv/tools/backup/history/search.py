@@ -7,7 +7,7 @@ from typing import Final
 
 from respkv.base.entry import Entry
 from respkv.data.commands.common.glob import Matcher
-from respkv.tools.backup.history.flushes import each_flush_once
+from respkv.tools.backup.history.flushes import FAN_OUT_MS, each_flush_once
 from respkv.tools.backup.history.source import History, PartitionHistory
 from respkv.tools.backup.history.writes import (
     DROP_INDEX,
@@ -90,12 +90,16 @@ class Search:
 
 
 def _each_drop_once(writes: Iterable[Write]) -> Iterator[Write]:
-    """Omit the end of an FT.DROPINDEX DD: before that, the documents are gone already."""
-    dropping: set[bytes] = set()
+    """Yield only where FT.DROPINDEX DD first begins in any partition: later, documents are gone."""
+    dropping: dict[bytes, Write] = {}
     for write in writes:
-        if write.name == DROP_INDEX and write.argv[2:]:
-            dropping.add(write.argv[1])
-        elif write.name == DROP_INDEX and write.argv[1] in dropping:
-            dropping.remove(write.argv[1])
+        first = dropping.get(write.argv[1]) if write.name == DROP_INDEX else None
+        if first is not None and not write.argv[2:]:
+            del dropping[write.argv[1]]
             continue
+        is_elsewhere = first is not None and first.id.partition != write.id.partition
+        if first is not None and is_elsewhere and write.time_ms - first.time_ms <= FAN_OUT_MS:
+            continue
+        if write.name == DROP_INDEX and write.argv[2:]:
+            dropping[write.argv[1]] = write
         yield write

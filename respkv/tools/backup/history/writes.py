@@ -171,8 +171,9 @@ def writes_in(partition: PartitionHistory, entry: Entry) -> Iterator[Write]:
                     call = [name, action, *_arguments(name, argv[2], argv[3:])]
                     yield write._replace(db=0, name=name, argv=call, subcommand=action)
             elif name in (_SET_INDEXES, _DROPPING):
-                call = _index_call(argv)
-                yield write._replace(db=0, name=call[0], argv=call)
+                if name == _DROPPING or (partition.number == 0 and argv[3:]):  # not propagation
+                    call = _index_call(argv)
+                    yield write._replace(db=0, name=call[0], argv=call)
             elif name == EVICT:
                 yield Write(time_ms, write_id, int(argv[1]), b"", name, argv)
             elif name in (RETURN, SEAL_COMMAND):

@@ -5,9 +5,7 @@ from typing import Final
 from respkv.base.errors import CommandError
 from respkv.data.search.schema import parse_schema
 from respkv.data.wire.run import Argv
-from respkv.tools.migration.target.deployment import Deployment
 from respkv.tools.migration.unsupported import Unsupported
-from respkv.tools.remote.indexes import NO_SEARCH_IN_CLUSTER
 
 CREATE: Final = b"FT.CREATE"
 DROP: Final = b"FT.DROPINDEX"
@@ -26,16 +24,13 @@ def index_command(argv: Argv) -> Argv | None:
     return None
 
 
-def can_run(argv: Argv, deployment: Deployment, unsupported: Unsupported) -> bool:
+def can_run(argv: Argv, unsupported: Unsupported) -> bool:
     """Return whether the target takes a CREATE or a DROP; if not, count it as unsupported."""
-    problem = ""
-    if deployment.is_cluster_mode:
-        problem = NO_SEARCH_IN_CLUSTER
-    elif argv[0] == CREATE:
-        try:
+    try:
+        if argv[0] == CREATE:
             parse_schema(argv[2:])
-        except CommandError as error:
-            problem = error.text.decode(errors="replace").removeprefix("ERR ")
-    if problem:
+    except CommandError as error:
+        problem = error.text.decode(errors="replace").removeprefix("ERR ")
         unsupported.add(f"search indexes [{problem}]", argv[1])
-    return not problem
+        return False
+    return True

@@ -130,7 +130,7 @@ class Translator:
                 self._unsupported.add("search indexes outside database 0", call[1])
                 return []
             self._has_created_index |= call[0] == CREATE
-            return [(0, b"", call)] if can_run(call, self._deployment, self._unsupported) else []
+            return [(0, b"", call)] if can_run(call, self._unsupported) else []
         if name in JSON_WRITES:
             return [(db, each[1], each) for each in self.json.translate(argv)]
         try:

@@ -90,6 +90,10 @@ class FieldIndex[Parsed]:
         name, kind = quoted(self.field.name), self.field.kind
         raise invalid(f"SORTBY is not supported for the {kind} field {name}")
 
+    def sort_keys(self, context: Context, load: Loader, ids: Array) -> list[Any]:
+        """Return values in the order of `criteria`, which compare with those of any other index."""
+        raise NotImplementedError
+
 
 def paced[Item](items: Collection[Item]) -> Iterable[Item]:
     """Return the items of a loop that lets other clients be served if it is long."""

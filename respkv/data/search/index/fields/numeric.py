@@ -66,6 +66,10 @@ class NumericIndex(FieldIndex[list[float]]):
     def criteria(self, context: Context, load: Loader) -> list[Criterion]:
         return [self.first.values.take]
 
+    def sort_keys(self, context: Context, load: Loader, ids: Array) -> list[Any]:
+        numbers: list[float] = self.first.values.take(ids).tolist()
+        return numbers
+
 
 def stored_numbers(numbers: Array, is_null: Callable[[Array], Array]) -> FirstValues:
     """Return numbers as the values of rows."""

@@ -99,6 +99,9 @@ class TagIndex(FieldIndex[Parsed]):
     def criteria(self, context: Context, load: Loader) -> list[Criterion]:
         return self.sort_values.criteria()
 
+    def sort_keys(self, context: Context, load: Loader, ids: Array) -> list[Any]:
+        return self.sort_values.of(ids)
+
 
 def _first_values(
     entries: Array,

@@ -35,6 +35,10 @@ class SortValues:
         self._uses.values[entry] -= 1
         return entry
 
+    def of(self, ids: Array) -> list[bytes]:
+        """Return the strings of documents that have one."""
+        return self._strings.strings.take(self.by_document.values.take(ids).tolist())
+
     def criteria(self) -> list[Criterion]:
         entries = self.by_document.values
         return [

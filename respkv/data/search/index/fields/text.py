@@ -266,12 +266,22 @@ class TextIndex(FieldIndex[Parsed]):
             return self._sort_values.criteria()
         return [self._sort_prefixes.values.take, partial(self._text_ranks, context, load, Budget())]
 
-    def _text_ranks(self, context: Context, load: Loader, budget: Budget, ids: Array) -> Array:
+    def sort_keys(self, context: Context, load: Loader, ids: Array) -> list[Any]:
+        if "SORTABLE" in self.field.flags:
+            return self._sort_values.of(ids)
+        return self._loaded_texts(context, load, Budget(), ids)
+
+    def _loaded_texts(
+        self, context: Context, load: Loader, budget: Budget, ids: Array
+    ) -> list[bytes]:
         context.charge(12_000 * len(ids), "define the field of SORTBY as SORTABLE")
-        texts = [
+        return [
             self._sort_value(as_strings(self.flattened(self.selected(load(at), budget))))
             for at in ids.tolist()
         ]
+
+    def _text_ranks(self, context: Context, load: Loader, budget: Budget, ids: Array) -> Array:
+        texts = self._loaded_texts(context, load, budget, ids)
         ranks = {text: rank for rank, text in enumerate(sorted(texts))}
         return np.array([ranks[text] for text in texts])
 

@@ -1,0 +1,1 @@
+"""Search in cluster mode; see "Searches over partitions" in search/DESIGN.md."""
