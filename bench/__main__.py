@@ -58,7 +58,7 @@ from bench.search import search, search_restart, search_vectors
 from bench.storage.backlog import backlog, zadd
 from bench.storage.many_keys import many_keys
 from bench.storage.misses import MISSES_SECONDS, misses
-from bench.throughput import throughput
+from bench.throughput import follower_throughput, throughput
 from bench.tls import tls
 from bench.tools.backup import backup
 from bench.tools.migration import migration
@@ -76,6 +76,7 @@ SCENARIOS = {
     "cpu": unit_cpu,
     "script-cpu": script_cpu,
     "throughput": throughput,
+    "throughput-follower": follower_throughput,
     "elements": elements,
     "json": json_documents,
     "search": search,

@@ -27,7 +27,7 @@ from bench.overload.rows import ROWS
 from bench.overload.scenario import MODES, SIZES, overload
 from bench.regressions.verdict import Group
 from bench.report import Figure
-from bench.throughput import throughput
+from bench.throughput import follower_throughput, throughput
 from bench.tools.backup import backup
 from bench.tools.migration import migration
 
@@ -115,7 +115,8 @@ GROUPS = [
         for mode in (STANDALONE, REPLICATED, CLUSTER)
     ],
     Group(f"{APPLICATIONS}/instructions", _instructions, tolerance=INSTRUCTIONS_TOLERANCE),
-    Group("throughput", partial(_whole, throughput, THROUGHPUT_ROUNDS)),
+    Group("throughput/standalone", partial(_whole, throughput, THROUGHPUT_ROUNDS)),
+    Group("throughput/follower", partial(_whole, follower_throughput, THROUGHPUT_ROUNDS)),
     Group("latency", partial(_whole, latency, LATENCY_ROUNDS)),
     Group("huge-commands", partial(_whole, huge_commands, HUGE_COMMAND_ROUNDS)),
     Group("tools/backup", partial(_whole, backup, 1)),
