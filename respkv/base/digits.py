@@ -1,12 +1,10 @@
 """Fast parsing of short decimal integers, and formatting with fixed decimal places."""
 
 from math import copysign
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from librt.strings import BytesWriter
-
-if TYPE_CHECKING:
-    from mypy_extensions import i64
+from mypy_extensions import i64, u8
 
 DIGITS_MAX: Final = 18  # any 18 digits fit in 63 bits
 
@@ -41,7 +39,7 @@ def fixed_point(number: float, places: i64) -> bytes:
         weight *= 10
     text = BytesWriter()
     while weight:
-        text.append(0x30 + steps // weight % 10)
+        text.append(u8(0x30 + steps // weight % 10))
         if weight == scale:
             text.append(0x2E)
         weight //= 10

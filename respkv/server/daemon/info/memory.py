@@ -1,5 +1,7 @@
 """INFO memory."""
 
+from functools import cache
+
 from respkv.base.system import system
 from respkv.data.keyspace.types.memory_estimate import KEY_BYTES, KEYSPACE_BYTES
 from respkv.data.scripts.engine import memory_bytes
@@ -10,7 +12,7 @@ from respkv.server.node.node import Node
 
 def memory_fields(node: Node) -> dict[str, object]:
     """Return the memory section. `used_memory` and `maxmemory` count all data, cached or not."""
-    resident, total = system.resident_bytes(), system.memory_bytes()
+    resident, total = system.resident_bytes(), _total_bytes()
     memory = node.memory
     used = memory.used_bytes()
     peak = memory.peak_bytes
@@ -60,6 +62,11 @@ def memory_fields(node: Node) -> dict[str, object]:
         "lazyfree_pending_objects": sum([each.local.lazy_free.pending() for each in keyspaces]),
         "lazyfreed_objects": sum([each.local.lazy_free.freed for each in keyspaces]),
     }
+
+
+@cache
+def _total_bytes() -> int:
+    return system.memory_bytes()
 
 
 def _limit_reached(refusal: bytes) -> str:
