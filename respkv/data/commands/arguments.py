@@ -27,6 +27,11 @@ def parse_int64(raw: bytes) -> int:
     return number
 
 
+def is_int64(number: int) -> bool:
+    """Return whether a number fits 64 bits. Compiled, comparing it with the limits is slow."""
+    return number.bit_length() < 64 or number == INT64_MIN
+
+
 def int64_or_none(raw: bytes | bytearray) -> int | None:
     """Parse an integer as `parse_int64` does, but return None instead of raising."""
     if isinstance(raw, bytes):
@@ -43,7 +48,7 @@ def int64_or_none(raw: bytes | bytearray) -> int | None:
         number = int(raw)
     except ValueError:
         return None
-    if b"%d" % number != raw or not INT64_MIN <= number <= INT64_MAX:
+    if b"%d" % number != raw or not is_int64(number):
         return None
     return number
 

@@ -20,6 +20,7 @@ from respkv.data.commands.arguments import (
     SMALL_INT_MAX,
     glance_at,
     int64_or_none,
+    is_int64,
     lookup_string,
     parse_int64,
 )
@@ -33,6 +34,7 @@ from respkv.data.commands.sizes.strings import pads
 from respkv.data.commands.table import DENYOOM, FAST, KEY_ONLY, READONLY, WRITE, Argv, command
 from respkv.data.keyspace.event_classes import EXPIRED, GENERIC, STRING
 from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.look_ahead import look_ahead_in_command
 from respkv.data.keyspace.strings.long_string import LONG_BYTES, LongString, growing
 from respkv.data.keyspace.types.values import Container
 from respkv.data.wire.reply import OK, Reply, stepped_if_large
@@ -176,6 +178,7 @@ def mget(keyspace: Keyspace, argv: Argv) -> Reply:
     """Return the value of each key; a key of another type counts as missing."""
     replies: list[bytes | None] = []
     size = 0
+    look_ahead_in_command(keyspace.database, argv, 1)
     for position in range(1, len(argv)):
         value = keyspace.lookup(argv[position])
         if value is None or isinstance(value, Container):
@@ -192,10 +195,16 @@ def mget(keyspace: Keyspace, argv: Argv) -> Reply:
 def mset(keyspace: Keyspace, argv: Argv) -> str:
     if len(argv) % 2 == 0:
         raise WrongArity(b"mset")
-    for position in range(1, len(argv), 2):
-        keyspace.set(argv[position], argv[position + 1])
-        keyspace.notify(STRING, b"set", argv[position])
+    look_ahead_in_command(keyspace.database, argv, 2)
+    _set_pairs(keyspace, argv)
     return OK
+
+
+def _set_pairs(keyspace: Keyspace, argv: Argv) -> None:
+    for position in range(1, len(argv), 2):
+        key = argv[position]
+        keyspace.set(key, argv[position + 1])
+        keyspace.notify(STRING, b"set", key)
 
 
 @command(arity=-3, flags=WRITE | DENYOOM, group="string", keys=(1, -1, 2), access="OW insert",
@@ -206,9 +215,7 @@ def msetnx(keyspace: Keyspace, argv: Argv) -> int:
     for key in argv[1::2]:
         if keyspace.glance(key) is not None:
             return 0
-    for position in range(1, len(argv), 2):
-        keyspace.set(argv[position], argv[position + 1])
-        keyspace.notify(STRING, b"set", argv[position])
+    _set_pairs(keyspace, argv)
     return 1
 
 
@@ -265,7 +272,7 @@ def _increment(keyspace: Keyspace, key: bytes, increment: int) -> int:
     if number is None:
         raise NotAnInteger
     number = number + increment
-    if number.bit_length() > 63 and number != INT64_MIN:
+    if not is_int64(number):
         raise WouldOverflow
     keyspace.set(key, b"%d" % number, keeps_deadline=True)
     keyspace.notify(STRING, b"incrby", key)

@@ -7,7 +7,7 @@ from typing import Any, Final
 from respkv.base.steps import Steps
 from respkv.data.keyspace.cache.attachments import AttachmentReader
 from respkv.data.keyspace.cache.backing import Backing
-from respkv.data.keyspace.cache.cache import CLEAN, CachedKey
+from respkv.data.keyspace.cache.cached_key import CLEAN, CachedKey
 from respkv.data.keyspace.cache.keys import KeyCache
 from respkv.data.keyspace.cache.origins import REMOVED_MAX, Origins
 from respkv.data.keyspace.cache.subtables import Subtable, Subtables

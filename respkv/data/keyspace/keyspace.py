@@ -27,9 +27,10 @@ from respkv.base.semantics import (
 from respkv.data.keyspace import packing, paging
 from respkv.data.keyspace.blocked import BlockedCall, BlockedCallId, BlockedCalls
 from respkv.data.keyspace.cache.backing import Backing
-from respkv.data.keyspace.cache.cache import BYPASSING, CacheBudget, CachedKey
+from respkv.data.keyspace.cache.cache import CacheBudget
+from respkv.data.keyspace.cache.cached_key import BYPASSING, CachedKey
+from respkv.data.keyspace.cache.key_map import KeyMap
 from respkv.data.keyspace.cache.keys import KeyCache
-from respkv.data.keyspace.cache.sharded_dict import ShardedDict
 from respkv.data.keyspace.cluster_wide.functions import Libraries
 from respkv.data.keyspace.cluster_wide.indexes import IndexDefinitions
 from respkv.data.keyspace.cluster_wide.settings import Settings
@@ -225,7 +226,7 @@ class Keyspace:
         # Cache the selected database's containers as attributes: saves 20 ns per command.
         self.database: Database = database
         self._cache: KeyCache = database.cache
-        self._cached: ShardedDict[bytes, CachedKey] = database.cache.by_key
+        self._cached: KeyMap = database.cache.by_key
         self._uncounted: dict[bytes, None] = database.uncounted
         self._misplaced: dict[bytes, None] = database.misplaced
         self._watched_keys: dict[bytes, WatchedKey] = self.watch_table.keys_of(db)
@@ -399,6 +400,7 @@ class Keyspace:
                 self.database.clear_deadline(cached)
         if isinstance(value, Container) and _has_pages(value):
             self.scans.value_replaced(key)
+        self._will_count(key, cached)
         self._count_change(key)
         if self.local.accesses is not None and is_access:
             self.local.accesses.touch(
@@ -1144,6 +1146,12 @@ class Keyspace:
     def counter_number(self, key: bytes) -> int:
         """Return the index in `counters` for `key` of the selected database."""
         return _crc32(key, self._counter_seed) & COUNTER_MASK
+
+    def _will_count(self, key: bytes, cached: CachedKey) -> None:
+        """Spare `_count_change` the CRC of a key that has changed before."""
+        if cached.crc_db != self.db_index:
+            cached.crc, cached.crc_db = _crc32(key, self._counter_seed), self.db_index
+        self._changed_key, self._changed_crc = key, i64(cached.crc)
 
     def _count_change(self, key: bytes) -> None:
         if key != self._changed_key:

@@ -10,7 +10,7 @@ from heapq import nlargest
 from typing import Final, NamedTuple
 
 from respkv.base.steps import Prefetch, Steps
-from respkv.data.keyspace.cache.cache import CachedKey
+from respkv.data.keyspace.cache.cached_key import CachedKey
 from respkv.data.keyspace.database import Database
 from respkv.data.keyspace.types.values import Container, Unloaded
 from respkv.data.storage.damage import RecordDamaged

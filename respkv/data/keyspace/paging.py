@@ -7,7 +7,8 @@ a key, so it must not happen while a handler holds that.
 from contextlib import suppress
 from typing import Final
 
-from respkv.data.keyspace.cache.cache import CacheBudget, CachedKey
+from respkv.data.keyspace.cache.cache import CacheBudget
+from respkv.data.keyspace.cache.cached_key import CachedKey
 from respkv.data.keyspace.cache.subtables import Subtables
 from respkv.data.keyspace.cache.value_records import memory_size
 from respkv.data.keyspace.database import Database

@@ -58,7 +58,8 @@ class ScanGenerations:
         if known is None or names is None or len(known) + len(names) > REMOVED_MAX:
             self.removed[key] = None
         else:
-            known.update(names)
+            for name in names:  # usually one, for which `update` takes five times as long
+                known.add(name)
 
     def elements_added(self, key: bytes, size_before: int, names: list[bytes]) -> None:
         """Note an addition to a value that then has more than a page.

@@ -366,6 +366,11 @@ def _write_scalar(reply: Reply, resp: int, out: BytesWriter) -> bool:
         out.append(0x3A)  # ":"
         _write_digits(number, out)
         write_u16_le(out, _CRLF_NUMBER)
+    elif type(reply) is float:
+        digits = format_double(reply)
+        if resp == 2:
+            return _write_scalar(digits, resp, out)
+        out.write(_double(digits, resp))
     else:
         return False
     return True

@@ -2,7 +2,8 @@
 
 from collections.abc import Callable
 
-from respkv.data.keyspace.cache.cache import Cache, CachedKey
+from respkv.data.keyspace.cache.cache import Cache
+from respkv.data.keyspace.cache.cached_key import CachedKey
 from respkv.data.keyspace.flat.columns import Columns
 from respkv.data.keyspace.flat.forms import columns_of, flattened
 from respkv.data.keyspace.keyspace import Keyspace
@@ -45,5 +46,9 @@ def flatten_some(keyspace: Keyspace, wants_flat: Callable[[], bool]) -> list[Col
 
 def cached_keys(cache: Cache) -> list[CachedKey]:
     """Return all keys in `by_key`, in an order that differs between processes."""
-    parts = [cache.by_key._first, *cache.by_key._shards]
-    return [cached for part in parts for cached in part.values()]
+    found = []
+    for cached in cache.by_key._buckets:
+        while cached is not None:
+            found.append(cached)
+            cached = cached.next
+    return found

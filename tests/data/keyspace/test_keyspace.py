@@ -319,3 +319,13 @@ def test_key_created_by_incr_has_zero_idle_time() -> None:
     at(61_000, keyspace)
     incr(keyspace, [b"INCR", b"new"])
     assert keyspace.idle_ms(b"new") == 0
+
+
+def test_a_key_that_a_swap_has_moved_counts_its_changes_in_its_new_database() -> None:
+    keyspace = at(1_000)
+    keyspace.set(b"key", b"1")
+    keyspace.swap(0, 1)
+    before = keyspace.counter(0, b"key"), keyspace.counter(1, b"key")
+    keyspace.select(1)
+    keyspace.set(b"key", b"2")
+    assert (keyspace.counter(0, b"key"), keyspace.counter(1, b"key")) == (before[0], before[1] + 1)

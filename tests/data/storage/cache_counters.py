@@ -1,6 +1,7 @@
 """Recounts what caches count as they change. It reads no record, so it changes no trace."""
 
-from respkv.data.keyspace.cache.cache import CACHED_KEY_BYTES, CLEAN, UNLIMITED, Cache, KeyList
+from respkv.data.keyspace.cache.cache import CACHED_KEY_BYTES, UNLIMITED, Cache
+from respkv.data.keyspace.cache.cached_key import CLEAN, KeyList
 from respkv.data.keyspace.cache.keys import KeyCache
 from respkv.data.keyspace.flat.forms import columns_of
 from respkv.data.keyspace.keyspace import Keyspace

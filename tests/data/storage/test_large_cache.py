@@ -12,15 +12,14 @@ from tests.harness.simulated import SimulatedServer
 @pytest.mark.slow
 def test_no_run_of_insertions_resizes_much_of_a_sharded_dict(monkeypatch):
     monkeypatch.setattr("respkv.data.keyspace.cache.sharded_dict.FIRST_ITEMS_MAX", 100)
-    for keys in list(range(50_000)), [b"%d" % at for at in range(50_000)]:
-        items, steps = ShardedDict(), []
-        for first in range(0, len(keys), 500):
-            tracemalloc.start()
-            for key in keys[first : first + 500]:
-                items.add(key, key)
-            steps.append(tracemalloc.get_traced_memory()[1])
-            tracemalloc.stop()
-        assert max(steps) < 500_000  # one dict allocates 2.6 MB
+    keys, items, steps = list(range(50_000)), ShardedDict(), []
+    for first in range(0, len(keys), 500):
+        tracemalloc.start()
+        for key in keys[first : first + 500]:
+            items.add(key, key)
+        steps.append(tracemalloc.get_traced_memory()[1])
+        tracemalloc.stop()
+    assert max(steps) < 500_000  # one dict allocates 2.6 MB
 
 
 @pytest.mark.slow

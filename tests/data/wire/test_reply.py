@@ -119,8 +119,9 @@ def test_integers_of_any_size(number: int) -> None:
 @pytest.mark.parametrize("resp", [2, 3])
 def test_a_short_reply_is_written_as_it_is_encoded(resp: int) -> None:
     short = [None, OK, b"", b"v" * 255, 0, 999, 1000, 1001, 1_000_000, 1_020_003, (1 << 63) - 1]
+    short += [1.5, -0.0, 12.0, float("-inf")]
     short += [[], list(short), MapReply([], []), MapReply([b"a", b"b"], [b"1", None])]
-    others = [-1, True, b"v" * 256, 1.5, "PONG", CommandError(b"ERR no"), [1] * 17, [[1]]]
+    others = [-1, True, b"v" * 256, "PONG", CommandError(b"ERR no"), [1] * 17, [[1]]]
     nested = [*[[1, each] for each in others], *[MapReply([b"a"], [each]) for each in others]]
     for reply in [*short, *others, *nested]:
         out = BytesWriter()

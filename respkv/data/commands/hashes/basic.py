@@ -12,10 +12,9 @@ from respkv.base.errors import (
     WrongType,
 )
 from respkv.data.commands.arguments import (
-    INT64_MAX,
-    INT64_MIN,
     glance_at,
     int64_or_none,
+    is_int64,
     parse_int64,
 )
 from respkv.data.commands.common import long_double
@@ -179,7 +178,7 @@ def hincrby(keyspace: Keyspace, argv: Argv) -> int:
     if number is None:
         raise CommandError(b"ERR hash value is not an integer")
     number += increment
-    if not INT64_MIN <= number <= INT64_MAX:
+    if not is_int64(number):
         raise WouldOverflow
     set_fields(keyspace, argv[1], hash_, [argv[2], b"%d" % number], b"hincrby", keeps_ttl=True)
     return number

@@ -30,7 +30,7 @@ from respkv.data.commands.sizes.values import (
     larger,
     total_of,
 )
-from respkv.data.keyspace.cache.cache import CachedKey
+from respkv.data.keyspace.cache.cached_key import CachedKey
 from respkv.data.keyspace.types.collection import IndexedContainer
 from respkv.data.keyspace.types.list import bounds
 from respkv.data.keyspace.types.packed import Packed

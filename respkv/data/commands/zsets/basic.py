@@ -227,7 +227,8 @@ def _add_one(keyspace: Keyspace, key: bytes, score: float, member: bytes) -> int
         keyspace.set(key, _zset_of_one(member, score))
         keyspace.notify(SORTED_SET, b"zadd", key)
         return 1
-    if zset.score(member) == score:
+    old = zset.score(member)
+    if old is not None and old == score:  # compiled, only two floats are compared directly
         return 0
     added = 1 if zset.set(member, score) else 0
     keyspace.grown(key, zset, added, members)

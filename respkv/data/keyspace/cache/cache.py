@@ -14,10 +14,10 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from mypy_extensions import mypyc_attr
-
+from respkv.data.keyspace.cache.cached_key import BYPASSING, CLEAN, CachedKey, KeyList
+from respkv.data.keyspace.cache.key_map import KeyMap
 from respkv.data.keyspace.cache.miss_sample import MissSample
-from respkv.data.keyspace.cache.sharded_dict import ShardedDict
+from respkv.data.keyspace.cache.position_map import PositionMap
 from respkv.data.keyspace.cache.value_records import (
     ATTACHED_ELEMENTS,
     PACKED,
@@ -32,16 +32,13 @@ from respkv.data.keyspace.flat.columns import SCANS_MAX, Columns
 from respkv.data.keyspace.flat.forms import columns_of, flattened, may_thaw
 from respkv.data.keyspace.strings.shared import LARGE_BYTES, is_shared
 from respkv.data.keyspace.types.collection import IndexedContainer
-from respkv.data.keyspace.types.values import SMALL_ELEMENTS, Unloaded, Value
-from respkv.data.storage.damage import RecordLost
+from respkv.data.keyspace.types.values import SMALL_ELEMENTS, Value
 from respkv.data.storage.progress import WorkProgress
 from respkv.data.storage.records import Fetched
 from respkv.data.storage.table import Table, payload_in
 
-CACHED_KEY_BYTES: Final = 380  # the objects of a cached key, and its entries in two dicts
+CACHED_KEY_BYTES: Final = 380  # the objects of a cached key, and its entries in two maps
 UNLIMITED: Final = 1 << 60
-CLEAN: Final = 0
-BYPASSING: Final = -1  # in place of a slot
 BYPASSING_BYTES_MAX: Final = 16 << 10
 MISSED_BITS: Final = 16  # this many recent misses are remembered, as a power of two
 MISSED_MASK: Final = (1 << MISSED_BITS) - 1
@@ -53,67 +50,9 @@ COMPACTED_KEYS_MAX: Final = 32_768  # copying larger dicts would pause the serve
 HEAD_PAGES_MIN: Final = 512  # `heads_exceed` assumes a limit of at least this many pages
 
 
-@mypyc_attr(acyclic=True)
-class CachedKey:
-    """A key with its value. Sizes include the key, and no overhead."""
-
-    __slots__ = (
-        "deadline_ms", "dirty_in", "is_pinned", "is_used", "key", "position", "size", "slot",
-        "spared", "stored_size", "value",
-    )  # fmt: skip
-
-    def __init__(self, key: bytes, value: Value, position: int) -> None:
-        self.value = value
-        self.deadline_ms = -1  # a copy, so that lookups touch no other memory
-        self.is_used = False  # since the clock hand has passed
-        self.is_pinned = False
-        self.dirty_in = CLEAN  # the cache's `epoch` at the last change
-        self.key = key
-        self.position = position
-        self.size = 0
-        self.spared: int = 0  # the part of `size` that is not charged; positive for a flat value
-        self.stored_size = 0  # by its record's weight
-        self.slot = BYPASSING  # in its `KeyList`
-
-    def loss(self) -> RecordLost | None:
-        """Return the error for reading the value, if it is lost."""
-        loss = self.value.loss if isinstance(self.value, Unloaded) else None
-        return loss if isinstance(loss, RecordLost) else None
-
-    def has_name(self) -> bool:
-        """Return False for a key from `head_at` whose name is lost too; `key` is empty then."""
-        loss = self.loss()
-        return loss is None or loss.key is not None
-
-
 def is_plain(record: Fetched) -> bool:
     """Return whether all of a record was read, and its payload needs no decoding."""
     return record.is_whole() and (record.data[0] == STRING or record.data[0] >= PACKED)
-
-
-class KeyList:
-    """Cached keys in no order, and the sum of their sizes. Each key is in one such list."""
-
-    def __init__(self) -> None:
-        self.keys: list[CachedKey] = []
-        self.size: int = 0
-
-    def holds(self, cached: CachedKey) -> bool:
-        """Return whether a cached key is in this list."""
-        return cached.slot < len(self.keys) and self.keys[cached.slot] is cached
-
-    def add(self, cached: CachedKey) -> None:
-        """Append a key."""
-        cached.slot = len(self.keys)
-        self.keys.append(cached)
-        self.size += cached.size
-
-    def remove(self, cached: CachedKey) -> None:
-        """Remove a key; the last one takes its slot."""
-        last = self.keys.pop()
-        if last is not cached:
-            self.keys[cached.slot], last.slot = last, cached.slot
-        self.size -= cached.size
 
 
 class CacheBudget:
@@ -209,8 +148,8 @@ class Cache:
     """The cached keys of a table. Without a limit nothing is evicted, and no files are needed."""
 
     def __init__(self, table: Table, budget: CacheBudget) -> None:
-        self.by_key: ShardedDict[bytes, CachedKey] = ShardedDict()
-        self.by_position: ShardedDict[int, CachedKey] = ShardedDict()
+        self.by_key: KeyMap = KeyMap()
+        self.by_position: PositionMap[CachedKey] = PositionMap()
         self.table = table
         self.budget = budget
         self.epoch: int = 1  # counts the checkpoints
@@ -234,7 +173,7 @@ class Cache:
         assert len(keys) == len(self.by_position) <= self.table.count
         for cached in keys:
             assert self.by_key[cached.key] is cached
-            assert self.by_position[cached.position] is cached
+            assert self.by_position.get(cached.position) is cached
             assert cached.is_pinned != self._evictable.holds(cached)
         epochs = [cached.dirty_in for cached in keys if cached.dirty_in != CLEAN]
         assert self.dirty_count == len(epochs)
@@ -435,7 +374,7 @@ class Cache:
     # --- insertion and eviction --------------------------------------------------------------
 
     def _insert(self, cached: CachedKey) -> CachedKey:
-        self.by_key.add(cached.key, cached)
+        self.by_key.add(cached)
         self.by_position.add(cached.position, cached)
         self._cold_bytes -= cached.stored_size
         self._list(cached, memory_size(cached.value))
@@ -451,7 +390,7 @@ class Cache:
         self._forget(cached)
 
     def _forget(self, cached: CachedKey) -> None:
-        self.by_key.remove(cached.key)
+        self.by_key.remove(cached)
         self.by_position.remove(cached.position)
         self._cold_bytes += cached.stored_size
         self._unlist(cached)
@@ -477,7 +416,6 @@ class Cache:
             if self._hand >= len(evictable):
                 self._hand = 0
                 if self._has_elements and len(evictable) < COMPACTED_KEYS_MAX:
-                    self.by_key.compact()
                     self.by_position.compact()
                 return False
             cached = evictable[self._hand]

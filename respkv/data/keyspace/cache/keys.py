@@ -5,16 +5,8 @@ from typing import Final
 
 from respkv.base.steps import Steps
 from respkv.data.keyspace.cache.attachments import AttachmentReader
-from respkv.data.keyspace.cache.cache import (
-    BYPASSING,
-    CLEAN,
-    UNLIMITED,
-    Cache,
-    CacheBudget,
-    CachedKey,
-    KeyList,
-    is_plain,
-)
+from respkv.data.keyspace.cache.cache import UNLIMITED, Cache, CacheBudget, is_plain
+from respkv.data.keyspace.cache.cached_key import BYPASSING, CLEAN, CachedKey, KeyList
 from respkv.data.keyspace.cache.pinned import Pinned
 from respkv.data.keyspace.cache.value_records import (
     ATTACHED,

@@ -5,7 +5,6 @@ the names of its n children, 8 bytes each, and by their counts and then their si
 """
 
 from array import array
-from bisect import bisect_left
 from struct import Struct
 from typing import Final
 
@@ -23,7 +22,6 @@ ITEM_BYTES: Final = 50
 CHILD_BYTES: Final = 150
 _PADDING: Final = bytes(WORD_BYTES)
 _HEADER: Final = Struct("<IB")
-_bisect_left: Final = bisect_left  # compiled code would look it up for each call
 
 
 class Page(Container):
@@ -52,14 +50,13 @@ class Page(Container):
         high = len(words)
         while low < high:
             middle = (low + high) >> 1
-            if words[middle] < word:
-                low = middle + 1
-            elif words[middle] > word:
-                high = middle
-            elif self.items[middle] == key:
+            other = words[middle]
+            if other == word and self.items[middle] == key:
                 return middle
+            if other < word or (other == word and self.items[middle] < key):
+                low = middle + 1
             else:
-                return _bisect_left(self.items, key, low, high)
+                high = middle
         return low
 
     def may_have(self, at: i64, key: bytes) -> bool:
@@ -68,10 +65,11 @@ class Page(Container):
 
     def insert(self, at: i64, item: bytes) -> None:
         """Add an item."""
-        words = self._words
-        if len(words):
-            head = extend(vec[u64](capacity=len(words) + 1), words[:at])
-            self._words = extend(append(head, _word_of(item)), words[at:])
+        if len(self._words):
+            words = self._words = append(self._words, 0)
+            for later in range(len(words) - 1, at, -1):
+                words[later] = words[later - 1]
+            words[at] = _word_of(item)
         self.items.insert(at, item)
         self.size += len(item)
 

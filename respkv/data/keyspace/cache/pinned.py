@@ -3,7 +3,7 @@
 from struct import pack
 
 from respkv.data.keyspace.cache.attachments import attachment_chunks
-from respkv.data.keyspace.cache.cache import CachedKey, KeyList
+from respkv.data.keyspace.cache.cached_key import CachedKey, KeyList
 from respkv.data.keyspace.cache.value_records import (
     ATTACHED,
     PAGED,

@@ -9,14 +9,8 @@ from contextlib import suppress
 from typing import Any, Final
 
 from respkv.base.errors import InvariantViolation
-from respkv.data.keyspace.cache.cache import (
-    BYPASSING,
-    CLEAN,
-    UNLIMITED,
-    Cache,
-    CacheBudget,
-    CachedKey,
-)
+from respkv.data.keyspace.cache.cache import UNLIMITED, Cache, CacheBudget
+from respkv.data.keyspace.cache.cached_key import BYPASSING, CLEAN, CachedKey
 from respkv.data.keyspace.cache.page import NAME_BYTES
 from respkv.data.keyspace.cache.value_records import STRING, decode, memory_size
 from respkv.data.keyspace.types.indexed_set import ORDERED_MAX
@@ -300,9 +294,7 @@ class Subtable(Cache):
         return keys, values
 
     def _cached_at(self, position: int) -> CachedKey | None:
-        listed, source = self._evictable.keys, self._source
-        is_in_order = position < len(listed) and listed[position].position == position
-        cached = listed[position] if is_in_order else self.by_position.get(position)
+        cached, source = self.by_position.get(position), self._source
         if cached is not None:
             cached.is_used = True
         elif source is not None and (cached := source._cached_at(position)) is not None:

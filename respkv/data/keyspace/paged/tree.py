@@ -6,7 +6,7 @@ from typing import Final
 from librt.vecs import append, vec
 from mypy_extensions import i64
 
-from respkv.data.keyspace.cache.cache import CachedKey
+from respkv.data.keyspace.cache.cached_key import CachedKey
 from respkv.data.keyspace.cache.page import Page, sum_of, total_size
 from respkv.data.keyspace.cache.subtables import Subtable
 from respkv.data.keyspace.strings.dump_reader import DumpReader

@@ -14,6 +14,7 @@ from respkv.data.keyspace.cluster_wide.functions import Libraries
 from respkv.data.keyspace.cluster_wide.settings import Settings
 from respkv.data.keyspace.cluster_wide.users import Users
 from respkv.data.keyspace.context import IN_BATCH, READING, WRITING
+from respkv.data.keyspace.look_ahead import look_ahead_in_run
 from respkv.data.storage.damage import RecordDamaged
 from respkv.data.wire.reply import Reply, SteppedReply, frozen
 from respkv.replication.replica.batch import (
@@ -111,6 +112,7 @@ class Executor:
             began = keyspace.node.command_stats.clock()
             served = 0.0
             call = checked(handler, principal, keyspace)
+            look_ahead_in_run(keyspace.database, argvs)
             for argv in argvs:
                 keyspace.trim_cache()
                 replies.append(execute(call, keyspace, argv, handler))

@@ -17,6 +17,7 @@ from respkv.base.semantics import DEFAULT_SEMANTICS, SEMANTICS
 from respkv.data.commands.table import CONNECTION, SCRIPT, lookup
 from respkv.data.keyspace.context import IN_REPLAY, WRITING
 from respkv.data.keyspace.keyspace import Keyspace
+from respkv.data.keyspace.look_ahead import look_ahead_in_run
 from respkv.data.scripts import commands as _scripts  # noqa: F401 - declares EVAL
 from respkv.data.search import commands as _search  # noqa: F401 - declares FT.*
 from respkv.data.wire.request import RequestParser
@@ -216,6 +217,7 @@ class EntryReplay:
             if self.wrap is not None:
                 self._handler = self.wrap(self._handler)
             self._argvs, self._next = argvs, 0
+            look_ahead_in_run(keyspace.database, argvs)
             return True
         return False
 
