@@ -1,11 +1,15 @@
 """Progress of long work, on standard error: a bar at a terminal, and otherwise a line every 10 s."""
 
 import sys
+import threading
 from typing import Any, Final
 
 from tqdm import tqdm
 
 LINE_SECONDS: Final = 10
+
+# tqdm's own lock is a semaphore with a helper process, which reports a leak after Ctrl-C.
+tqdm.set_lock(threading.RLock())
 
 
 class _Lines:

@@ -120,6 +120,7 @@ def test_an_interrupted_restore_fails_and_leaves_no_temporary_key(source, target
             process.kill()
     assert process.returncode == (1 if event == "FLUSHALL" else -signal.Signals[event])
     assert ("was flushed" if event == "FLUSHALL" else "is incomplete") in error
+    assert "UserWarning" not in error
     assert target.all_keys() <= {(0, MARKER)}
     assert restore_into(target, url)["keys"] == 1
 
