@@ -6,7 +6,7 @@ import signal
 import sys
 import threading
 from contextlib import closing
-from typing import Any
+from typing import Any, Final
 
 from respkv.base.system import system
 from respkv.cli.backup import common, log
@@ -25,6 +25,8 @@ from respkv.tools.backup.retention import prune, record_retention
 from respkv.tools.backup.store import open_store
 from respkv.tools.backup.times import format_duration, format_time, now_ms, parse_duration
 
+_OFFLINE: Final = ("list", "verify", "copy", "prune", "log")
+
 
 def backup(arguments: list[str]) -> int:
     """Run a subcommand; return 1 if it fails, or finds damage."""
@@ -32,7 +34,7 @@ def backup(arguments: list[str]) -> int:
     options = common.parse(parser, arguments)
     if options.subcommand == "prune" and options.keep is None and options.keep_last is None:
         parser.error("state what to keep: --keep DURATION, --keep-last NUMBER, or both")
-    if options.subcommand in ("list", "verify", "copy", "prune", "log"):
+    if options.subcommand in _OFFLINE:
         common.check_offline(parser, options)
     return common.run_reporting_errors("respkv backup", options, options.run)
 
@@ -43,10 +45,13 @@ def _parser() -> argparse.ArgumentParser:
         description="Back up a deployment while it serves clients. To restore, see respkv restore.",
     )
     subcommands = parser.add_subparsers(dest="subcommand", required=True, metavar="SUBCOMMAND")
-    shared, duration = common.shared_options(), option_type(parse_duration)
+    duration = option_type(parse_duration)
 
     def add(name: str, run: Any, summary: str, has_url: bool = True) -> argparse.ArgumentParser:
-        added = subcommands.add_parser(name, parents=[shared], help=summary, description=summary)
+        shared = common.shared_options(is_offline=name in _OFFLINE)
+        added = subcommands.add_parser(  # the --user of `log` replaces the login
+            name, parents=[shared], help=summary, description=summary, conflict_handler="resolve"
+        )
         added.set_defaults(run=run)
         if has_url:
             added.add_argument("url", metavar="URL", help=common.URL_HELP)
@@ -87,13 +92,7 @@ def _parser() -> argparse.ArgumentParser:
         help="keep at least this many generations (default: 1)",
     )
     pruning.add_argument("--dry-run", action="store_true", help="only show what would be deleted")
-    summary = "find writes, and print their IDs"
-    log.add_options(
-        subcommands.add_parser(  # its --user replaces the login, which needs a parent of its own
-            "log", parents=[common.shared_options()], help=summary, description=summary,
-            conflict_handler="resolve",
-        )
-    )  # fmt: skip
+    log.add_options(add("log", log.run, "find writes, and print their IDs", False))
     add("release", _release, "after a backup was abandoned, stop keeping the log for it", False)
     return parser
 

@@ -27,11 +27,17 @@ TIME_HELP: Final = "ISO 8601 (local time if without a zone), Unix time, now, or 
 _TIME_OPTIONS: Final = ("--at", "--since", "--until")
 
 
-def shared_options() -> argparse.ArgumentParser:
-    """Return a parent parser with the connection options and --json."""
+def shared_options(is_offline: bool = False) -> argparse.ArgumentParser:
+    """Return a parent parser with the connection options and --json.
+
+    The help of an offline tool omits --host and --port, which `check_offline` refuses.
+    """
     drop_service_variables()
     shared = argparse.ArgumentParser(add_help=False)
     add_options(shared)
+    for action in shared._actions:
+        if is_offline and action.dest in ("host", "port"):
+            action.help = argparse.SUPPRESS
     address = shared.get_default("host"), shared.get_default("port")
     shared.set_defaults(host=None, port=None, default_address=address)  # see `parse`
     shared.add_argument("--json", action="store_true", help="print the result as JSON")

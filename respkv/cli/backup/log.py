@@ -61,7 +61,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         metavar="NUMBER",
         help="show only the last matches (default: 100; 0: all)",
     )
-    parser.set_defaults(run=run, user="")
+    parser.set_defaults(user="")
 
 
 def _parse_limit(text: str) -> int:
