@@ -109,10 +109,17 @@ def _earlier_writes(log: LiveLog, selection: Selection) -> list[str]:
         return [f"Could not search the backup for earlier writes of this user: {error}."]
     if time_ms is None:
         return []
-    return [
-        "This user also wrote before --since, which this run leaves as it is. To undo those "
-        f"writes too, repeat with --since {format_time(time_ms)}"
-    ]
+    warning = "This user also wrote before --since, which this run leaves as it is."
+    earliest_ms = log.earliest_since_ms
+    if earliest_ms <= time_ms:
+        warning += f" To undo those writes too, repeat with --since {format_time(time_ms)}"
+    else:
+        warning += f" The backup lacks the state before the first write, at {format_time(time_ms)}."
+        if earliest_ms < selection.since_ms:
+            warning += (
+                f" To undo all that it allows, repeat with --since {format_time(earliest_ms)}"
+            )
+    return [warning]
 
 
 def _period(options: argparse.Namespace) -> str:
@@ -189,8 +196,8 @@ def _warnings(outcome: UndoOutcome, end_ms: int | None) -> list[str]:
     """Return why the undo is incomplete, apart from its conflicts."""
     findings = outcome.findings
     warnings = [
-        f"{shown(each.key)} was undone just after it was {each.reason}. That write had changed "
-        "nothing, but may be needed now."
+        f"{shown(each.key)} was undone just after another write ({each.reason}). That write had "
+        "changed nothing, but may be needed now."
         for each in outcome.overtaken
     ]
     if end_ms is not None:

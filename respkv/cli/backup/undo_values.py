@@ -9,7 +9,7 @@ from respkv.data.keyspace.rdb.hashes import ExpiringHash
 from respkv.data.keyspace.type_table.table import TYPES
 from respkv.data.keyspace.types.field_deadlines import NEVER
 from respkv.data.wire.reply import encode
-from respkv.tools.admin.formatting import SHOWN_BYTES, shown
+from respkv.tools.admin.formatting import SHOWN_BYTES, plural, shown
 from respkv.tools.backup.key_state import KeyState
 from respkv.tools.backup.times import format_deadline
 from respkv.tools.backup.undo.shadow import Shadow
@@ -88,6 +88,8 @@ def _shortened(state: KeyState, fields: Fields | None, other: Fields | None) -> 
             text = json.dumps(_without(value, other["value"]))
         whole = len(text) <= SHOWN_BYTES and text == json.dumps(value)
         text = f"{fields['type']} {text[:SHOWN_BYTES]}{'' if whole else '...'}"
+    if expiring := fields.get("expiring_fields"):
+        text += f" ({plural(len(expiring), 'expiring field')})"
     return text + (f" (expires {fields['expires']})" if fields["expires"] else "")
 
 

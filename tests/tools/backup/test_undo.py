@@ -312,6 +312,22 @@ def test_an_earlier_write_of_the_user_gets_a_warning_with_its_time(source, bad, 
     assert source.run("GET bad") == [b"0"]
 
 
+def test_the_warning_suggests_no_time_that_the_backup_lacks(cluster, url):
+    bad = logged_in(cluster, "bad")
+    for port in cluster.ports:  # so the partitions' logs begin at different times
+        bad.run(*[f"SET key{number} 1" for number in range(20)])
+        quiet_moment()
+        cluster.call("SAVE", port=port)
+    quiet_moment()
+    bad.run("SET key0 2")
+    create(url, cluster)
+    (warning,) = undo(cluster, url, quiet_moment())["warnings"]
+    assert "lacks the state before the first write" in warning
+    (warning,) = undo(cluster, url, warning.split()[-1])["warnings"]
+    assert "repeat" not in warning
+    assert cluster.run("GET key0") == [b"1"]
+
+
 def test_the_period_may_span_generations(source, bad, good, url):
     source.run("MSET a 0 b 0 c 0")
     with Follow(url, source.port, "--base-every", "1s") as follow:

@@ -134,6 +134,28 @@ def test_at_a_high_rate_only_a_pause_succeeds(bank, always_late):
     bank.check(1000)
 
 
+def test_no_pause_is_advised_or_spent_for_a_key_that_is_too_large(source, url, monkeypatch):
+    bad, good = logged_in(source, "bad"), logged_in(source, "good")
+    source.run(("HSET", "large", "padding", random.Random(0).randbytes(70_000)))
+    since = quiet_moment()
+    bad.run("HINCRBY large count 100")
+    create(url, source)
+    replies_to = undo_module.replies_to
+
+    def late(*arguments):
+        good.run("HINCRBY large count 1")
+        return replies_to(*arguments)
+
+    monkeypatch.setattr(undo_module, "replies_to", late)
+    monkeypatch.setattr(undo_module, "RETRY_SECONDS", 0)
+    for options in [], ["--pause"]:
+        reason = conflicts_of(replay(source, url, since, *options))["large"]
+        assert "too large for --pause, so stop its writers" in reason
+    monkeypatch.undo()
+    assert replay(source, url, since)["complete"]
+    assert source.run("HGET large count") == [b"2"]
+
+
 def test_a_pause_succeeds_although_the_undo_arrives_in_several_packets(
     bank, always_late, monkeypatch
 ):

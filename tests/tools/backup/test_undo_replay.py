@@ -239,7 +239,7 @@ def test_the_undo_of_another_user_is_a_conflict(source, bad, url):
     source.run("INCR key")
     create(url, source)
     assert replay(source, url, since, "--undo-user", "other")["complete"]
-    assert list(conflicts_of(replay(source, url, since))) == ["key"]
+    assert conflicts_of(replay(source, url, since)) == {"key": "written by an undo of 'other'"}
     assert source.run("GET key") == [b"11"]
 
 
@@ -279,6 +279,7 @@ def test_a_dry_run_shows_values_shortened_and_as_json_whole(source, bad, good, u
     source.run(f"SET wallet 5 PXAT {FAR}", f"HPEXPIREAT hash {FAR} FIELDS 1 field0", "SADD set a")
     since = quiet_moment()
     bad.run("SET wallet 9", "HSET hash field99 9", ("DEL", binary), "SET long y")
+    bad.run("HPERSIST hash FIELDS 1 field0")
     bad.run("DEL json stream bloom list set")
     bad.run(("ZADD", "new", "1", binary), db=2)
     good.run("INCR wallet", "HINCRBY hash field99 1")
@@ -299,7 +300,7 @@ def test_a_dry_run_shows_values_shortened_and_as_json_whole(source, bad, good, u
     assert {
         "It would replay 2 increments on 2 keys.",
         f"  'wallet': '10' -> '6' (expires {expires})",
-        """  'hash': hash {"field99": "10"}... -> hash {"field99": "2"}...""",
+        """  'hash': hash {"field99": "10"}... -> hash {"field99": "2"}... (1 expiring field)""",
         f"  'long': 'y' -> '{long[:100]}'...",
         r"  '\xff\n': absent -> '\xfe\x1b'",
         """  'new' in database 2: zset [{"member": {"base64": "/wo="}, "score": 1}] -> absent""",

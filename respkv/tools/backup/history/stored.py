@@ -76,6 +76,11 @@ class Spool:
         self._file.close()
 
 
+def earliest_since_ms(head: Head) -> int:
+    """Return the first Unix time from which a generation has all writes, and the state before."""
+    return head.start_ms + 1 if any([each.exact_from_ms for each in head.ranges]) else 0
+
+
 class StoredHistories:
     """Loads histories from the generations of a backup. They are valid until `resources` closes."""
 
@@ -114,16 +119,12 @@ class StoredHistories:
     def since(self, time_ms: int) -> list[History]:
         """Return the newest generation with all writes from a Unix time on, and the later ones."""
         heads = self._catalog.heads
-        usable = [
-            head
-            for head in heads
-            if head.start_ms < time_ms or not any([each.exact_from_ms for each in head.ranges])
-        ]
+        usable = [head for head in heads if earliest_since_ms(head) <= time_ms]
         self._refuse_damage_after(usable[-1].number if usable else 0)
         if not usable:
             raise OutOfRange(
                 f"{self._store.url} lacks the state before {format_time(time_ms)}: the earliest "
-                f"time for --since is {format_time(min([head.start_ms for head in heads]) + 1)}"
+                f"time for --since is {format_time(min(map(earliest_since_ms, heads)))}"
             )
         return [self._load(head, None, None) for head in heads[heads.index(usable[-1]) :]]
 

@@ -16,9 +16,10 @@ from respkv.tools.backup.capture.recorder import Retrier
 from respkv.tools.backup.catalog import read_catalog
 from respkv.tools.backup.errors import BackupError
 from respkv.tools.backup.history.source import History, PartitionHistory
-from respkv.tools.backup.history.stored import Spool, StoredHistories
+from respkv.tools.backup.history.stored import Spool, StoredHistories, earliest_since_ms
 from respkv.tools.backup.history.writes import writes_in
 from respkv.tools.backup.log_range import SPLIT_OFF, LogRange, Position, position_of
+from respkv.tools.backup.progress import progress_bar
 from respkv.tools.backup.store.interface import Store
 from respkv.tools.remote.client import ErrorReply, Unreachable
 from respkv.tools.remote.layout import layout_of
@@ -57,6 +58,7 @@ class LiveLog:
             resources.callback(self._nodes.broadcast, *self._hold[:2], 0)
             self._nodes.broadcast(*self._hold)
         self._stored = StoredHistories(store, catalog, resources).since(since_ms)
+        self.earliest_since_ms = min(map(earliest_since_ms, catalog.heads))
         older = replace(catalog, heads=catalog.heads[: -len(self._stored)])
         self._older = StoredHistories(store, older, resources)
         self.layout = layout_of(status)
@@ -80,10 +82,12 @@ class LiveLog:
 
     def first_write_ms(self, user: bytes, before_ms: int) -> int | None:
         """Return the time of a user's first write, also in older generations, if it is so early."""
-        for history in chain(self._older.logs(None, before_ms), [self.history()]):
-            times = [_first_write_ms(each, user, before_ms) for each in history.partitions]
-            if any(times):
-                return min(filter(None, times))
+        with progress_bar("searching for earlier writes", None, " generations") as bar:
+            for history in chain(self._older.logs(None, before_ms), [self.history()]):
+                times = [_first_write_ms(each, user, before_ms) for each in history.partitions]
+                if any(times):
+                    return min(filter(None, times))
+                bar.update()
         return None
 
     def _entries(self, partition: PartitionHistory) -> Iterator[Entry]:

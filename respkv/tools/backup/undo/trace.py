@@ -182,10 +182,8 @@ class Trace(Observer):
         if name in FLUSHES or name == b"SWAPDB":
             return self._run_on_databases(handler, keyspace, argv)
         if name in INCREMENTS and not self._is_selected and self.replay.user:
-            change, replayed = (
-                self.changes.get((keyspace.db_index, call[1])),
-                self._selection.replayed,
-            )
+            change = self.changes.get((keyspace.db_index, call[1]))
+            replayed = self._selection.replayed
             if change is not None and replayed is not None and replayed(call[1]):
                 return self._run_increment(handler, argv, change)
             self._findings.has_unmatched |= change is not None
@@ -246,9 +244,13 @@ class Trace(Observer):
         """An undo's writes are never selected. Those for this user are no conflict either."""
         if call[3:4] and call[3].startswith(RUN_PREFIX.encode()):
             self._is_selected = False
-        if call[1].upper() == b"UNDO" and reply == 1 and call[4] == self._selection.user:
+        if call[1].upper() != b"UNDO" or reply != 1:
+            return
+        if call[4] == self._selection.user:
             self._written.clear()
             self._note_undo(call)
+        else:
+            self._reason = f"written by an undo of {_name_of(call[4])}"
 
     def _note_undo(self, call: Argv) -> None:
         """Forget the changes that an UNDO has finished.

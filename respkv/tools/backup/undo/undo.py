@@ -10,7 +10,7 @@ them. An UNDO then carries the result in place of the old state.
 import tempfile
 import time
 from collections import Counter, deque
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import ExitStack, closing
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -59,6 +59,7 @@ _TOO_NEW: Final = "changed by this user while the command ran: run it again"
 _DIVIDED: Final = "written together with a key that is now in another partition"
 _UNEXPLAINED: Final = "changed since the last write that could be read, or too many writes followed"
 _BUSY: Final = "incremented before each attempt to write it: "
+_STOP_WRITERS: Final = "stop its writers, and run this again"
 
 
 @dataclass
@@ -128,6 +129,7 @@ class Undo:
         self._old: dict[tuple[Step, Key], _OldState] = {}
         self._shadow = resources.enter_context(closing(Shadow()))
         self._counted: set[Change] = set()  # written, but with an increment left to replay
+        self._too_large_for_pause: set[Change] = set()  # their UNDO exceeds a chunk of input
 
     def run(self, prefix: bytes) -> None:
         """Undo what has no conflict. With a prefix, copy the old states of the other keys.
@@ -223,11 +225,18 @@ class Undo:
         deadline = time.monotonic() + RETRY_SECONDS
         while refused and time.monotonic() < deadline:
             refused += yield from self._round(partition, trace, refused, RETRY_BYTES)
+        large = [each for each in refused if each in self._too_large_for_pause]
+        refused = deque([each for each in refused if each not in self._too_large_for_pause])
         while refused and self._pause is not None and self._pause.left_ms(partition):
             self._pause.begin(partition, refused[0].key[1])
             yield from self._log.catch_up(partition)
             refused += yield from self._round(partition, trace, refused, RETRY_BYTES, self._pause)
-        advice = "add --pause" if self._pause is None else "stop its writers, and run this again"
+        self._give_up(partition, trace, refused, _STOP_WRITERS if self._pause else "add --pause")
+        self._give_up(partition, trace, large, f"it is too large for --pause, so {_STOP_WRITERS}")
+
+    def _give_up(
+        self, partition: int, trace: Trace, refused: Iterable[Change], advice: str
+    ) -> None:
         for change in refused:
             if trace.has(change) and self._may_undo(partition, trace.keyspace, change):
                 busiest = max(change.group.values(), key=lambda each: each.increments)
@@ -281,6 +290,8 @@ class Undo:
             for change in filter(trace.has, changes):
                 trace.forget(change.key)
         left = list(filter(trace.has, changes))
+        if request.size > CHUNK_BYTES:
+            self._too_large_for_pause.update(left)
         if is_done or len(left) < len(changes):  # the log has shown a lost reply
             self._count(request, set(left))
         return left
@@ -342,9 +353,7 @@ class Undo:
             rows.append((*rows[0][:4], self._selection.note(keyspace.context.index), KEPT))
             words = COMMAND, b"UNDO", change.key[1], self._fence.run, *self._selection[:2]
             request.command = pack_command(chain(words, *rows))
-        elif not _has_increments(
-            change
-        ):  # a busy key has changed again, whenever the node is asked
+        elif not _has_increments(change):  # a busy key would always have changed again
             request.command = pack_command(chain((COMMAND, b"UNCHANGED", change.key[1]), *rows))
         request.size = max(request.size, len(request.command))
         return request
