@@ -481,9 +481,9 @@ class Database:
     def index_bytes(self) -> int:
         """Return the memory of the index, the deadlines and the LRU/LFU data."""
         others = [self.accesses.words, *self.deadlines.unsaved_arrays()]
-        size = sum([words.memory_bytes() for words in others])
+        size = sum(words.memory_bytes() for words in others)
         for table in self.tables():
-            size += table.memory_bytes() + sum([each.journal_bytes() for each in table.arrays()])
+            size += table.memory_bytes() + sum(each.journal_bytes() for each in table.arrays())
         return size
 
     def used_bytes(self) -> int:

@@ -471,7 +471,7 @@ class Table:
 
     def memory_bytes(self) -> int:
         """Return the memory of the index and the columns."""
-        return sum([each.memory_bytes() for each in self.arrays()]) + self._heads.memory_bytes()
+        return sum(each.memory_bytes() for each in self.arrays()) + self._heads.memory_bytes()
 
     def free_some(self, count: int) -> int:
         """Drop at most `count` pages and return how many; the table is unusable afterwards."""

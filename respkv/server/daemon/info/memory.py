@@ -20,7 +20,7 @@ def memory_fields(node: Node) -> dict[str, object]:
     keyspaces = [replica.keyspace for replica in replicas]
     startup = KEYSPACE_BYTES * len(replicas)
     overhead = min(used, startup + KEY_BYTES * node.key_count())
-    log_cache = sum([replica.raft.log.cached_bytes for replica in replicas])
+    log_cache = sum(replica.raft.log.cached_bytes for replica in replicas)
     links = node.mode.links()
     backlog = log_cache if node.has_peers else 0
     return {
@@ -49,18 +49,18 @@ def memory_fields(node: Node) -> dict[str, object]:
         "mem_clients_slaves": 0,  # followers are not clients: see mem_cluster_links
         "mem_clients_normal": node.current_client_totals().memory_bytes,
         "mem_clients_limit": node.client_memory.limit_bytes,
-        "mem_cluster_links": sum([link.buffered_bytes for link in links]),
-        "mem_aof_buffer": sum([replica.pending_bytes for replica in replicas]),
+        "mem_cluster_links": sum(link.buffered_bytes for link in links),
+        "mem_aof_buffer": sum(replica.pending_bytes for replica in replicas),
         "mem_log_cache": log_cache,
-        "mem_watch": sum([each.watch_bytes() for each in keyspaces]),
-        "mem_redelivery": sum([each.deliveries.memory_bytes for each in keyspaces]),
+        "mem_watch": sum(each.watch_bytes() for each in keyspaces),
+        "mem_redelivery": sum(each.deliveries.memory_bytes for each in keyspaces),
         "mem_cgroup_limit": node.memory_limit.group_limit_bytes,
         "mem_limit": node.memory_limit.limit_bytes,
         "mem_limit_reached": _limit_reached(memory.refusal),
         "mem_allocator": "cpython",
         "active_defrag_running": 0,
-        "lazyfree_pending_objects": sum([each.local.lazy_free.pending() for each in keyspaces]),
-        "lazyfreed_objects": sum([each.local.lazy_free.freed for each in keyspaces]),
+        "lazyfree_pending_objects": sum(each.local.lazy_free.pending() for each in keyspaces),
+        "lazyfreed_objects": sum(each.local.lazy_free.freed for each in keyspaces),
     }
 
 
@@ -78,19 +78,20 @@ def _limit_reached(refusal: bytes) -> str:
 def _scripts(node: Node) -> dict[str, object]:
     """Return the memory fields of scripts and functions, which share their Lua states."""
     interpreter = memory_bytes()
+    readable = _human(interpreter)
     source_bytes = node.scripts.bytes
     libraries = node.libraries()
     return {
         "used_memory_lua": interpreter,
         "used_memory_vm_eval": interpreter,
-        "used_memory_lua_human": _human(interpreter),
+        "used_memory_lua_human": readable,
         "used_memory_scripts_eval": source_bytes,
         "number_of_cached_scripts": len(node.scripts),
         "number_of_functions": len(libraries.functions),
         "number_of_libraries": len(libraries.by_name),
         "used_memory_vm_functions": 0,
         "used_memory_vm_total": interpreter,
-        "used_memory_vm_total_human": _human(interpreter),
+        "used_memory_vm_total_human": readable,
         "used_memory_functions": libraries.bytes,
         "used_memory_scripts": source_bytes + libraries.bytes,
         "used_memory_scripts_human": _human(source_bytes + libraries.bytes),

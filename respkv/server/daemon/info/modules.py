@@ -46,8 +46,6 @@ def search_fields(node: Node) -> dict[str, object]:
     keyspaces = [replica.keyspace for replica in node.replicas()]
     return {
         "search_number_of_indexes": max([len(each.indexes.by_name) for each in keyspaces] or [0]),
-        "search_used_memory_indexes": sum(
-            [each.local.index_memory.used_bytes for each in keyspaces]
-        ),
+        "search_used_memory_indexes": sum(each.local.index_memory.used_bytes for each in keyspaces),
         "search_pending_keys": node.search.pending_keys(),
     }

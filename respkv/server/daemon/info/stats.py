@@ -66,7 +66,7 @@ def stats_fields(node: Node) -> dict[str, object]:
     spent, recent = node.command_stats.spent, samples.recent.growth(_harm(node))
     feeds = [keyspace.feed.stream for keyspace in keyspaces if keyspace.has_feed]
     deliveries = [replica.committed_deliveries for replica in replicas]
-    expired_fields = sum([keyspace.local.stats.expired_fields for keyspace in keyspaces])
+    expired_fields = sum(keyspace.local.stats.expired_fields for keyspace in keyspaces)
     return {
         "total_connections_received": node.stats.connections_received,
         "total_commands_processed": totals.commands,
@@ -80,8 +80,8 @@ def stats_fields(node: Node) -> dict[str, object]:
         "instantaneous_input_repl_kbps": fixed(rates.peer_input_bytes / 1024, 2),
         "instantaneous_output_repl_kbps": fixed(rates.peer_output_bytes / 1024, 2),
         "rejected_connections": node.stats.connections_rejected,
-        "sync_full": sum([manager.transfers for manager in node.snapshot_managers()]),
-        "expired_keys": sum([keyspace.local.stats.expired for keyspace in keyspaces]),
+        "sync_full": sum(manager.transfers for manager in node.snapshot_managers()),
+        "expired_keys": sum(keyspace.local.stats.expired for keyspace in keyspaces),
         "expired_fields": expired_fields,  # Valkey's name
         "expired_subkeys": expired_fields,  # Redis' name
         "expired_stale_perc": fixed(stale_percent(node), 2),
@@ -96,22 +96,22 @@ def stats_fields(node: Node) -> dict[str, object]:
                 0.0,
             )
         ),
-        "evicted_keys": sum([keyspace.local.stats.evicted for keyspace in keyspaces]),
-        "once_clients": sum([len(keyspace.requests.records) for keyspace in keyspaces]),
-        "once_bytes": sum([keyspace.requests.size for keyspace in keyspaces]),
-        "once_repeats": sum([keyspace.requests.repeats for keyspace in keyspaces]),
-        "redelivery_unconfirmed": sum([each.unconfirmed for each in deliveries]),
-        "redelivery_returned": sum([each.returned for each in deliveries]),
-        "redelivery_dropped": sum([each.dropped for each in deliveries]),
+        "evicted_keys": sum(keyspace.local.stats.evicted for keyspace in keyspaces),
+        "once_clients": sum(len(keyspace.requests.records) for keyspace in keyspaces),
+        "once_bytes": sum(keyspace.requests.size for keyspace in keyspaces),
+        "once_repeats": sum(keyspace.requests.repeats for keyspace in keyspaces),
+        "redelivery_unconfirmed": sum(each.unconfirmed for each in deliveries),
+        "redelivery_returned": sum(each.returned for each in deliveries),
+        "redelivery_dropped": sum(each.dropped for each in deliveries),
         "feed_enabled": int(bool(feeds)),
-        "feed_events": sum([stream.length for stream in feeds]),
-        "feed_bytes": sum([stream.memory_bytes() for stream in feeds]),
+        "feed_events": sum(stream.length for stream in feeds),
+        "feed_bytes": sum(stream.memory_bytes() for stream in feeds),
         "evicted_clients": node.stats.evicted_clients,
         "evicted_scripts": node.scripts.evicted,
         "total_eviction_exceeded_time": samples.over_limit_total_ms,
         "current_eviction_exceeded_time": samples.over_limit_ms,
-        "keyspace_hits": sum([keyspace.local.stats.hits for keyspace in keyspaces]),
-        "keyspace_misses": sum([keyspace.local.stats.misses for keyspace in keyspaces]),
+        "keyspace_hits": sum(keyspace.local.stats.hits for keyspace in keyspaces),
+        "keyspace_misses": sum(keyspace.local.stats.misses for keyspace in keyspaces),
         "pubsub_channels": len(node.pubsub.subscribers[CHANNEL]),
         "pubsub_patterns": len(node.pubsub.subscribers[PATTERN]),
         "pubsubshard_channels": len(node.pubsub.subscribers[SHARD]),
@@ -137,5 +137,5 @@ def stats_fields(node: Node) -> dict[str, object]:
         "respkv_refusals": _joined(node.stats.refusals),
         "respkv_unknown_outcomes": node.stats.unknown_outcomes,
         "respkv_internal_errors": call.internal_errors,
-        "respkv_pending_bytes": sum([replica.pending_bytes for replica in replicas]),
+        "respkv_pending_bytes": sum(replica.pending_bytes for replica in replicas),
     }

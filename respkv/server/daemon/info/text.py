@@ -1,11 +1,15 @@
 """Formats the fields of INFO."""
 
+from typing import Final
+
 from librt.strings import BytesWriter
 
 from respkv.base.buffers import concatenate
 from respkv.base.digits import fixed_point
 
 Fields = dict[str, object]  # the values are immutable; a tuple repeats its field
+
+_UNWRITTEN: Final = object()
 
 
 class SectionText:
@@ -20,21 +24,18 @@ class SectionText:
 
     def write(self, fields: Fields, text: BytesWriter) -> None:
         """Append the section with these fields to the earlier sections."""
-        if len(fields) != len(self._keys):
-            self._keys, self._text = [""] * len(fields), b""
-            self._values, self._lines = [None] * len(fields), [b""] * len(fields)
+        keys = list(fields)
+        if keys != self._keys:
+            self._keys, self._text = keys, b""
+            self._values, self._lines = [_UNWRITTEN] * len(keys), [b""] * len(keys)
         if len(text):
             text.write(b"\r\n")
         text.write(self._heading)
-        keys, values, lines = self._keys, self._values, self._lines
-        at = 0
-        for key, value in fields.items():
+        values, lines = self._values, self._lines
+        for at, value in enumerate(list(fields.values())):
             last = values[at]
-            is_same = value is last or (type(value) is type(last) and value == last)
-            if not is_same or key != keys[at]:
-                keys[at], values[at], lines[at] = key, value, _lines_of(key, value)
-                self._text = b""
-            at += 1  # noqa: SIM113 - compiled, `enumerate` would make a tuple for each field
+            if value is not last and (type(value) is not type(last) or value != last):
+                lines[at], values[at], self._text = _lines_of(keys[at], value), value, b""
         self._text = self._text or concatenate(lines)
         text.write(self._text)
 
