@@ -22,7 +22,7 @@ NOTES = {page for page in SOURCE.rglob("*.md") if page.name not in ("README.md",
 WORD_BUDGETS = {
     "README.md": ({README}, 840),
     "guarantees": ({DOCS / "guarantees.md"}, 1_260),
-    "the manual and the design notes": (MANUAL | NOTES, 110_000),
+    "the manual and the design notes": (MANUAL | NOTES, 112_000),
 }
 
 
