@@ -3,6 +3,7 @@
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path
+from statistics import fmean
 from typing import NamedTuple
 
 from bench.harness.compiler import compiled_program
@@ -20,6 +21,7 @@ TIMEOUT_REQUESTS = 200  # by default, a client waits as long as the servers need
 CAPACITY_CLIENTS = 20
 PATIENT_SECONDS = 1_000
 OFFERED_SHARE_MIN = 0.9  # of the intended rate
+SECOND_HALF, WHOLE = slice(5, None), slice(None)  # of the tenths of a run
 
 
 class Clients(NamedTuple):
@@ -41,21 +43,22 @@ class Generator:
 
     def capacity(self, seconds: float) -> float:
         """Return the requests a second that the servers answer to a few patient clients."""
-        return self._run(self._command(seconds, 0, CAPACITY_CLIENTS, PATIENT_SECONDS, 0))[0]
+        _, *rates = self._run(self._command(seconds, 0, CAPACITY_CLIENTS, PATIENT_SECONDS, 0))
+        return fmean(rates[SECOND_HALF])
 
     def storm_command(self, capacity: float, timeouts: int) -> list[str]:
         """Return the command line that offers twice the capacity for so many timeouts."""
         timeout = self._clients.timeout_seconds or TIMEOUT_REQUESTS / capacity
         return self._command(timeouts * timeout, 2 * capacity, 0, timeout, self._clients.pooled)
 
-    def timely_share(self, capacity: float, timeouts: int) -> float:
-        """Run a storm; return the timely replies of its second half, as a share of the capacity."""
-        timely, offered_share = self._run(self.storm_command(capacity, timeouts))
+    def timely_share(self, capacity: float, timeouts: int, part: slice = SECOND_HALF) -> float:
+        """Run a storm; return the timely replies in a part of it, as a share of the capacity."""
+        offered_share, *rates = self._run(self.storm_command(capacity, timeouts))
         if offered_share < OFFERED_SHARE_MIN:
             raise RuntimeError(
                 f"the generator offered only {offered_share:.0%} of the storm; use an idle machine"
             )
-        return timely / capacity
+        return fmean(rates[part]) / capacity
 
     def _command(self, *numbers: float) -> list[str]:
         clients = self._clients

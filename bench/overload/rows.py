@@ -1,5 +1,6 @@
 """The rows of the scenario `overload`. Each puts one load on new servers, and returns one figure."""
 
+import asyncio
 import itertools
 import os
 import signal
@@ -16,8 +17,10 @@ from bench.applications.driver import send_to_all
 from bench.harness.client import REPLY_TIMEOUT_SECONDS
 from bench.harness.client import Client as CheckedClient
 from bench.harness.three_nodes import RespNodes
-from bench.overload.retry_storm import Clients, Generator
+from bench.overload import bursts
+from bench.overload.retry_storm import SECOND_HALF, WHOLE, Clients, Generator
 from bench.storage.meters import MB, peak_of
+from respkv.base.system import system
 from respkv.data.wire.run import encode_command
 from tests.harness.client import Client
 
@@ -58,11 +61,11 @@ class Target(NamedTuple):
         return lambda: max(node.resident_bytes(["Anon"]) - before[node] for node in before) / MB
 
 
-def _storm(clients: Clients, target: Target, timeouts: int) -> float:
+def _storm(clients: Clients, target: Target, timeouts: int, part: slice = SECOND_HALF) -> float:
     generator = Generator(target.scratch, target.nodes.client_ports(), clients)
     if not (capacity := generator.capacity(target.seconds)):
         raise SystemExit("overload: too few replies to measure the capacity; raise --seconds")
-    return 100 * generator.timely_share(capacity, timeouts)
+    return 100 * generator.timely_share(capacity, timeouts, part)
 
 
 def _wait_after_storm(clients: Clients, target: Target, timeouts: int) -> float:
@@ -77,6 +80,11 @@ def _wait_after_storm(clients: Clients, target: Target, timeouts: int) -> float:
 
 def _pooled_storm(clients: Clients, target: Target, connections: int) -> float:
     return _storm(clients._replace(pooled=connections), target, POOLED_TIMEOUTS)
+
+
+def _burst(burst: bursts.Burst, target: Target, clients: int) -> float:
+    system.allow_files(2 * clients + 1_000)
+    return 1000 * asyncio.run(bursts.burst_seconds(burst, target.nodes.client_ports(), clients))
 
 
 def _load(target: Target, keys: int, *options: bytes) -> int:
@@ -176,6 +184,10 @@ def _storm_row(measure: Callable[[Target, int], float], sizes: tuple[int, int], 
     return Row(measure, sizes, f"timely replies in a retry storm {kind}", "% of capacity", 5)
 
 
+def _burst_row(burst: bursts.Burst, sizes: tuple[int, int], label: str) -> Row:
+    return Row(partial(_burst, burst), sizes, f"time of {{:,}} {label}", "ms", 100)
+
+
 ROWS = {
     "login-storm": _storm_row(
         partial(_storm, Clients(logs_in=True, timeout_seconds=1)),
@@ -200,6 +212,12 @@ ROWS = {
     "pooled-storm": _storm_row(
         partial(_pooled_storm, Clients()), (100, 1_000), "from a pool of {:,}"
     ),
+    "storm-start": _storm_row(
+        partial(_storm, Clients(), part=WHOLE), (5, 10), "during its first {:,} timeouts"
+    ),
+    "login-storm-start": _storm_row(
+        partial(_storm, LOGINS, part=WHOLE), (5, 10), "with logins, during its first {:,} timeouts"
+    ),
     "after-storm": Row(
         partial(_wait_after_storm, Clients()),
         (6, 50),
@@ -214,6 +232,9 @@ ROWS = {
         "ms",
         50,
     ),
+    "pool-burst": _burst_row(bursts.POOL, (200, 1_000), "new connections beside slow writers"),
+    "script-burst": _burst_row(bursts.SCRIPTS, (200, 1_000), "new connections with a script each"),
+    "unpooled-burst": _burst_row(bursts.UNPOOLED, (20, 200), "clients that reconnect ten times"),
     "full-cache": Row(
         _full_cache, (50_000, 500_000), "refused of {:,} SETs to a full cache", "%", 0
     ),

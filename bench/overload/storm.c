@@ -8,7 +8,7 @@
  * connection is closed after its reply. A new connection first sends LOGIN, unless that is empty, and
  * awaits a status. REQUEST must have an integer reply.
  *
- * Prints the timely replies a second in the second half, and the share of RATE that it could offer.
+ * Prints the share of RATE that it could offer, and the timely replies a second in each tenth of the run.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -20,7 +20,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { FILES = 1 << 16, STEP = 256, LOCAL_PORT_RANGE = 51 /* since Linux 6.3 */ };
+enum { FILES = 1 << 16, STEP = 256, PARTS = 10, LOCAL_PORT_RANGE = 51 /* since Linux 6.3 */ };
 enum state { IDLE, CONNECTING, WAITING };
 
 /* By descriptor. Those with a request form a ring, oldest first, whose head is links[0]. */
@@ -132,7 +132,7 @@ int main(int count, char **words) {
     }
     double seconds = atof(words[1]), rate = atof(words[2]), elapsed;
     int clients = atoi(words[3]);
-    long offered = 0, timely = 0;
+    long offered = 0, timely[PARTS] = {0};
     timeout = atof(words[4]), once = atoi(words[6]), login = words[7], request = words[8];
     ports = words + 9, port_count = count - 9;
 
@@ -151,8 +151,9 @@ int main(int count, char **words) {
         }
         expire(began + elapsed);
         int ready = epoll_wait(poller, events, STEP, offered < rate * elapsed ? 0 : 1);
-        for (int at = 0; at < ready; at++) timely += advance(events[at].data.fd) && elapsed >= seconds / 2;
+        for (int at = 0; at < ready; at++) timely[(int)(elapsed / seconds * PARTS)] += advance(events[at].data.fd);
     }
-    printf("%f %f\n", timely / (seconds / 2), rate ? offered / (rate * seconds) : 1);
+    printf("%f\n", rate ? offered / (rate * seconds) : 1);
+    for (int part = 0; part < PARTS; part++) printf("%f\n", timely[part] / (seconds / PARTS));
     return 0;
 }
