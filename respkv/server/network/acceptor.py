@@ -24,8 +24,9 @@ PAUSE_SECONDS: Final = 0.01
 class AcceptQuota:
     """So many connections may each listener accept, until the next group begins."""
 
-    def __init__(self, size: int) -> None:
+    def __init__(self, size: int, total: int = 1 << 30) -> None:
         self.size = size
+        self.total = total  # including those that take no place
 
 
 class AcceptLimit:
@@ -58,7 +59,7 @@ class SocketAcceptor:
         budget: DescriptorBudget | None = None,
     ) -> None:
         self._backlog = self._queue_length = backlog
-        self._group, self._room = AcceptQuota(0), 0
+        self._group, self._room, self._total_room = AcceptQuota(0), 0, 0
         self._budget = budget
         self._limit = limit or AcceptLimit()
         self._listener = listener
@@ -98,7 +99,7 @@ class SocketAcceptor:
 
     def _accept(self) -> None:
         if (group := self._limit.current_group()) is not self._group:
-            self._group, self._room = group, group.size
+            self._group, self._room, self._total_room = group, group.size, group.total
         is_full = not self._room
         lacks_files = not is_full and self._accept_waiting()
         short = self._limit.queue_length()
@@ -123,7 +124,8 @@ class SocketAcceptor:
             except OSError as error:
                 return not isinstance(error, (BlockingIOError, ConnectionAbortedError))
             accepted += 1
-            self._room -= self._limit.takes_place(connected)
+            self._total_room -= 1
+            self._room = min(self._room - self._limit.takes_place(connected), self._total_room)
             if budget is not None:
                 if accepted > fitting:
                     budget.refuse(connected)

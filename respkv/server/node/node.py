@@ -245,7 +245,7 @@ class Node:
         self.descriptors = DescriptorBudget(self._count_refusal)
         self.descriptors.sessions.append(self.clients)
         self.connection_groups = ConnectionGroups(
-            runtime, self.admission, self.stalls, self.replicas
+            runtime, self.admission, self.stalls, self.replicas, self.command_stats, self.clients
         )
         runtime.on_behind, runtime.check_stall = self.admission.note_behind, self.check_stall
         self.backups = BackupService(config, runtime, self.replicas, self.snapshot_managers)

@@ -1,6 +1,7 @@
 """A busy server accepts connections slowly, but serves them. `bench/overload` has the rates."""
 
 import re
+import selectors
 import signal
 import socket
 import threading
@@ -14,7 +15,7 @@ from respkv.data.wire.run import encode_command
 from tests.harness.client import Client
 from tests.harness.local_cluster import reset
 from tests.harness.process import ServerProcess
-from tests.harness.wait import wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
 
@@ -66,6 +67,74 @@ def test_a_pool_connects_quickly_while_writers_wait_if_nobody_gives_up(tmp_path)
     with ServerProcess(tmp_path) as server, writers_waiting(server, SLOW_SCRIPT):
         seen = counts_seen(server, 200)
         assert max(seen) - min(seen) < 2 * 200
+
+
+@pytest.mark.parametrize("closes", [False, True])
+@pytest.mark.parametrize("write", ["SET new 1", ["EVAL", "return redis.call('DEL', 'new')", "0"]])
+def test_a_burst_of_writers_connects_in_full_groups_beside_slow_ones(tmp_path, write, closes):
+    with ServerProcess(tmp_path) as server, ExitStack() as stack:
+        operator = stack.enter_context(writers_waiting(server, SLOW_SCRIPT))
+        before = int(operator.call("GET", "count") or 0)
+        server.process.send_signal(signal.SIGSTOP)
+        try:
+            for _ in range(400):
+                client = stack.enter_context(Client(server.port))
+                client.send_all(write)
+                if closes:
+                    client.socket.shutdown(socket.SHUT_WR)
+            last = stack.enter_context(Client(server.port))
+        finally:
+            server.process.send_signal(signal.SIGCONT)
+        assert int(last.call("GET", "count")) - before < 200
+
+
+def accepted_of_influx(server, login, request, closes=False):
+    """Open a connection for each of 200 slow scripts, as a pool does at twice the capacity.
+
+    A new client sends `request`, again and again unless it `closes`. Return how many got in.
+    """
+    with ExitStack() as stack, selectors.DefaultSelector() as selector:
+
+        def connect(first, later):
+            client = stack.enter_context(Client(server.port))
+            client.send_all(first)
+            selector.register(client.socket, selectors.EVENT_READ, (client, later))
+
+        operator, opened = stack.enter_context(Client(server.port)), 0
+        for _ in range(4):
+            connect(SLOW_SCRIPT, SLOW_SCRIPT)
+        while opened < 200:
+            ready = selector.select(WAIT_TIMEOUT_SECONDS)
+            assert ready
+            for key, _ in ready:
+                client, later = key.data
+                if isinstance(client.reply(), int):
+                    connect(login or request, None if closes else request)
+                    opened += 1
+                if later is None:
+                    selector.unregister(client.socket)
+                    client.close()
+                else:
+                    client.send_all(later)
+        return int(re.findall(rb"connections_received:(\d+)", operator.call("INFO", "stats"))[0])
+
+
+@pytest.mark.parametrize("login", [None, "AUTH default any"])
+def test_new_clients_that_repeat_costly_writes_get_in_slowly(tmp_path, login):
+    with ServerProcess(tmp_path) as server:
+        assert accepted_of_influx(server, login, SLOW_SCRIPT) < 120
+
+
+@pytest.mark.parametrize("request_", ["SET new 1", "GET count"])
+def test_new_clients_that_repeat_other_commands_get_in_at_once(tmp_path, request_):
+    with ServerProcess(tmp_path) as server:
+        assert accepted_of_influx(server, "AUTH default any", request_) > 160
+
+
+def test_clients_with_a_connection_for_each_costly_write_get_in_at_once(tmp_path):
+    request = [b"EVAL", b"for i = 1, 1e6 do end return 'done'", b"1", b"new"]
+    with ServerProcess(tmp_path) as server:
+        assert accepted_of_influx(server, None, request, closes=True) > 160
 
 
 def test_a_pool_connects_in_large_groups_during_a_bulk_load(tmp_path):
