@@ -139,6 +139,7 @@ class Halves:
         source = self.source
         source.count_changed()
         for key, half in self._large.items():
+            source.before_change(key)  # a search may still read the source
             cached = source.stored(key)
             value = cached.value
             if isinstance(value, Container) and value.is_paged():

@@ -34,7 +34,10 @@ from respkv.server.node.routing.fan_out import is_leader_change
 from respkv.server.node.routing.propagation import SOURCE_PARTITION
 from respkv.server.node.routing.router import RETRY_SECONDS, ClusterRouter
 
-UNSETTLED: Final = b"TRYAGAIN not all partitions have the current definition of this index yet"
+UNSETTLED: Final = (
+    b"TRYAGAIN not all partitions have the current definition of this index yet. If that persists, "
+    b"drop the index and create it again"
+)
 
 
 class ClusterCommands:
@@ -96,7 +99,7 @@ class _Call:
         writer = client if command.flags & WRITE else None
         self._retry = partial(node.router.retry_fan_out, writer)
         self._first = PartRequest(
-            user=client.principal.name, limited_user=client.login.limited_user
+            user=client.login.user_name, limited_user=client.login.limited_user
         )
         self._began_ms = node.runtime.monotonic_ms()
         self._began_seconds = node.command_stats.clock()
