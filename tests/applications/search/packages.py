@@ -14,7 +14,9 @@ from tests.tiers.conda_forge import cache_folder
 COMMON = Path(__file__).with_name("requirements.txt")
 OVERRIDES = {  # by program
     "use_crawlee": COMMON.with_name("requirements-crawlee.txt"),
-    "use_langgraph": COMMON.with_name("requirements-langgraph.txt"),
+    **dict.fromkeys(
+        ("use_langgraph", "use_langgraph_cluster"), COMMON.with_name("requirements-langgraph.txt")
+    ),
     "use_llama_index": COMMON.with_name("requirements-llama-index.txt"),
     **dict.fromkeys(
         ("use_mem0", "use_haystack", "use_agent_framework"),

@@ -33,9 +33,9 @@ FIELDS = [
 ]
 
 
-def load(url, storage):
+def load(storage, **connection):
     schema = {"index": {"name": "notes", "storage_type": storage}, "fields": FIELDS}
-    index = SearchIndex.from_dict(schema, redis_url=url)
+    index = SearchIndex.from_dict(schema, **connection)
     assert not index.exists()
     index.create()
     for longitude, (name, (text, metadata)) in enumerate(NOTES.items()):
@@ -85,8 +85,8 @@ async def check_existing(url, schema):
         await index.delete()
 
 
-def check_extensions(url):
-    settings = {"redis_url": url, "vectorizer": CustomVectorizer(embed), "distance_threshold": 0.1}
+def check_extensions(**connection):
+    settings = {**connection, "vectorizer": CustomVectorizer(embed), "distance_threshold": 0.1}
     cache = SemanticCache("answers", ttl=3600, **settings)
     cache.store("What do cats eat?", "Mice")
     assert [hit["response"] for hit in cache.check("Food for a cat")] == ["Mice"]
@@ -97,15 +97,15 @@ def check_extensions(url):
     assert history.get_recent(top_k=2, as_text=True) == ["my dog", "my fish"]
     assert history.get_relevant("cats", as_text=True) == ["my cat"]
     routes = [Route(name=topic, references=[f"my {topic}"]) for topic in ("cat", "dog")]
-    router = SemanticRouter("topics", routes, settings["vectorizer"], redis_url=url)
+    router = SemanticRouter("topics", routes, settings["vectorizer"], **connection)
     assert (router("a barking dog").name, router("a fish").name) == ("dog", None)
 
 
 if __name__ == "__main__":
     for url in sys.argv[1:]:
         for storage in ("hash", "json"):
-            index = load(url, storage)
+            index = load(storage, redis_url=url)
             check_queries(index)
             check_aggregations(index)
             asyncio.run(check_existing(url, index.schema))
-        check_extensions(url)
+        check_extensions(redis_url=url)

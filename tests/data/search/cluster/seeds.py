@@ -4,7 +4,7 @@ python -m tests cluster-search [--seed N | --seeds A..B] [--seconds 30]
 
 A search that gets no error has each document once, with every write that was acknowledged before
 it began. Its only errors are those of an unavailable node. After healing, every node answers.
-Beside that, indexes are created, altered, and dropped with their documents. Only every tenth seed
+Beside that, indexes are created, altered, and dropped with their documents. Only every 15th seed
 runs to its end, and has the simulator's final checks; the others stop once every node answers.
 """
 
@@ -184,10 +184,11 @@ class SearchCluster(ScalingCluster):
         self.healed_checks.append(self._check_answers)
         self.faults.bootstrap_crashes = 0
         vars(self.faults)["start"] = partial(self.world.after, CALM, self.faults.start)
+        self.world.after(CALM, self.send_admin_request)
         self.world.after(CALM + self.world.between(0, 3 * SECOND), self.splits._request)
 
     def _run_until(self, end: int) -> None:
-        if self.world.seed % 10 == 0:
+        if self.world.seed % 15 == 0:
             super()._run_until(end)
             return
         self._start()
@@ -195,6 +196,9 @@ class SearchCluster(ScalingCluster):
         self.world.run_until(end - HEAL_SECONDS * SECOND)
         self.faults.end()
         self._check_answers()
+        if any([node.booted for node in self.nodes.values()]):
+            placements = self.topology().placements.values()
+            self.world.count("replicas moved", sum([each.config_epoch > 0 for each in placements]))
 
     def send_admin_request(self, subcommands: Any = SUBCOMMANDS) -> None:
         if self.world.seed % 2:

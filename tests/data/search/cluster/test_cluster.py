@@ -97,6 +97,14 @@ def test_a_user_needs_all_prefixes(cluster):
     assert admin("ACL SETUSER ann %R~doc:*") == b"OK"
     assert at_all_nodes(cluster, "FT.DROPINDEX idx DD", "ann pw").startswith("NOPERM")
     assert at_all_nodes(cluster, COUNT, "ann pw") == [DOCUMENTS]
+    assert admin.pipeline("AUTH ann pw", "FT.CREATE b SCHEMA n TAG")[1].startswith("NOPERM")
+
+
+def test_expired_documents_are_not_found(cluster):
+    for node in cluster.nodes:
+        node.pipeline(*[f"PEXPIRE doc:{n} 20" for n in range(1, DOCUMENTS)])
+    cluster.advance(0.021)
+    assert at_all_nodes(cluster, LOWEST) == [1, b"doc:0"]
 
 
 def test_glide_gets_arrays(cluster):
@@ -124,11 +132,12 @@ def test_a_creation_beside_a_flush_leaves_all_partitions_with_the_same_indexes(c
 
 def test_a_flush_that_reaches_a_partition_late_leaves_its_new_index(cluster):
     first = cluster.leader_of(b"{06S}")  # slot 0
-    flusher, others = InlineClient(first), [node for node in cluster.nodes if node is not first]
-    cluster.stall(first, others[0], 0.2)
+    one, other = [node for node in cluster.nodes if node is not first]
+    flusher = InlineClient(one)
+    cluster.stall(one, other, 0.2)
     flusher.send_all("FLUSHALL")
     cluster.advance(0.02)
-    assert InlineClient(others[1])(CREATE) == flusher.reply() == b"OK"
+    assert InlineClient(first)(CREATE) == flusher.reply() == b"OK"
     fill(cluster)
     assert at_all_nodes(cluster, COUNT) == [DOCUMENTS]
 
