@@ -55,6 +55,7 @@ from bench.proxy.scenario import ROWS as PROXY_ROWS
 from bench.proxy.scenario import proxy
 from bench.report import BASELINE, BUILDS, CACHE_SIZES, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
 from bench.search import search, search_restart, search_vectors
+from bench.search_scaling import search_scaling
 from bench.storage.backlog import backlog, zadd
 from bench.storage.many_keys import many_keys
 from bench.storage.misses import MISSES_SECONDS, misses
@@ -82,6 +83,7 @@ SCENARIOS = {
     "search": search,
     "search-vectors": search_vectors,
     "search-restart": search_restart,
+    "search-scaling": search_scaling,
     "retries": retries,
     "feed": feed,
     "http": request_rate,

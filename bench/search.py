@@ -125,6 +125,12 @@ def _measure_restart(server: Server, client: Client, rng: Random, count: int) ->
     return results
 
 
+def knn_query(vector: bytes) -> Argv:
+    """Return the query for the ten nearest vectors."""
+    options = b"SORTBY d RETURN 1 d DIALECT 2 PARAMS 2 v".split()
+    return [b"FT.SEARCH", b"index", b"*=>[KNN 10 @v $v AS d]", *options, vector]
+
+
 def _measure_vectors(server: Server, client: Client, rng: Random, count: int) -> Measurements:
     import numpy as np
 
@@ -134,8 +140,7 @@ def _measure_vectors(server: Server, client: Client, rng: Random, count: int) ->
         return [b"v", generator.standard_normal(DIMENSIONS, np.float32).tobytes()]
 
     def query() -> Argv:
-        options = b"SORTBY d RETURN 1 d DIALECT 2 PARAMS 2".split()
-        return [b"FT.SEARCH", b"index", b"*=>[KNN 10 @v $v AS d]", *options, *fields()]
+        return knn_query(fields()[1])
 
     results = _build(server, client, count, fields, VECTOR_FIELD)
     cost = median(_cpu_seconds(server, client, query, 2) for _ in range(BURSTS))
