@@ -7,6 +7,7 @@ import pytest
 from respkv import __version__
 from respkv.base.semantics import SEMANTICS
 from tests.harness.dev_cluster import respkv
+from tests.harness.local_cluster import LocalCluster
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.releases import unpack
 from tests.harness.wait import wait_until
@@ -84,3 +85,20 @@ def test_nodes_of_the_last_release_and_this_one_answer_each_other(tmp_path):
         assert old.call("EVAL", "return redis.call('INCR', 'undeclared')", "0") == 1
         (request,) = json.loads(new.call("RESPKV.MEMBERS", "SHARD", "CHECK"))["requests"]
         assert request["examples"] == [{"client": "", "keys": ["undeclared"]}]
+
+
+def test_a_cluster_of_the_last_release_searches_only_after_its_upgrade(tmp_path):
+    create, count = "FT.CREATE idx SCHEMA n NUMERIC", "FT.SEARCH idx * LIMIT 0 0"
+    with LocalCluster(tmp_path, source=unpack("0.9.0", tmp_path / "last")) as cluster:
+        for number in range(20):
+            assert cluster.at_leader(b"HSET", b"%d" % number, b"n", b"1") == 1
+        for node in cluster.nodes:
+            node.stop()
+            node.source = None
+            cluster.start(node)
+            *refusals, names = node.pipeline(create, count, "FT._LIST")
+            assert ["respkv cluster upgrade" in str(each) for each in refusals] == [True, True]
+            assert names == []
+        assert respkv("cluster", "upgrade", "--port", str(node.port)).returncode == 0
+        assert node.pipeline(create, count) == [b"OK", [20]]
+        assert cluster.errors_logged() == []
