@@ -52,5 +52,7 @@ class Alarms:
 
     def info_fields(self) -> dict[str, object]:
         """Return the INFO fields: `alarms` is the count, and `alarm_NAME` is each message."""
-        messages = {ALARM_PREFIX + name: message for name, message in sorted(self.active.items())}
-        return {"alarms": len(messages), **messages}
+        fields: dict[str, object] = {"alarms": len(self.active)}
+        for name in sorted(self.active):
+            fields[ALARM_PREFIX + name] = self.active[name]
+        return fields

@@ -174,7 +174,7 @@ class LibraryWarnings:
 
     def _warnings(self) -> dict[str, tuple[str, str]]:
         """Return what goes wrong and the next step, for one application of each kind."""
-        if self._config["cluster-enabled"]:
+        if not self._applications or self._config["cluster-enabled"]:
             return {}
         examples = {self._kind(each): each for each in self._applications.values()}
         return {
