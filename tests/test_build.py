@@ -4,15 +4,13 @@ import shutil
 import subprocess
 import sys
 import tomllib
-from collections.abc import Iterator
 from pathlib import Path
-from types import CodeType
 
 import pytest
 
 import respkv
 from bench.training import load
-from bench.training.hot_functions import COMPILED
+from bench.training.hot_functions import COMPILED, existing_functions
 from bench.training.line_counter import LineCounter
 from respkv._build.library_cache import build_cached
 from respkv._build.optimization import COSTS, PRELUDE, read_functions
@@ -103,19 +101,8 @@ def listed() -> set[str]:
     }
 
 
-def names_in(code: CodeType) -> Iterator[str]:
-    yield code.co_qualname
-    for constant in code.co_consts:
-        if isinstance(constant, CodeType):
-            yield from names_in(constant)
-
-
 def test_the_hot_functions_exist() -> None:
-    missing = listed()
-    for module in COMPILED:
-        path = Path(__file__).parents[1] / f"{module.replace('.', '/')}.py"
-        names = names_in(compile(path.read_text(), path, "exec"))
-        missing -= {f"{module.removeprefix('respkv.')} {name}" for name in names}
+    missing = listed().difference(existing_functions())
     assert len(missing) <= STALE_FUNCTIONS_MAX, "\n".join([UPDATE, *sorted(missing)])
 
 

@@ -5,7 +5,9 @@ import os
 import shutil
 import tempfile
 from collections import Counter
+from collections.abc import Iterator
 from pathlib import Path
+from types import CodeType
 
 from bench.training import line_counter
 from bench.training.servers import train
@@ -35,13 +37,24 @@ def count_runs() -> Counter[str]:
     return runs
 
 
-def write_list(runs: Counter[str]) -> None:
-    """Replace the stored list. A function that is listed without `pgo` stays so while it runs.
+def existing_functions() -> Iterator[str]:
+    """Yield the functions of the compiled modules, as the list names them."""
+    for module in COMPILED:
+        path = Path(__file__).parents[2] / f"{module.replace('.', '/')}.py"
+        codes = [compile(path.read_bytes(), path, "exec")]
+        for code in codes:
+            codes += [each for each in code.co_consts if isinstance(each, CodeType)]
+            yield f"{module.removeprefix('respkv.')} {code.co_qualname}"
 
-    The training has few batches, so the functions that run once a batch may not reach `RUNS`.
+
+def write_list(runs: Counter[str]) -> None:
+    """Replace the stored list. A function that is listed without `pgo` stays so while it exists.
+
+    The training has few batches, and lacks some frequent work, such as reads under a lease.
     """
-    hot = {*HOT_FUNCTIONS.read_text().splitlines(), *(name for name in runs if runs[name] >= RUNS)}
-    names = sorted(name for name in runs if runs[name] >= RUNS_FOR_PGO)
+    hot = set(HOT_FUNCTIONS.read_text().splitlines()).intersection(existing_functions())
+    hot |= {name for name in runs if runs[name] >= RUNS}
+    names = sorted(hot | {name for name in runs if runs[name] >= RUNS_FOR_PGO})
     lines = [f"{name}\n" if name in hot else f"{name} pgo\n" for name in names]
     HOT_FUNCTIONS.write_text(HEADER + "".join(lines))
 

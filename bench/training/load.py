@@ -11,6 +11,7 @@ from bench.cliffs.case import expand
 from bench.cliffs.commands import COMMANDS, fixture_commands, fixtures_of
 from bench.cliffs.libraries import LIBRARIES
 from bench.cliffs.searches import SMALL_SEARCHES
+from respkv.data.keyspace.cache.key_map import LOOK_AHEAD_KEYS_MIN
 from tests.harness.client import NOT_RUN, Client
 
 Connect = Callable[[], Client]
@@ -197,6 +198,17 @@ def _cases(size: int, repeats: int) -> Iterator[Unit]:
         yield list(fixture_commands(name, size))
     for case in cases:
         yield from [[expand(line, size) for line in (*case.before, case.line)]] * repeats
+
+
+def run_many_keys(client: Client) -> None:
+    """Send runs of one command over so many keys that their lookups look ahead."""
+    rng = Random(0)
+    for line in ("SET a@ xxx", "GET a@", "MSET a@ 1 b@ 2 c@ 3 d@ 4", "MGET a@ b@ c@ d@"):
+        numbers = rng.sample(range(LOOK_AHEAD_KEYS_MIN), LOOK_AHEAD_KEYS_MIN)
+        for first in range(0, len(numbers), PIPELINE):
+            lines = [line.replace("@", str(each)) for each in numbers[first : first + PIPELINE]]
+            _exchange([(client, [each.encode().split() for each in lines])])
+    send(client, ["FLUSHALL"])
 
 
 def run_beyond_cache(client: Client, keys: int) -> None:

@@ -42,6 +42,7 @@ def train(repeats: int) -> None:
             load.run_every_command(client, size=600, repeats=1)  # too large for packed forms
             if find_spec("numpy"):  # the extra `search`, which an isolated build lacks
                 load.run_searches(client, repeats=700)
+            load.run_many_keys(client)
             load.send(client, ["CONFIG SET cache-memory 1mb"])
             load.run_beyond_cache(client, keys=2_000 * repeats)
             load.run_medium_collections(client)
