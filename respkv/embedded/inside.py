@@ -37,8 +37,10 @@ from respkv.embedded.full_disk import FullDisk
 from respkv.embedded.node_time import NodeTime, WallClock
 from respkv.embedded.time_shift import TimeShift
 from respkv.replication.cluster.health import INDEXING, SERVE, VOTE, condition_of
+from respkv.replication.cluster.meeting import ALL_SLOTS
 from respkv.replication.replica.replica import Replica
 from respkv.server.daemon.serve import serve
+from respkv.server.member.membership.discovery import Discovery
 from respkv.server.node.clients.internal_client import InternalClient
 from respkv.server.node.node import Node
 
@@ -131,8 +133,13 @@ class ControlHandler:
         return cluster.view.partition_of_slot[slot_of(bytes.fromhex(key_hex))] if cluster else 0
 
     async def view(self) -> dict[str, Any] | None:
-        """Return this node's view of the cluster, naming nodes by port; None while loading."""
+        """Return this node's view of the cluster, naming nodes by port; None while loading.
+
+        A `Server` in cluster mode gets all slots here, because `start` waits until it serves.
+        """
         node = self._node
+        if node.readiness.is_new and isinstance(node.cluster, Discovery):
+            node.cluster.formation.add_slots(ALL_SLOTS)
         if node.loading:
             return None
         self._settings_at_start = self._settings_at_start or self._settings()
