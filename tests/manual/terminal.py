@@ -8,7 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from respkv.cli.dev_cluster import HTTP_PORT_OFFSET
+from respkv.cli.dev_cluster import HTTP_PORT_OFFSET, PROXY_PORT_OFFSET
 from tests.harness.dev_cluster import free_ports
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.manual.generated import ROOT
@@ -48,6 +48,7 @@ class Terminal:
     def localize(self, text: str) -> str:
         """Replace the manual's ports with this terminal's."""
         ports = {"6379": self.port, "6380": self.port + 1, "8080": self.http_port}
+        ports["8379"] = self.port + PROXY_PORT_OFFSET
         return re.sub(r"\d+", lambda number: str(ports.get(number[0], number[0])), text)
 
     def _shell(self, command: str) -> list[str]:
