@@ -1,4 +1,4 @@
-"""Applies the rules for late writes to the waits of an HTTP request, which no node can see."""
+"""What no node can see of an HTTP request: its waits, which can make a write late, and its host."""
 
 import asyncio
 import time
@@ -54,3 +54,5 @@ class Caller:
 
 
 current_caller: Final[ContextVar[Caller | None]] = ContextVar("caller", default=None)
+# The request is from another host, so its commands must not get the rights of a local client.
+serves_remote: Final[ContextVar[bool]] = ContextVar("serves_remote", default=False)

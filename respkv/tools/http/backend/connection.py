@@ -18,14 +18,14 @@ from redis.exceptions import ResponseError
 
 from respkv.replication.cluster.client_ids import HTTP_CLIENT_NAME
 from respkv.server.network.dialing import dialing
-from respkv.tools.http.backend.caller import current_caller
+from respkv.tools.http.backend.caller import current_caller, serves_remote
 from respkv.tools.http.problems import Unauthorized, refused
 from respkv.tools.remote.client import pack_command
 from respkv.tools.remote.linearizable import READWRITE, is_harmless
 from respkv.tools.remote.slot_map import Address
 
 Word = bytes | str | int
-_Kind = tuple[Address, bool, int]  # the arguments of `Pool.connect`
+_Kind = tuple[Address, bool, int, bool]  # the arguments of `Pool.connect`
 
 CONNECTIONS_MAX: Final = 128  # per login and node
 CONNECT_SECONDS: Final = 2.0
@@ -171,7 +171,8 @@ class Pool:
         self._is_observer = is_observer
         self._tls = tls
         self._open: set[Connection] = set()
-        # By node, by whether their reads are linearizable despite `replica-reads`, and by database
+        # By node, by whether their reads are linearizable despite `replica-reads`, by database, and
+        # by whether they serve other hosts
         self._idle: defaultdict[_Kind, list[Connection]] = defaultdict(list)
         self._capacity: defaultdict[Address, asyncio.Semaphore] = defaultdict(
             lambda: asyncio.Semaphore(CONNECTIONS_MAX)
@@ -185,7 +186,7 @@ class Pool:
         return any(connection.is_open for connection in self._open)
 
     async def connect(
-        self, address: Address, is_linearizable: bool = False, db: int = 0
+        self, address: Address, is_linearizable: bool = False, db: int = 0, is_remote: bool = False
     ) -> Connection:
         """Open a connection outside the pool, which the caller must close.
 
@@ -202,6 +203,8 @@ class Pool:
             )
         try:
             await self._log_in(connection)
+            if is_remote:
+                await connection.call("CLIENT", "CAPA", "remote")
             if self._is_observer:
                 await connection.call("CLIENT", "NO-TOUCH", "ON")  # the user may lack permission
             if db and isinstance(reply := await connection.call("SELECT", db), ResponseError):
@@ -253,7 +256,7 @@ class Pool:
             await asyncio.wait_for(capacity.acquire(), REPLY_TIMEOUT_SECONDS)
         else:
             await capacity.acquire()
-        kind = address, is_linearizable, db
+        kind = address, is_linearizable, db, serves_remote.get()
         connection = None
         try:
             connection = self._take_idle(kind) or await self.connect(*kind)
@@ -305,7 +308,7 @@ class Pool:
 
     def _trim(self, kept: int) -> None:
         self._trimming = None
-        for (_, _, db), idle in self._idle.items():
+        for (_, _, db, _), idle in self._idle.items():
             while len(idle) > (0 if db else kept):  # a server can have thousands of databases
                 self._discard(idle.pop(0))
 

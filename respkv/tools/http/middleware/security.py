@@ -9,6 +9,7 @@ from starlette.requests import Request
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from respkv.tools.http.authentication import authenticate, first_headers, query_token
+from respkv.tools.http.backend.caller import serves_remote
 from respkv.tools.http.problems import Problem, refuse
 
 SAFE_METHODS: Final = frozenset(("GET", "HEAD", "OPTIONS"))
@@ -41,18 +42,22 @@ class AccessGuard:
             )
         if request.scope["path"] != "/session" or request.method in SAFE_METHODS:
             request.scope["user"] = await authenticate(request, headers)
-        reason = self._needs_password(request, headers)
-        if reason and await request.app.state.users.is_unprotected():
+        client = request.scope.get("client")  # None if the client has already reset the connection
+        is_remote = client is None or not _is_loopback(client[0])
+        reason = self._needs_password(request, headers, is_remote)
+        is_open = (reason != "" or is_remote) and await request.app.state.users.is_unprotected()
+        if reason and is_open:
             raise Problem(403, reason)
+        # A node without a password may be in protected mode, although this port is not.
+        serves_remote.set(is_remote and not is_open)
 
-    def _needs_password(self, request: Request, headers: dict[str, str]) -> str:
+    def _needs_password(self, request: Request, headers: dict[str, str], is_remote: bool) -> str:
         """Return why a server without a password must refuse the request; "" if it need not."""
         # Not `request.url`: it substitutes this server's address for a Host that it cannot parse.
         if not _is_address_or_local(headers.get("host", "localhost")):
             # DNS rebinding: a web page could make its own host name resolve to this machine.
             return "Use an IP address or localhost as the host, or set requirepass"
-        client = request.scope.get("client")  # None if the client has already reset the connection
-        if self._protected and (client is None or not _is_loopback(client[0])):
+        if self._protected and is_remote:
             return (
                 "Protected mode: without a password, only local clients are accepted. Set "
                 "requirepass, or protected-mode no if this port is on a trusted network"
