@@ -1,17 +1,18 @@
 """The scenario `search-scaling`: searches in a cluster, from the busiest node's CPU time.
 
-One client sends one query at a time, to each node in turn or all to the first, as redis-py does.
-What a node uses without requests is subtracted. `--keys` sets the number of vectors.
+As in `write-scaling`, several requests are in flight for each node, and share its turns. The clients
+are spread over the nodes, or all use one, as with redis-py. A single client shows the cost without
+that sharing. What a node uses without requests is subtracted. `--keys` sets the number of vectors.
 
 Left out: the network. The results are ratios of CPU time, not measured rates.
 """
 
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
-from itertools import batched, cycle
+from itertools import batched, cycle, islice, product
 from random import Random
 from statistics import median
 
@@ -26,11 +27,16 @@ from respkv.data.keyspace.slots import slot_of
 VECTORS = 300_000
 DOCUMENTS = 10_000
 MATCHES = 5
-BURSTS = 9
-BURST_QUERIES = 18  # a multiple of the nodes
+BURSTS = 7
+CLIENTS = 36  # a multiple of the nodes
 SETTLING_SECONDS = 12  # after a build, the nodes save their indexes
 ALONE = "a standalone server"
-TARGETS = {"each node in turn": slice(None), "one node": slice(1)}
+# The nodes that get queries, and how many are in flight.
+PATTERNS = {
+    f"{CLIENTS} clients at all nodes": (slice(None), CLIENTS),
+    f"{CLIENTS} clients at one node": (slice(1), CLIENTS),
+    "one client at one node": (slice(1), 1),
+}
 
 
 def search_scaling(bench: Bench) -> list[Figure]:
@@ -45,23 +51,15 @@ def search_scaling(bench: Bench) -> list[Figure]:
             _deployment(bench, build, 1, load) as alone,
             _deployment(bench, build, count, load) as nodes,
         ):
-            for subject, query in load.queries.items():
-                costs: dict[str, list[list[float]]] = defaultdict(list)
-                for _ in range(BURSTS):
-                    costs[ALONE].append(_cpu_per_query(alone, alone, query, load.repeats))
-                    for name, asked in TARGETS.items():
-                        costs[name].append(_cpu_per_query(nodes, nodes[asked], query, load.repeats))
-                by_node = {at: list(map(median, zip(*costs[at], strict=True))) for at in costs}
-                record(f"{subject}: CPU of {ALONE}", "µs", by_node[ALONE][0])
-                for name in TARGETS:
-                    busiest, where = max(by_node[name]), f"{count} nodes, sent to {name}"
-                    record(f"{subject}: CPU of the busiest of {where}", "µs", busiest)
-                    record(
-                        f"{subject}: the busiest of {where} ÷ {ALONE}",
-                        "",
-                        busiest / by_node[ALONE][0],
-                    )
-                record(f"{subject}: CPU of all {count} nodes", "µs", sum(by_node["one node"]))
+            for (subject, query), pattern in product(load.queries.items(), PATTERNS):
+                measure_on = partial(_cpu_per_query, query, load.repeats, *PATTERNS[pattern])
+                bursts = [measure_on(alone) + measure_on(nodes) for _ in range(BURSTS)]
+                base, *by_node = map(median, zip(*bursts, strict=True))
+                name, busiest = f"{subject}, {pattern}", f"the busiest of {count} nodes"
+                record(f"{name}: CPU of {ALONE}", "µs", base)
+                record(f"{name}: CPU of {busiest}", "µs", max(by_node))
+                record(f"{name}: CPU of all {count} nodes", "µs", sum(by_node))
+                record(f"{name}: {busiest} ÷ {ALONE}", "", max(by_node) / base)
 
     def measure(build: Build) -> None:
         if not build.is_redis:
@@ -91,7 +89,7 @@ def _vectors(rng: Random, count: int) -> _Load:
     def vector() -> bytes:
         return generator.standard_normal(DIMENSIONS, np.float32).tobytes()
 
-    load = _Load(VECTOR_FIELD, count, lambda _: [b"v", vector()], BURST_QUERIES)
+    load = _Load(VECTOR_FIELD, count, lambda _: [b"v", vector()], CLIENTS)
     load.queries[f"KNN 10 over {count:,} vectors"] = lambda: knn_query(vector())
     return load
 
@@ -103,19 +101,19 @@ def _few_matches(rng: Random) -> _Load:
     def query(text: bytes) -> Argv:
         return [b"FT.SEARCH", b"index", text % rng.randrange(DOCUMENTS // MATCHES)]
 
-    load = _Load(b"tag TAG text TEXT", DOCUMENTS, fields, 10 * BURST_QUERIES)
+    load = _Load(b"tag TAG text TEXT", DOCUMENTS, fields, 5 * CLIENTS)
     load.queries[f"a tag with {MATCHES} matches"] = partial(query, b"@tag:{t%d}")
     load.queries[f"a word with {MATCHES} matches"] = partial(query, b"w%d")  # takes two passes
     return load
 
 
-_Nodes = Sequence[tuple[MeasuredProcess, Client]]
+_Nodes = dict[int, MeasuredProcess]  # by port
 
 
 @contextmanager
 def _deployment(bench: Bench, build: Build, count: int, load: _Load) -> Iterator[_Nodes]:
     """Run a standalone server or a cluster, all of whose replicas have built the index."""
-    processes: dict[int, MeasuredProcess]
+    processes: _Nodes
     with ExitStack() as stack:
         if count == 1:
             server = stack.enter_context(running(build, bench.scratch, "everysec"))
@@ -147,21 +145,29 @@ def _deployment(bench: Bench, build: Build, count: int, load: _Load) -> Iterator
         time.sleep(SETTLING_SECONDS)
         if count > 1:
             cluster.wait_ready()
-        yield [(processes[port], clients[port]) for port in processes]
+        yield processes
 
 
 def _cpu_per_query(
-    nodes: _Nodes, asked: _Nodes, query: Callable[[], Argv], repeats: int
+    query: Callable[[], Argv], repeats: int, asked: slice, in_flight: int, nodes: _Nodes
 ) -> list[float]:
     """Return each node's µs for one query."""
 
     def seconds() -> list[float]:
-        return [process.cpu_seconds_when_idle() for process, _ in nodes]
+        return [process.cpu_seconds_when_idle() for process in nodes.values()]
 
-    queries, before, began = [query() for _ in range(repeats)], seconds(), time.monotonic()
-    for (_, client), argv in zip(cycle(asked), queries, strict=False):
-        client.call(*argv)
-    loaded, elapsed = seconds(), time.monotonic() - began
-    time.sleep(elapsed)
-    times = zip(before, loaded, seconds(), strict=True)
+    with ExitStack() as stack:
+        ports = islice(cycle(list(nodes)[asked]), in_flight)
+        clients = [stack.enter_context(Client(port)) for port in ports]
+        for client in clients:
+            client.call(b"PING")
+        queries, before, began = [query() for _ in range(repeats)], seconds(), time.monotonic()
+        for batch in batched(queries, in_flight, strict=True):
+            for client, argv in zip(clients, batch, strict=True):
+                client.send(argv)
+            for client in clients:
+                client.reply()
+        loaded, elapsed = seconds(), time.monotonic() - began
+        time.sleep(elapsed)
+        times = zip(before, loaded, seconds(), strict=True)
     return [(middle - start - (end - middle)) / repeats * 1e6 for start, middle, end in times]
