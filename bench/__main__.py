@@ -34,8 +34,7 @@ from bench.cliffs.scenario import cliffs
 from bench.cluster import cluster
 from bench.cpu.scenarios import CONTROL, script_cpu, unit_cpu
 from bench.elements import elements
-from bench.faults.lost_jobs import lost_jobs
-from bench.faults.lost_writes import lost_writes
+from bench.faults.failover import failover
 from bench.faults.site_loss import site_loss
 from bench.fixtures import fixtures
 from bench.harness import delays
@@ -104,8 +103,7 @@ SCENARIOS = {
     "fixtures": fixtures,
     "backup": backup,
     "migration": migration,
-    "lost-writes": lost_writes,
-    "lost-jobs": lost_jobs,
+    "failover": failover,
     "site-loss": site_loss,
     "overload": overload,
     "proxy": proxy,
@@ -114,9 +112,7 @@ SCENARIOS = {
 }
 ROWS = {"overload": list(OVERLOAD_ROWS), "proxy": list(PROXY_ROWS), READS: READ_ROWS}
 # The other scenarios measure one node, a tool, or only CPU time.
-WITH_DELAYS = [
-    *NEED_DELAYS, "applications-replicated", "applications-cluster", "cluster", "lost-writes",
-]  # fmt: skip
+WITH_DELAYS = [*NEED_DELAYS, "applications-replicated", "applications-cluster", "cluster"]
 DEFAULT_WITH_DELAYS = [LATENCY, "applications-replicated"]
 # Set for the run inside the network namespace, to the directory of the installed builds
 ENVIRONMENTS_VARIABLE = "RESPKV_BENCH_ENVIRONMENTS"

@@ -1,10 +1,11 @@
 """`python -m bench.publish`: measures every figure of the README and the manual, and writes them.
 
 It takes over an hour after the builds, on a machine that does nothing else. Name runs to repeat
-only those.
+only those. The others keep their results, and the captions name the release of each.
 """
 
 import argparse
+import json
 import shlex
 import shutil
 import subprocess
@@ -19,6 +20,8 @@ from tests.harness.releases import ROOT
 WORKLOADS = ("cache", "lock", "job queue", "BullMQ", "Celery")
 BACKLOG_JOBS = 1_000_000
 PLAIN_BUILD = "plain-build"  # the run whose baseline is the build of `pip install .`
+DRAFT = "draft"  # a key of a run's metadata
+ROUNDS_MIN = 3
 _ALONE = "--builds 'respkv compiled' --rounds 3"
 _VALKEY = "--builds 'valkey-server,respkv compiled' --rounds 3"
 _PEERS = "--builds 'redis-server,valkey-server,respkv compiled' --rounds 3"
@@ -26,11 +29,11 @@ _WORKLOADS = f"--workloads '{','.join(WORKLOADS)}'"
 _APPLICATIONS = f"{_PEERS} {_WORKLOADS} --log-share 0.25 --minutes 3"
 # What follows `python -m bench --only`, by folder of bench/results
 RUNS = {
-    # The course of a failure varies widely, so these three need more rounds.
-    "lost-writes": "lost-writes --builds 'valkey-server,respkv compiled' --rounds 9",
-    "lost-jobs": "lost-jobs --builds 'valkey-server,respkv compiled' --rounds 9",
+    # The course of a failure varies widely, so these two need more rounds.
+    "failover": "failover --builds 'valkey-server,respkv compiled' --rounds 9",
     "site-loss": "site-loss --builds 'respkv compiled' --rounds 9",
     "zones": f"latency --rtt-ms 1 --sync-ms 1.5 {_PEERS}",
+    "reads": f"reads --rows mix --rtt-ms 1 --sync-ms 1.5 {_PEERS}",
     "backlog": f"backlog {_PEERS} --keys {BACKLOG_JOBS}",
     "zadd": f"zadd {_PEERS} --keys {BACKLOG_JOBS}",
     "applications": f"applications {_APPLICATIONS}",
@@ -66,16 +69,26 @@ def main() -> int:
     parser.add_argument(
         "--plain", type=installed_program, help="the same, built with RESPKV_COMPILE=1"
     )
+    parser.add_argument(
+        "--draft",
+        action="store_true",
+        help=f"--compiled is any compiled build: run {ROUNDS_MIN} rounds, and caption the figures "
+        "as those of a development build",
+    )
     arguments = parser.parse_args()
     if unknown := set(arguments.runs) - RUNS.keys():
         parser.error(f"unknown: {', '.join(unknown)}; choose from {', '.join(RUNS)}")
     runs = arguments.runs or list(RUNS)
+    if arguments.draft and PLAIN_BUILD in runs:
+        parser.error(f"{PLAIN_BUILD} needs the release build; name other runs, or omit --draft")
     _refuse_changes()
     with tempfile.TemporaryDirectory(prefix="respkv-bench-") as name:
         scratch, failed = Path(name), []
         release = _checked(arguments.compiled or install(scratch / "release", "pgo"))
         for run in runs:
             options = [*shlex.split(RUNS[run]), "--compiled", release, "--out", str(scratch / run)]
+            if arguments.draft:
+                options[options.index("--rounds") + 1] = str(ROUNDS_MIN)
             if run == PLAIN_BUILD:
                 options += [
                     "--baseline",
@@ -85,6 +98,8 @@ def main() -> int:
                 failed.append(run)
                 continue
             _refuse_changes()
+            if arguments.draft:
+                mark_as_draft(scratch / run)
             shutil.copytree(scratch / run, ROOT / "bench" / "results" / run, dirs_exist_ok=True)
     status = _module("tests.manual.figures_table", "--write")
     if failed:
@@ -92,6 +107,16 @@ def main() -> int:
             f"failed runs keep their earlier results; repeat python -m bench.publish {' '.join(failed)}"
         )
     return status
+
+
+def mark_as_draft(folder: Path) -> None:
+    """Note in the results of a run that they are not those of the release build."""
+    note = "a development build, which need not be of this commit"
+    results, report = folder / "results.json", folder / "report.md"
+    stored = json.loads(results.read_text())
+    stored["about"][DRAFT] = note
+    results.write_text(json.dumps(stored, indent=1, ensure_ascii=False) + "\n")
+    report.write_text(f"{DRAFT}: {note}\n{report.read_text()}")
 
 
 def _refuse_changes() -> None:

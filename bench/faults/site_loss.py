@@ -1,17 +1,17 @@
 """The scenario `site-loss`: how long writes wait for a takeover (docs/sites.md).
 
-Two sites have one node each, in replicated mode. The leader is killed under the writers of
-`lost-writes`, which then retry at the survivor. The time runs from the start of the process
+Two sites have one node each, in replicated mode. The leader is killed under 16 writers,
+which then retry at the survivor. The time runs from the start of the process
 `respkv cluster takeover --yes` until the survivor acknowledges a write. It leaves out the time
 that an operator needs to decide. No delay is simulated, since the takeover uses only one site.
 """
 
+import contextlib
+import itertools
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from bench.faults.failover import Writers
-from bench.faults.lost_writes import WRITERS
 from bench.harness.bench import Bench
 from bench.harness.client import Client
 from bench.harness.processes import Build, server_environment
@@ -21,6 +21,42 @@ from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 SITES = ("east", "west")
 TAKEOVER = "loss of a site: from the takeover to the first write"
+WRITERS = 16
+POLL_SECONDS = 0.01
+
+
+class Writers:
+    """Adds unique numbers to a set, at the node at `port` until that is set to 0."""
+
+    def __init__(self, port: int) -> None:
+        self.port = port
+        self.first_success: dict[int, float] = {}  # by port
+        self._acknowledged: list[bytes] = []
+        self._numbers = itertools.count()
+
+    def run(self) -> None:
+        """Be one writer. A write that fails is not sent again."""
+        while port := self.port:
+            with contextlib.suppress(OSError, RuntimeError), Client(port, POLL_SECONDS) as client:
+                while self.port == port:
+                    number = b"%d" % next(self._numbers)
+                    client.send(b"SADD", b"numbers", number)
+                    self._await_reply(client, port)
+                    self._acknowledged.append(number)
+                    self.first_success.setdefault(port, time.monotonic())
+            time.sleep(POLL_SECONDS)
+
+    def lost_at(self, port: int) -> int:
+        """Return how many acknowledged writes a node lacks."""
+        with Client(port) as client:
+            return len(set(self._acknowledged) - set(client.call(b"SMEMBERS", b"numbers").split()))
+
+    def _await_reply(self, client: Client, port: int) -> None:
+        while self.port == port:
+            with contextlib.suppress(TimeoutError):
+                client.reply()
+                return
+        raise ConnectionAbortedError
 
 
 def site_loss(bench: Bench) -> list[Figure]:
@@ -42,7 +78,7 @@ def site_loss(bench: Bench) -> list[Figure]:
 def _takeover_seconds(build: Build, nodes: ReplicatedNodes) -> float:
     time.sleep(1)  # for any election after the start
     leader, (survivor,) = nodes.leader_and_followers()
-    writers = Writers(leader.port, waits=False)
+    writers = Writers(leader.port)
     with ThreadPoolExecutor(WRITERS) as pool:
         runs = [pool.submit(writers.run) for _ in range(WRITERS)]
         try:

@@ -51,9 +51,8 @@ class Site:
     def proxy(self, node: Node | None = None) -> Route:
         """Start the build's proxy on a node, by default the leader. It learns the others there."""
         tls = ("--tls", "--cacert", self.nodes.ca_file) if self.nodes.tls else ()
-        proxy = self._proxy = ProxyProcess(self._home, [self._port_of(node or self.leader)], *tls)
-        proxy.program = [self._build.program]
-        proxy.spawn_options = {"env": server_environment(), "preexec_fn": die_with_parent}
+        port = self._port_of(node or self.leader)
+        proxy = self._proxy = proxy_of(self._build, self._home, port, *tls)
         self._stack.enter_context(proxy)
         self.commands[PROXY] = "respkv proxy --nodes NODE" + " --tls --cacert CA" * bool(tls)
         return _opened(Route(PROXY, proxy.port, MeasuredProcess.of(proxy)))
@@ -94,6 +93,14 @@ class Site:
 
     def _port_of(self, node: Node) -> int:
         return self.nodes.tls_ports.get(node.port, node.port)
+
+
+def proxy_of(build: Build, home: Path, port: int, *options: str) -> ProxyProcess:
+    """Return the build's proxy for the node at a port. `with` starts it."""
+    proxy = ProxyProcess(home, [port], *options)
+    proxy.program = [build.program]
+    proxy.spawn_options = {"env": server_environment(), "preexec_fn": die_with_parent}
+    return proxy
 
 
 def _opened(route: Route) -> Route:

@@ -8,6 +8,7 @@ A row gives a figure of a stored run a label for readers. `python -m bench.publi
 
 import argparse
 import functools
+import itertools
 import json
 import re
 import statistics
@@ -19,15 +20,19 @@ from typing import Any, Final, NamedTuple
 
 from bench.applications.scenarios import REPLICATED, STANDALONE
 from bench.cpu.scenarios import CONTROL
-from bench.faults.failover import CUT_OFF, KILLED, WITH_WAIT
-from bench.faults.lost_jobs import FOLLOWER_KILLED
+from bench.faults.application import FAILURES, LOST_WRITES, PAUSE
+from bench.faults.failover import CUT_OFF, FAULTS, HOST_DEAD, KILLED, WITH_WAIT
 from bench.faults.site_loss import TAKEOVER
 from bench.harness.bench import Bench
 from bench.json_documents import TEXT
+from bench.latency.reads import LOCAL, READS
 from bench.overload.rows import ROWS
-from bench.publish import BACKLOG_JOBS, PLAIN_BUILD, WORKLOADS
+from bench.publish import BACKLOG_JOBS, DRAFT, PLAIN_BUILD, ROUNDS_MIN, RUNS, WORKLOADS
 from bench.report import BASELINE, CACHE_SIZES, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
+from bench.throughput import POLICY
+from bench.throughput import ROWS as THROUGHPUT_ROWS
 from bench.write_scaling import RATIOS, REQUESTS_BY_PIPELINE, ratio_name
+from respkv import __version__
 from tests.manual.generated import ROOT, replace_between
 
 PAGE: Final = ROOT / "docs" / "performance.md"
@@ -35,18 +40,22 @@ README: Final = ROOT / "README.md"
 PLOTS: Final = ROOT / "docs" / "performance"
 RESULTS: Final = ROOT / "bench" / "results"
 END: Final = "<!-- end -->"
-ROUNDS_MIN: Final = 3
 ALWAYS: Final = "`appendfsync always`"
 EVERYSEC: Final = "`appendfsync everysec`"
 BY_MODE: Final = f"{EVERYSEC} when standalone, otherwise `always`"
+PLOT_ROWS_MAX: Final = 4
 RESPKV_COLORS: Final = ("#1f62d0", "#12968c")
 PEER_COLORS: Final = ("#6b7280", "#9ca3af", "#cbd0d8")
 
 
 @functools.cache
-def _results(run: str) -> dict[str, Any]:
-    results: dict[str, Any] = json.loads((RESULTS / run / "results.json").read_text())
+def _loaded(folder: Path) -> dict[str, Any]:
+    results: dict[str, Any] = json.loads((folder / "results.json").read_text())
     return results
+
+
+def _results(run: str) -> dict[str, Any]:
+    return _loaded(RESULTS / run)
 
 
 class Cell(NamedTuple):
@@ -86,14 +95,29 @@ class Ratio(NamedTuple):
 
 
 class Table(NamedTuple):
-    """A generated table: its column headings, and the cells of each row by label."""
+    """A generated table: its column headings, and the cells of each row by label.
+
+    If a row has several cells for each column, slashes separate them.
+    """
 
     page: Path
     settings: str
     columns: tuple[str, ...]
     rows: dict[str, Sequence[Cell | Ratio]]
-    plot_title: str = ""  # if set, the table is also drawn; all rows must have the same unit
+    plot_title: str = ""  # if set, the first rows are also drawn; they must have the same unit
     marks_winners: bool = False  # if set, the best number of each row is bold
+
+    def measured_rows(self) -> dict[str, Sequence[Cell | Ratio]]:
+        """Return the rows, except those that were added after their run was last published."""
+        return {label: row for label, row in self.rows.items() if not any(map(_is_newer, row))}
+
+
+def _is_newer(cell: Cell | Ratio) -> bool:
+    if cell.run in RUNS and not (RESULTS / cell.run).exists():
+        return True
+    results = _results(cell.run)
+    is_stored = any(figure["name"] == cell.figure for figure in results["figures"])
+    return not is_stored and results["about"]["version"] != __version__
 
 
 class Phrase(NamedTuple):
@@ -156,20 +180,28 @@ def _backlog(kind: str, figures: dict[str, str]) -> dict[str, Sequence[Cell | Ra
     return _rows("backlog", f"{kind}, {BACKLOG_JOBS:,}: {{}}", figures)
 
 
-def _failover(fault: str, figure: str) -> list[Cell]:
-    columns = (("", COMPILED), ("", VALKEY), (WITH_WAIT, VALKEY))
-    return [Cell("lost-writes", f"{fault}{wait}: {figure}", build) for wait, build in columns]
+def _failover(name: str, *faults: str) -> list[Cell]:
+    """Counts are means, because a median would hide what occurs in few rounds."""
+    average = statistics.median if name == PAUSE else statistics.mean
+    return [
+        Cell("failover", f"{fault}{variant}: {name}", build, average)
+        for variant, build in (("", COMPILED), ("", VALKEY), (WITH_WAIT, VALKEY))
+        for fault in faults
+    ]
 
 
-def _jobs(fault: str, figure: str) -> list[Cell]:
-    """Return means, because a median would hide a loss that occurs in few rounds."""
-    cells = _failover(fault, figure)
-    return [cell._replace(run="lost-jobs", average=statistics.mean) for cell in cells]
+def _reads(figure: str, setting: str = "") -> list[Cell]:
+    own, *peers = _compared("reads", f"{READS} GETs for each SET: {figure}")
+    return [own._replace(build=COMPILED + setting), *peers]
 
 
 def _overload(name: str) -> list[Cell]:
     label = ROWS[name].label.format(ROWS[name].sizes[-1])
     return _compared("overload", f"{label}, {REPLICATED.name}", [VALKEY])
+
+
+def _pipeline(commands: int) -> str:
+    return f"pipeline of {commands}" if commands > 1 else "no pipeline"
 
 
 def _single(run: str, figures: dict[str, str]) -> dict[str, Sequence[Cell | Ratio]]:
@@ -194,21 +226,8 @@ def _leader_cpu(workload: str) -> Ratio:
     return Ratio("applications-replicated", figure, min)
 
 
-_FAILOVER: Final = Table(
-    PAGE,
-    ALWAYS,
-    (
-        "one failover under 16 writers",
-        "respkv",
-        "Valkey 9.1 with Sentinel",
-        "Valkey with Sentinel and WAIT 1",
-    ),
-    {
-        f"{fault}: {label}": _failover(fault, figure)
-        for label, figure in (("acknowledged writes lost", "lost"), ("pause, ms", "pause"))
-        for fault in (CUT_OFF, KILLED)
-    },
-)
+_FAILOVER: Final = ("respkv", "Valkey with Sentinel", "with WAIT 1")
+_SEEN: Final = {name: name for name in FAILURES} | {PAUSE: f"{PAUSE}, s"}
 _COMPARED: Final = ("respkv", REDIS, VALKEY)
 _ZONES: Final = Table(
     PAGE,
@@ -229,7 +248,14 @@ _ZONES: Final = Table(
             },
             "scripts/s of 32 clients": "scripts of 32 clients",
         },
-    ),
+    )
+    | {
+        f"{max(Bench.rates):,} requests/s, {READS} in {READS + 1} GETs: median GET, ms": _reads(
+            "median GET"
+        ),
+        "the same with `read-consistency local`": _reads("median GET", LOCAL),
+        "its median SET, ms": _reads("median write", LOCAL),
+    },
 )
 _LIST: Final = _backlog(
     "list of 1 KB jobs",
@@ -272,17 +298,18 @@ _ELEMENTS: Final = _rows(
 )
 _TLS: Final = "rate of SET at -P 1 by TLS"
 TABLES: Final = {
-    "lost-writes": _FAILOVER._replace(page=README),
-    "failover": _FAILOVER,
-    "lost-jobs": Table(
+    "application": Table(
+        README,
+        ALWAYS,
+        (f"leader {KILLED} / {HOST_DEAD}", *_FAILOVER),
+        {label: _failover(name, KILLED, HOST_DEAD) for name, label in _SEEN.items()}
+        | {f"leader {CUT_OFF}: {LOST_WRITES}": _failover(LOST_WRITES, CUT_OFF)},
+    ),
+    "failover": Table(
         PAGE,
         ALWAYS,
-        ("jobs per failure, mean", "respkv", VALKEY, "with WAIT 1"),
-        {
-            f"{fault}: {figure}": _jobs(fault, figure)
-            for figure in ("lost", "doubled")
-            for fault in (KILLED, FOLLOWER_KILLED)
-        },
+        (f"leader {' / '.join(FAULTS)}", *_FAILOVER),
+        {label: _failover(name, *FAULTS) for name, label in _SEEN.items()},
     ),
     "zones": _ZONES,
     "overload": Table(
@@ -349,11 +376,10 @@ TABLES: Final = {
             "median latency at 3,000 SETs/s in three zones, ms": _compared(
                 "zones", "3,000 SETs/s: median"
             ),
-            "p99 latency at 3,000 SETs/s in three zones, ms": _compared(
-                "zones", "3,000 SETs/s: p99"
-            ),
+            "their p99 latency, ms": _compared("zones", "3,000 SETs/s: p99"),
+            "median GET in three zones, ms": _reads("median GET"),
+            "the same with a [lease](docs/replicated.md#local-reads)": _reads("median GET", LOCAL),
             "BullMQ on three nodes, command batches/s": _compared(*_replicated("BullMQ")[:2]),
-            "CPU per command batch of Celery, standalone, µs": _compared(*_cpu("Celery")[:2]),
             **_backlog(
                 "list of 1 KB jobs",
                 {
@@ -408,10 +434,10 @@ TABLES: Final = {
         ALWAYS,
         ("requests/s", *_COMPARED),
         {
-            "SET, no pipeline": _compared("throughput", "SET -P 1, always"),
-            "GET, no pipeline": _compared("throughput", "GET -P 1, always"),
-            "SET, pipeline of 16": _compared("throughput", "SET -P 16, always"),
-            "GET, pipeline of 16": _compared("throughput", "GET -P 16, always"),
+            f"{row.test.upper()}, {_pipeline(row.pipeline)}": _compared(
+                "throughput", f"{row.test.upper()} -P {row.pipeline}, {POLICY}"
+            )
+            for row in THROUGHPUT_ROWS
         },
         "Standalone, 50 clients, appendfsync always: requests per second",
     ),
@@ -548,11 +574,13 @@ def _number(value: float) -> str:
 
 
 def _runs(table: Table) -> list[str]:
-    return list(dict.fromkeys(cell.run for cells in table.rows.values() for cell in cells))
+    rows = table.measured_rows().values()
+    return list(dict.fromkeys(cell.run for cells in rows for cell in cells))
 
 
-def _version(table: Table) -> str:
-    return " and ".join(sorted({_results(run)["about"]["version"] for run in _runs(table)}))
+def _build(run: str) -> str:
+    about = _results(run)["about"]
+    return f"{'Development' if DRAFT in about else 'Release'} build of {about['version']}"
 
 
 def _cache(run: str) -> str:
@@ -571,12 +599,19 @@ def _with_winner(row: Sequence[Cell | Ratio]) -> list[str]:
 
 
 def _caption(table: Table) -> str:
-    reports: dict[str, list[str]] = {}
+    """Return the build and the cache of each run, with a link to its report."""
+    reports: dict[str, dict[str, list[str]]] = {}
     folder = "bench/results" if table.page == README else "../bench/results"
     for run in _runs(table):
-        reports.setdefault(_cache(run), []).append(f"[{run}]({folder}/{run}/report.md)")
-    caches = [f"{cache} ({', '.join(links)})" for cache, links in reports.items()]
-    return f"Release build of {_version(table)}, cache of {' or '.join(caches)}; {table.settings}."
+        link = f"[{run}]({folder}/{run}/report.md)"
+        reports.setdefault(_build(run), {}).setdefault(_cache(run), []).append(link)
+    sentences = [
+        f"{build}, cache of "
+        + " or ".join(f"{cache} ({', '.join(links)})" for cache, links in caches.items())
+        for build, caches in reports.items()
+    ]
+    settings = f"; {table.settings}" if len(sentences) == 1 else f". Settings: {table.settings}"
+    return f"{'. '.join(sentences)}{settings}."
 
 
 def markdown(name: str) -> str:
@@ -584,27 +619,30 @@ def markdown(name: str) -> str:
     table = TABLES[name]
     columns = table.columns
     lines = [f"| {' | '.join(columns)} |", f"|---|{'--:|' * (len(columns) - 1)}"]
-    for label, cells in table.rows.items():
+    for label, cells in table.measured_rows().items():
         texts = (
             _with_winner(cells)
             if table.marks_winners
             else [_number(cell.value()) for cell in cells]
         )
-        lines.append(f"| {label} | {' | '.join(texts)} |")
+        groups = itertools.batched(texts, len(texts) // (len(columns) - 1), strict=True)
+        lines.append(f"| {label} | {' | '.join(map(' / '.join, groups))} |")
     if table.plot_title:
-        lines += ["", f"![bar chart of the table]({PLOTS.name}/{name}.svg)"]
+        part = "'s first rows" if len(table.measured_rows()) > PLOT_ROWS_MAX else ""
+        lines += ["", f"![bar chart of the table{part}]({PLOTS.name}/{name}.svg)"]
     return "\n".join([*lines, "", _caption(table)])
 
 
 def svg(table: Table) -> str:
-    """Return a table as a horizontal bar chart, with a group of bars for each row."""
+    """Return a table's first rows as a horizontal bar chart, with a group of bars for each."""
+    rows = dict(list(table.measured_rows().items())[:PLOT_ROWS_MAX])
     left, longest_bar, step = 150, 430, 18  # pixels
     names = table.columns[1:]
     colors = [*RESPKV_COLORS[: sum(name.startswith(PURE) for name in names)], *PEER_COLORS]
-    largest = max(cell.value() for cells in table.rows.values() for cell in cells)
+    largest = max(cell.value() for cells in rows.values() for cell in cells)
     shapes = [f'<text x="10" y="22" font-size="14">{escape(table.plot_title)}</text>']
     y = 32
-    for label, cells in table.rows.items():
+    for label, cells in rows.items():
         y += step
         shapes.append(f'<text x="10" y="{y}" font-weight="bold">{escape(label)}</text>')
         for name, color, cell in zip(names, colors, cells, strict=False):

@@ -17,7 +17,8 @@ from tests.manual.generated import ROOT
 def steps_in(page: str) -> list[tuple[str, str]]:
     """Return each command in the `console` blocks of a page's text, with the output shown."""
     transcript = "".join(re.findall(r"```console\n(.*?)```", page, re.DOTALL))
-    steps = re.findall(r"^\$ (.*?)(?: +#.*)?\n((?:[^$].*\n)*)", transcript, re.MULTILINE)
+    command = r'.* -c "\n[^"]*"|.*?'  # only a quoted program has several lines
+    steps = re.findall(rf"^\$ ({command})(?: +#.*)?\n((?:[^$].*\n)*)", transcript, re.MULTILINE)
     assert len(steps) == transcript.count("$ ")
     return steps
 
@@ -33,12 +34,14 @@ class Terminal:
         self._background: list[subprocess.Popen[bytes]] = []
         programs = directory / "bin"
         programs.mkdir()
-        respkv = programs / "respkv"
-        respkv.write_text(
-            f'#!/bin/sh\n[ "$1" = cli ] || [ "$2" = log ] || set -- "$@" --port {self.port}\n'
-            f'exec {shlex.quote(sys.executable)} -m respkv "$@"\n'
-        )
-        respkv.chmod(0o755)
+        scripts = {
+            "python": f'exec {shlex.quote(sys.executable)} "$@"',
+            "respkv": '[ "$1" = cli ] || [ "$2" = log ] || [ "$1$2" = wait-ready--port ] || '
+            f'set -- "$@" --port {self.port}\nexec python -m respkv "$@"',
+        }
+        for name, script in scripts.items():
+            (programs / name).write_text(f"#!/bin/sh\n{script}\n")
+            (programs / name).chmod(0o755)
         self._environment = {
             **os.environ,
             "PATH": f"{programs}{os.pathsep}{os.environ['PATH']}",
@@ -52,7 +55,7 @@ class Terminal:
         return re.sub(r"\d+", lambda number: str(ports.get(number[0], number[0])), text)
 
     def _shell(self, command: str) -> list[str]:
-        command = re.sub("^python", shlex.quote(sys.executable), self.localize(command))
+        command = self.localize(command)
         return ["bash", "-c", command.replace("respkv cli", f"respkv cli --no-raw -p {self.port}")]
 
     def run(self, command: str, timeout_seconds: float = WAIT_TIMEOUT_SECONDS) -> str:

@@ -23,6 +23,7 @@ from tests.manual.terminal import Terminal, steps_in
 README = (ROOT / "README.md").read_text()
 CONCEPTS = (DOCS / "concepts.md").read_text()
 MODE_COMMANDS = dict(re.findall(r"\*\*(\w+) mode\*\* \(`(respkv [^`]+)`\)", CONCEPTS))
+VARYING = r"127\.0\.0\.1:\d+|node \d|\d+ ms"
 
 
 @pytest.fixture
@@ -35,13 +36,15 @@ def terminal(tmp_path: Path) -> Iterator[Terminal]:
 @pytest.mark.parametrize("page", ["README.md", "docs/README.md"])
 def test_the_demo_prints_what_the_page_shows(terminal: Terminal, page: str) -> None:
     steps = steps_in((ROOT / page).read_text())
-    assert any(shown == '"100"\n' for _, shown in steps)
+    assert any(shown.startswith("killed node") and shown.endswith("\n5000\n") for _, shown in steps)
     for command, shown in steps:
         if command.endswith("&"):
             terminal.start(command.removesuffix("&"))
         else:
-            output = terminal.run(command)
-            assert not shown or output == shown, command
+            # The order of the lines shows that the kill came before the loop's end.
+            output = terminal.run(command, 2 * WAIT_TIMEOUT_SECONDS)
+            output = re.sub("restarted node 1,.*\n", "", output)
+            assert not shown or re.sub(VARYING, "*", output) == re.sub(VARYING, "*", shown), command
 
 
 @pytest.mark.system
