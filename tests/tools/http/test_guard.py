@@ -42,7 +42,7 @@ def test_a_cross_site_request_is_refused(http_standalone, headers):
     assert status(http_standalone, headers) == 403
 
 
-def test_a_client_of_another_host_lacks_the_rights_of_a_local_one(tmp_path):
+def test_a_client_of_another_host_lacks_the_permissions_of_a_local_one(tmp_path):
     options = "--requirepass", "secret", "--enable-debug-command", "local"
     with (
         ServerProcess(tmp_path / "data", *options) as server,

@@ -54,5 +54,5 @@ class Caller:
 
 
 current_caller: Final[ContextVar[Caller | None]] = ContextVar("caller", default=None)
-# The request is from another host, so its commands must not get the rights of a local client.
+# The request is from another host, so its commands must not count as those of a local client.
 serves_remote: Final[ContextVar[bool]] = ContextVar("serves_remote", default=False)
