@@ -11,6 +11,7 @@ class Admission(AcceptLimit):
     """Accepts only the clients that get a link at once. So few wait that they are still there."""
 
     def __init__(self, links: LinkQueue) -> None:
+        super().__init__()
         self._links = links
 
     def current_group(self) -> AcceptQuota:

@@ -40,6 +40,7 @@ _SIOCOUTQ: Final = 0x5411
 _SIOCOUTQNSD: Final = 0x894B
 # Of struct tcp_info: state, last_data_recv, last_ack_recv and data_segs_out.
 _TCP_INFO: Final = struct.Struct("B51xII96xI")
+_LISTENER_INFO: Final = struct.Struct("24xI")  # its field unacked, which counts the listen queue
 _TCP_ESTABLISHED: Final = 1
 _TCP_CLOSE: Final = 7
 _JIFFY_MS_MAX: Final = 10
@@ -148,6 +149,13 @@ class Linux(Posix):
         if state == _TCP_CLOSE and not sent:  # a reset that no reply has caused carries no time
             return None
         return bool(state != _TCP_ESTABLISHED and data_ms - ack_ms > _JIFFY_MS_MAX)
+
+    def queued_connections(self, listener: socket.socket) -> int:
+        try:
+            info = listener.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _LISTENER_INFO.size)
+            return int(_LISTENER_INFO.unpack(info)[0])
+        except OSError, struct.error:
+            return 0
 
     def may_map(self, path: str) -> bool:
         status = ctypes.create_string_buffer(512)  # struct statfs begins with the type

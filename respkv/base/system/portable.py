@@ -164,6 +164,10 @@ class System(ABC):
         """
         return False
 
+    def queued_connections(self, listener: socket.socket) -> int:
+        """Return how many connections wait in a TCP listen queue, or 0 if that is unknown."""
+        return 0
+
     def files_max(self) -> int:
         """Return how many files and sockets this process may have open."""
         return SELECTED_FILES_MAX

@@ -34,6 +34,9 @@ class AcceptLimit:
 
     is_serving = False  # the server has loaded its data
 
+    def __init__(self) -> None:
+        self.listeners: set[socket.socket] = set()  # that share this limit
+
     def current_group(self) -> AcceptQuota:
         """Return the group of this turn."""
         return AcceptQuota(ACCEPTED_PER_TURN)
@@ -62,6 +65,7 @@ class SocketAcceptor:
         self._group, self._room, self._total_room = AcceptQuota(0), 0, 0
         self._budget = budget
         self._limit = limit or AcceptLimit()
+        self._limit.listeners.add(listener)
         self._listener = listener
         self._factory = factory
         self._loop = asyncio.get_running_loop()
@@ -79,6 +83,7 @@ class SocketAcceptor:
         if self._timer is not None:
             self._timer.cancel()
         self._loop.remove_reader(self._listener)
+        self._limit.listeners.discard(self._listener)
         self._listener.close()
         if self._companion is not None:
             self._loop.remove_reader(self._companion)

@@ -43,16 +43,17 @@ class ConnectionGroups(AcceptLimit):
         stats: CommandStats,
         clients: dict[int, Session],
     ) -> None:
+        super().__init__()
         self._runtime = runtime
         self._queue = queue
         self._stalls = stalls
         self._replicas = replicas
-        self._influx = Influx(runtime, stats, clients)
+        self._influx = Influx(runtime, stats, clients, self.listeners)
         self._group = AcceptQuota(GROUP_MAX)
         self._size = float(GROUP_MAX)  # of the current group, lowered by those who gave up since
         self._began_ms = self._admitted = 0  # at the start of that group
         self._asked_ms = 0
-        self._taken = 0  # places of the current group
+        self._taken = self._given_up = 0  # places and clients of the current group
 
     def current_group(self) -> AcceptQuota:
         """Begin the next group if it is due."""
@@ -71,7 +72,7 @@ class ConnectionGroups(AcceptLimit):
             self._size = self._next_size()
             self._began_ms, self._admitted = now_ms, self._queue.admitted
             self._influx.review(now_ms, wait_ms, self._size < GROUP_MAX)
-            self._group, self._taken = self._next_group(), 0
+            self._group, self._taken, self._given_up = self._next_group(), 0, 0
         return self._group
 
     def takes_place(self, connected: socket.socket) -> bool:
@@ -105,10 +106,11 @@ class ConnectionGroups(AcceptLimit):
         if has_waited is None:
             has_waited = self._wait_ms() >= SLOW_MS
         if has_waited:
-            if self._influx.is_costly and not self._influx.spare:
+            self._given_up += 1
+            is_storm = self._given_up >= self._group.size  # fewer may just be impatient
+            if is_storm and self._influx.is_costly and not self._influx.spare:
                 self._size = min(self._size, float(self._group.size))
             self._size = max(self._size - GIVE_UP_PLACES, 0.0)
-            self._influx.is_burst = False
         return has_waited
 
     def _next_group(self) -> AcceptQuota:

@@ -1,11 +1,14 @@
 """Recognizes a storm before its first timeout: new connections stay, and send costly writes.
 
 Each of them lengthens the wait of all writers for as long as it goes on. Connections that leave,
-fall idle, read or write cheaply do not, however many they are.
+fall idle, read or write cheaply do not, however many they are. A storm also goes on, whereas the
+workers of a deployment have all arrived at some point.
 """
 
+import socket
 from typing import Final
 
+from respkv.base.system import system
 from respkv.data.commands.table import WRITE, lookup
 from respkv.data.keyspace.command_stats import CommandStats
 from respkv.replication.replica.outages import STALL_MS
@@ -19,6 +22,7 @@ SAMPLE: Final = 256  # the newest clients, which stand for the next ones
 COSTLY_MIN: Final = 4  # fewer clients are no influx
 HARMLESS_WEIGHT: Final = 4  # against one costly client; an idle one may just be late, and counts 1
 PAUSE_BATCHES: Final = 3  # if nobody connects for the time of so many, an influx is over
+EBB_MS_MIN: Final = 50  # the clients of a storm may pause for a shorter time
 HANDSHAKE: Final = ("auth", "client", "hello", "select")  # these say nothing about a client
 
 
@@ -26,16 +30,22 @@ class Influx:
     """Reviews the newest clients about once in the time that a write waits."""
 
     def __init__(
-        self, runtime: NodeRuntime, stats: CommandStats, clients: dict[int, Session]
+        self,
+        runtime: NodeRuntime,
+        stats: CommandStats,
+        clients: dict[int, Session],
+        listeners: set[socket.socket],
     ) -> None:
         self.is_costly = False
-        self.is_burst = False  # it has filled a group, and nobody has given up since
+        self.is_burst = False  # it has filled a group, and no storm has followed
         self.spare = 0  # so many more costly clients fit before writes are slow
         self.writes = 0  # that were answered between the last two reviews
         self.departures = 0  # since the last review, of clients that have not given up
         self._runtime = runtime
         self._stats = stats
         self._clients = clients
+        self._listeners = listeners
+        self._peak = self._peak_ms = 0  # the most clients in the listen queues, and when
         self._old_id = 0  # of the last client before this influx
         self._reviewed_ms = self._inputs = self._calls = 0  # at the last review
         self._seconds = 0.0
@@ -62,8 +72,10 @@ class Influx:
         waits = self._stats.waits.write
         if waits.calls != self._calls:
             self._advanced_ms = now_ms
+        self.is_burst &= not is_storm
         # In an outage, a write must not wait in the listen queue, undated.
         is_exempt = self.is_burst or now_ms - self._advanced_ms >= STALL_MS
+        is_exempt |= self._is_ebbing(now_ms, wait_ms, is_storm)
         cost_ms = 0.0 if is_exempt else self._cost_ms(slow_ms / COSTLY_PER_WAIT, is_storm)
         commit_ms = self._runtime.behind_ms // 2 - ROUND_MS  # what the disk and the peers add
         self.is_costly = cost_ms > 0
@@ -71,6 +83,14 @@ class Influx:
         self.writes, self.departures = max(waits.calls - self._calls, 0), 0
         self._reviewed_ms, self._calls, self._seconds = now_ms, waits.calls, waits.seconds
         self._idle_serial, self._inputs = self._inputs, self._runtime.inputs
+
+    def _is_ebbing(self, now_ms: int, wait_ms: float, is_storm: bool) -> bool:
+        """Return whether the listen queues shrink, so that nobody follows those who wait there."""
+        queued = sum(system.queued_connections(listener) for listener in self._listeners)
+        if is_storm or not self.is_costly or queued >= self._peak:
+            self._peak, self._peak_ms = queued, now_ms
+        is_shorter = queued < self._peak - self._peak // 32  # a full queue's length varies a little
+        return is_shorter and now_ms - self._peak_ms >= max(wait_ms, float(EBB_MS_MIN))
 
     def _batch_ms(self) -> float:
         """Return how long the writes since the last review have waited for their batches."""

@@ -20,6 +20,7 @@ from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 pytestmark = pytest.mark.system
 
 SLOW_SCRIPT = [b"EVAL", b"for i = 1, 2e6 do end return redis.call('INCR', KEYS[1])", b"1", b"count"]
+BEFORE_SECOND_SYN_SECONDS = 0.9
 
 
 @contextmanager
@@ -88,35 +89,75 @@ def test_a_burst_of_writers_connects_in_full_groups_beside_slow_ones(tmp_path, w
         assert int(last.call("GET", "count")) - before < 200
 
 
-def accepted_of_influx(server, login, request, closes=False):
-    """Open a connection for each of 200 slow scripts, as a pool does at twice the capacity.
+class Pool:
+    """Opens a connection for each slow script that is answered, as at twice the capacity.
 
-    A new client sends `request`, again and again unless it `closes`. Return how many got in.
+    A new client sends `request`, again and again unless it `closes`.
     """
-    with ExitStack() as stack, selectors.DefaultSelector() as selector:
 
-        def connect(first, later):
-            client = stack.enter_context(Client(server.port))
-            client.send_all(first)
-            selector.register(client.socket, selectors.EVENT_READ, (client, later))
-
-        operator, opened = stack.enter_context(Client(server.port)), 0
+    def __init__(self, server, stack, login, request, closes=False):
+        self._server, self._stack = server, stack
+        self._selector = stack.enter_context(selectors.DefaultSelector())
+        self._requests = login or request, None if closes else request
+        self.operator = stack.enter_context(Client(server.port))
+        self.scripts = 0
         for _ in range(4):
-            connect(SLOW_SCRIPT, SLOW_SCRIPT)
-        while opened < 200:
-            ready = selector.select(WAIT_TIMEOUT_SECONDS)
+            self._connect(SLOW_SCRIPT, SLOW_SCRIPT)
+
+    def run(self, scripts, grows=True):
+        """Keep the clients busy until so many slow scripts have been answered in all."""
+        while self.scripts < scripts:
+            ready = self._selector.select(WAIT_TIMEOUT_SECONDS)
             assert ready
             for key, _ in ready:
                 client, later = key.data
                 if isinstance(client.reply(), int):
-                    connect(login or request, None if closes else request)
-                    opened += 1
+                    self.scripts += 1
+                    if grows:
+                        self._connect(*self._requests)
                 if later is None:
-                    selector.unregister(client.socket)
+                    self._selector.unregister(client.socket)
                     client.close()
                 else:
                     client.send_all(later)
-        return int(re.findall(rb"connections_received:(\d+)", operator.call("INFO", "stats"))[0])
+
+    def accepted(self):
+        stats = self.operator.call("INFO", "stats")
+        return int(re.findall(rb"connections_received:(\d+)", stats)[0])
+
+    def _connect(self, first, later):
+        client = self._stack.enter_context(Client(self._server.port, BEFORE_SECOND_SYN_SECONDS))
+        client.socket.settimeout(WAIT_TIMEOUT_SECONDS)
+        client.send_all(first)
+        self._selector.register(client.socket, selectors.EVENT_READ, (client, later))
+
+
+def accepted_of_influx(server, login, request, closes=False):
+    """Return how many of 200 new clients of a `Pool` get in while they arrive."""
+    with ExitStack() as stack:
+        pool = Pool(server, stack, login, request, closes)
+        pool.run(200)
+        return pool.accepted()
+
+
+@pytest.mark.parametrize("login", [None, "AUTH default any"])
+def test_busy_workers_get_in_once_the_last_of_them_has_arrived(tmp_path, login):
+    with ServerProcess(tmp_path) as server, ExitStack() as stack:
+        pool = Pool(server, stack, login, SLOW_SCRIPT)
+        pool.run(120)
+        pool.run(300, grows=False)
+        assert pool.accepted() > 120
+
+
+def test_one_impatient_client_does_not_shorten_the_listen_queue_of_busy_workers(tmp_path):
+    with ServerProcess(tmp_path) as server, ExitStack() as stack:
+        impatient = stack.enter_context(Client(server.port))
+        pool = Pool(server, stack, None, SLOW_SCRIPT)
+        pool.run(60)
+        impatient.send_all(SLOW_SCRIPT)
+        reset(impatient.socket)
+        pool.run(150)  # each connection is established at the first attempt
+        assert pool.accepted() < 120
 
 
 @pytest.mark.parametrize("login", [None, "AUTH default any"])
