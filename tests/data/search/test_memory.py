@@ -7,7 +7,7 @@ import pytest
 
 from tests.harness.client import InlineClient
 from tests.harness.process import ServerProcess
-from tests.harness.simulated import SimulatedReplicatedCluster, SimulatedServer
+from tests.harness.simulated import SimulatedCluster, SimulatedReplicatedCluster, SimulatedServer
 from tests.harness.wait import wait_until
 
 VECTOR_FIELD = "VECTOR FLAT 6 TYPE FLOAT32 DIM 1024 DISTANCE_METRIC L2"
@@ -83,6 +83,25 @@ def test_an_index_that_outgrows_a_follower_stops_only_there():
             wait_until(lambda: ALARM in follower.info("respkv"))
             assert other(COUNT).startswith(NO_MEMORY)
             assert (client(COUNT), other("DBSIZE")) == ([260], 260)
+
+
+@pytest.mark.slow
+def test_the_builds_of_all_partitions_share_the_limit_and_come_to_rest():
+    options = "--memory-limit", "81mb", "--cluster-partitions", "8"
+    with SimulatedCluster(*options, count=1) as cluster, InlineClient(cluster.nodes[0]) as client:
+        node, sizes = cluster.nodes[0], []
+        fill(client, 2_000)
+        client(CREATE)
+        for _ in range(300):
+            cluster.advance(0.15)
+            sizes.append(int(node.info("search")["search_used_memory_indexes"]))
+        assert max(sizes) < 20 << 20
+        assert max(sizes[200:]) < 2 << 20  # all are stopped, and none has begun again
+        assert client(COUNT).startswith(NO_MEMORY)
+        assert client("SET new 1") == b"OK"
+        client("CONFIG SET memory-limit 256mb")
+        wait_until(lambda: ALARM not in node.info("respkv"))
+        assert client(COUNT) == [2_000]
 
 
 def test_an_index_that_has_shrunk_gives_up_the_space_of_its_former_documents(limited):

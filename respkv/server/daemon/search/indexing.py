@@ -134,7 +134,8 @@ class Indexing:
 
     def _run(self) -> Steps[None]:
         yield 0
-        while indexer := self.update():
+        # After a pause for memory, a tick starts the task again.
+        while (indexer := self.update()) and not self._budget.awaits_freeing():
             step = indexer.advance()
             indexer.count_memory()
             self._stepped()

@@ -42,8 +42,7 @@ class IndexBudget:
     def check(self) -> None:
         """Stop an index if necessary; call it whenever their memory has been counted."""
         limit = self._node.memory_limit
-        # Freeing outpaces indexing, and until it ends the process is larger than its indexes need.
-        if self.freeing:
+        if self.freeing:  # the process is larger than its indexes need; see `awaits_freeing`
             return
         used, before = self._total_bytes(), self._used_bytes
         self._used_bytes = used
@@ -60,6 +59,10 @@ class IndexBudget:
             return
         if candidates:
             self._stop(*max(candidates, key=lambda each: each[1].memory_bytes()))
+
+    def awaits_freeing(self) -> bool:
+        """Return whether indexing must pause, because it lacks memory and `check` cannot act yet."""
+        return self.freeing > 0 and not self._node.memory_limit.may_build(self._total_bytes())
 
     def _total_bytes(self) -> int:
         return sum([each.keyspace.local.index_memory.used_bytes for each in self.indexers.values()])
@@ -84,8 +87,12 @@ class IndexBudget:
         node, indexer = self._node, self.indexers[partition]
         earlier = self._retries.get((partition, local.index.name))
         pause_ms = min(2 * earlier.pause_ms, PAUSE_MS_MAX) if earlier else PAUSE_MS
+        room = self._room_bytes() + local.memory_bytes() + node.memory_limit.gap_bytes()
+        for key, retry in self._retries.items():
+            if key[1] == local.index.name:  # or its partitions would take turns at this room
+                self._retries[key] = retry._replace(room_bytes=max(retry.room_bytes, room))
         self._retries[partition, local.index.name] = _Retry(
-            self._room_bytes() + local.memory_bytes() + node.memory_limit.gap_bytes(),
+            room,
             indexer.keyspace.databases[0].size() - len(local.index) // DELETED_SHARE,
             node.runtime.monotonic_ms() + pause_ms,
             pause_ms,
