@@ -155,8 +155,8 @@ class Client:
         """Return how many bytes of output precede the next reply, at least."""
         return 0
 
-    def received_bytes(self) -> int:
-        """Return how many bytes of output the client's host has acknowledged."""
+    def received_bytes(self) -> int | None:
+        """Return how much output the client's host has acknowledged; None once the socket closes."""
         return 0
 
     def add_read(self, item: Item) -> None:

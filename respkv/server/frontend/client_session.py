@@ -133,8 +133,11 @@ class ClientSession(Session):
                 offset += len(each)
         return offset
 
-    def received_bytes(self) -> int:
-        return self.output.written_bytes() - unacknowledged_bytes(self.socket.transport)
+    def received_bytes(self) -> int | None:
+        transport = self.socket.transport
+        if transport.is_closing():
+            return None
+        return self.output.written_bytes() - unacknowledged_bytes(transport)
 
     def confirm_pops(self) -> None:
         """Handle input that follows pops."""
@@ -158,7 +161,8 @@ class ClientSession(Session):
         if self.pops is None or self.socket.is_lost or not isinstance(replica, Replica):
             return False
         # The acknowledgement may come at any time, so the pops' own state is taken last.
-        may_come = self.received_bytes() < self.next_reply_offset()
+        received = self.received_bytes()
+        may_come = received is not None and received < self.next_reply_offset()
         may_come = may_come and not is_broken(self.socket.transport)
         return replica.confirmations.awaits_receipt(replica, self) and may_come
 

@@ -21,7 +21,7 @@ def unacknowledged_bytes(transport: Any) -> int:
     connected = transport.get_extra_info("socket")
     if connected is None:
         return int(transport.get_extra_info("unacknowledged_bytes") or 0)
-    return 0 if transport.is_closing() else system.unsent_bytes(connected.fileno(), True)
+    return system.unsent_bytes(connected.fileno(), True)
 
 
 def is_broken(transport: Any) -> bool:

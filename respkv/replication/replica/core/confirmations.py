@@ -99,7 +99,7 @@ class Confirmations:
             del self._held[pops.pop().token]
         elif len(pops) >= PIPELINED_MAX:
             first_kept = pops[len(pops) - PIPELINED_MAX + 1]
-            self.client_spoke(replica, client, min(first_kept.offset, client.received_bytes()))
+            self.client_spoke(replica, client, min(first_kept.offset, client.received_bytes() or 0))
         pop = self._held[token] = Pop(client, token, client.next_reply_offset())
         pops.append(pop)
 
@@ -126,6 +126,8 @@ class Confirmations:
     def awaits_receipt(self, replica: ReplicaBase, client: Client) -> bool:
         """Return whether the client's host has yet to acknowledge the reply of a delivery."""
         table, received_bytes = replica.keyspace.deliveries.by_token, client.received_bytes()
+        if received_bytes is None:  # the last finding stays
+            return False
         is_awaited = False
         for pop in client.pops or []:
             delivery = table.get(pop.token)
@@ -194,7 +196,7 @@ class Confirmations:
     def prove_before_stop(self, replica: ReplicaBase) -> list[bytes]:
         """Take all received replies for proven; return the tokens that await their confirmation."""
         for client in self._holders():
-            self.client_spoke(replica, client, client.received_bytes())
+            self.client_spoke(replica, client, client.received_bytes() or 0)
         self._decide_closed(replica, is_stopping=True)
         return list(self._proven)
 
@@ -278,13 +280,14 @@ class Confirmations:
         """Return the deliveries that this node must return, and prove those of silent clients."""
         raft = replica.raft
         orphans: list[bytes] = []
-        received: dict[Client, int] = {}  # one system call each, for however many pops
+        received: dict[Client, int | None] = {}  # one system call each, for however many pops
         for token, delivery in replica.keyspace.deliveries.by_token.items():
             pop = self._held.get(token)
             if pop is not None:
                 if pop.client not in received:
                     received[pop.client] = pop.client.received_bytes()
-                self._check_silence(replica, pop, delivery, received[pop.client])
+                if (received_bytes := received[pop.client]) is not None:
+                    self._check_silence(replica, pop, delivery, received_bytes)
                 continue
             if delivery.client and replica.log_clock.now_ms() < delivery.taken_ms + SEAL_MS:
                 continue
