@@ -20,6 +20,9 @@ BRANCHES = {
     "data/keyspace/flat/columns.py": [  # when a flat value becomes objects
         "SCANS_MAX: Final[int] = 256 if COMPILED else 8"
     ],
+    "data/keyspace/cache/cache.py": [  # when the cache is full
+        "CACHED_KEY_BYTES: Final[int] = 310 if COMPILED else 380"
+    ],
     # These compute the same value in two ways.
     "base/buffers.py": ["if not COMPILED:"],
     "data/wire/run.py": ["if COMPILED and count < SHORT_ARRAY_ITEMS:"],

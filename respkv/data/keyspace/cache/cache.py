@@ -14,6 +14,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
+from respkv.base.buffers import COMPILED
 from respkv.data.keyspace.cache.cached_key import BYPASSING, CLEAN, CachedKey, KeyList
 from respkv.data.keyspace.cache.key_map import KeyMap
 from respkv.data.keyspace.cache.miss_sample import MissSample
@@ -37,7 +38,8 @@ from respkv.data.storage.progress import WorkProgress
 from respkv.data.storage.records import Fetched
 from respkv.data.storage.table import Table, payload_in
 
-CACHED_KEY_BYTES: Final = 380  # the objects of a cached key, and its entries in two maps
+# The objects of a cached key, and its entries in two maps. Interpreted, its numbers are objects too.
+CACHED_KEY_BYTES: Final[int] = 310 if COMPILED else 380
 UNLIMITED: Final = 1 << 60
 BYPASSING_BYTES_MAX: Final = 16 << 10
 MISSED_BITS: Final = 16  # this many recent misses are remembered, as a power of two
