@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from functools import partial
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from respkv.base.errors import BadSyntax, CommandError, StillIndexing, TryAgain
 from respkv.base.semantics import AGGREGATE_SEMANTICS, HYBRID_SEMANTICS, SEARCH_SEMANTICS
@@ -25,10 +25,12 @@ from respkv.data.search.arguments import Arguments, parse_count, quoted, unsuppo
 from respkv.data.search.definitions import checked_schema, index_name
 from respkv.data.search.documents import Sources
 from respkv.data.search.indexer import NO_MEMORY, Indexer, LocalIndex
-from respkv.data.search.parts import Part, PartRequest
 from respkv.data.search.result_guard import ResultGuard
 from respkv.data.storage.damage import RecordLost
 from respkv.data.wire.reply import OK, Reply, SteppedReply
+
+if TYPE_CHECKING:  # it loads msgspec; see `preloading.py`
+    from respkv.data.search.parts import Part, PartRequest
 
 _FLAGS: Final = READONLY | HOST_DEPENDENT | INDEXED
 

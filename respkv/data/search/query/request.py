@@ -1,16 +1,18 @@
 """The arguments of FT.SEARCH: a query and its options."""
 
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from mypy_extensions import mypyc_attr
 
 from respkv.data.search.arguments import Arguments, invalid, parse_count, quoted, unsupported
-from respkv.data.search.parts import Statistics
 from respkv.data.search.query import tree
 from respkv.data.search.query.needed_fields import fields_of
 from respkv.data.search.query.parser import Parser, parse_slop
 from respkv.data.search.query.values import find_field, make_circle, make_range, parse_number
 from respkv.data.search.schema import FIELDS_MAX, Schema, parse_language
+
+if TYPE_CHECKING:  # it loads msgspec; see `preloading.py`
+    from respkv.data.search.parts import Statistics
 
 ARGUMENTS_MAX: Final = 32_768
 RETURN_MAX: Final = 1024

@@ -19,8 +19,6 @@ from respkv.data.search.definitions import (
 )
 from respkv.data.wire.reply import Reply
 from respkv.server.daemon.search.array_replies import wants_arrays, with_array_replies
-from respkv.server.daemon.search.cluster.commands import ClusterCommands
-from respkv.server.daemon.search.cluster.part_server import PartServer
 from respkv.server.daemon.search.drop import SteppedDrop
 from respkv.server.daemon.search.indexings import Indexings
 from respkv.server.daemon.search.saved_indexes import SavedIndexes
@@ -36,6 +34,10 @@ class SearchScheduler:
     """Implements `SearchService`."""
 
     def __init__(self, node: Node, saved: SavedIndexes | None) -> None:
+        # They load msgspec, whose failure `preload` must report first.
+        from respkv.server.daemon.search.cluster.commands import ClusterCommands
+        from respkv.server.daemon.search.cluster.part_server import PartServer
+
         self.indexings = Indexings(node, saved, self._may_retry)
         self._node = node
         self._cluster_commands = ClusterCommands(node, self.indexings)
