@@ -1,21 +1,18 @@
 """Each row of the scenarios `throughput` and `throughput-follower` runs without an error reply."""
 
 import random
-import shutil
 import sys
 from pathlib import Path
 
 import pytest
 
 from bench.harness.bench import Bench
-from bench.harness.driver import DRIVER
 from bench.harness.processes import Build
 from bench.report import PURE
 from bench.throughput import ROWS, follower_throughput, throughput
 
 
-@pytest.mark.system
-@pytest.mark.skipif(not shutil.which(DRIVER), reason=f"needs {DRIVER}")
+@pytest.mark.reference
 @pytest.mark.parametrize("scenario", [throughput, follower_throughput])
 def test_every_row_gets_a_rate(tmp_path, monkeypatch, scenario):
     monkeypatch.setattr("bench.throughput.ROWS", [row._replace(requests=800) for row in ROWS])

@@ -65,9 +65,11 @@ def run(directory: Path) -> None:
     deployment = Deployment(directory, (sys.executable, "-c", _DENY, *_TRACE))
     host = deployment.nodes[0]
     (verify_backup,) = step("5. Back up")
+    for node in deployment.nodes:  # the leader's value decides when a digest is due
+        with deployment.client_of(node) as client:
+            client.config_set("snapshot-log-bytes", "1mb")
     with deployment.client_of(host) as client:
         assert client.eval("return redis.call('SET', KEYS[1], cjson.encode({1}))", 1, "a")
-        client.config_set("snapshot-log-bytes", "1mb")
         traces = host.machine.path("/tmp")
         # Once the log has outgrown the data, a child computes a digest at a low priority.
         value = bytes(IN_PROCESS_BYTES + 1024)

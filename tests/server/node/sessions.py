@@ -14,6 +14,8 @@ from tests.harness.client import BytesClient
 
 Sockets = tuple[Path, Path | int]
 # Each reference lists one built-in module in HELLO.
+# A proxy answers a command that crosses the notice of a kill, and then closes as a server does.
+_KILLED_MEANWHILE = b"-ERR the outcome of the command is unknown: KILLED"
 _OWN_MODULE = re.compile(rb"(\$7\r\nmodules\r\n)\*1\r\n.*?\$4\r\nargs\r\n", re.S)
 SCRIPTS = [
     script
@@ -62,6 +64,8 @@ def play(open_one: Callable[[], BytesClient], script: str, resp: int) -> list[tu
                     answer = connection.reply()
             else:
                 reply = _OWN_MODULE.sub(rb"\1", without_prose(connection.call(argv)))
+            if reply.startswith(_KILLED_MEANWHILE):
+                reply = connection.reply()
             if "CLIENT" in script:
                 reply = re.sub(rb"(?<![$*~>])\b%d\b" % number, b"<ID>", reply)
             replies.append((line, reply))

@@ -6,6 +6,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from tests.harness.client import Client
 from tests.harness.process import ServerProcess
 from tests.harness.wait import wait_until
 from tests.tools.backup.deployment import Deployment
@@ -43,6 +44,17 @@ def take():
         yield take
 
 
+@pytest.fixture
+def take_unread(tmp_path):
+    """Like `take`, for slow tests: over TCP, 3 s of silence confirm a job, but not on a Unix socket."""
+    with ExitStack() as workers:
+
+        def take(_, *pops, db=0):
+            workers.enter_context(Client(tmp_path / "s")).send_all(f"SELECT {db}", *pops)
+
+        yield take
+
+
 def wait_unconfirmed(deployment, count):
     wait_until(lambda: deployment.info("redelivery_unconfirmed") == str(count))
 
@@ -51,11 +63,15 @@ def fill(source, take):
     """Leave the lists of `WHOLE`, less five unconfirmed elements."""
     source.run("RPUSH queue:a 1 2 3 4 5 6 7", "RPUSH permits 1 2")
     source.run("RPUSH celery only", db=3)
-    take(source, "BLPOP queue:a 0").call("PING")
+    with source.connect() as worker:
+        worker.call("BLPOP", "queue:a", "0")
+        worker.call("PING")
     wait_unconfirmed(source, 0)
-    take(source, "BLMPOP 0 1 queue:a LEFT COUNT 2", "BRPOP queue:a 0", "BLPOP permits 0")
+    take(source, "BLPOP permits 0", "BLMPOP 0 1 queue:a LEFT COUNT 2", "BRPOP queue:a 0")
+    wait_unconfirmed(source, 3)
     take(source, "BLPOP queue:a 0")
     take(source, "BRPOP celery 0", db=3)
+    wait_unconfirmed(source, 5)
     assert source.call("LRANGE", "queue:a", "0", "-1") == [b"5", b"6"]
 
 
@@ -124,10 +140,11 @@ def test_they_expire_with_their_list_and_leave_another_type_alone(source, target
     assert 900 < target.run("TTL queue:c")[0] <= 1000
 
 
-def test_every_rdb_file_has_them(target, take, tmp_path, redis_programs):
-    with ServerProcess(tmp_path / "data", "--save-rdb-file", "yes") as server:
+def test_every_rdb_file_has_them(target, take_unread, tmp_path, redis_programs):
+    options = "--save-rdb-file", "yes", "--unixsocket", str(tmp_path / "s")
+    with ServerProcess(tmp_path / "data", *options) as server:
         source = Deployment(server)
-        fill(source, take)
+        fill(source, take_unread)
         succeed("export", tmp_path / "export.rdb", "--port", source.port)
         fetch = ["redis-cli", "--rdb", tmp_path / "fetched.rdb", "-p", str(source.port)]
         subprocess.run(fetch, check=True, capture_output=True)
@@ -156,12 +173,14 @@ def test_the_file_of_a_stop_has_the_jobs_that_no_worker_has_received(target, tak
         assert found == {(0, b"queue:a"): [large, b"waiting"]}
 
 
-def test_many_return_to_a_paged_list_and_a_save_leaves_no_other_file(target, take, tmp_path):
-    options = "--save-rdb-file", "yes", "--cache-memory", "1mb"
+def test_many_return_to_a_paged_list_and_a_save_leaves_no_other_file(target, take_unread, tmp_path):
+    options = "--save-rdb-file", "yes", "--cache-memory", "1mb", "--unixsocket", str(tmp_path / "s")
     with ServerProcess(tmp_path / "data", *options) as server:
         source = Deployment(server)
         source.run(("RPUSH", "queue:a", *LONG))
-        take(source, "BLMPOP 0 1 queue:a LEFT COUNT 15000", "BLMPOP 0 1 queue:a RIGHT COUNT 9000")
+        take_unread(source, "BLMPOP 0 1 queue:a LEFT COUNT 15000")
+        take_unread(source, "BLMPOP 0 1 queue:a RIGHT COUNT 9000")
+        wait_unconfirmed(source, 24_000)
         source.call("BGREWRITEAOF")
         wait_until(lambda: source.info("aof_rewrite_in_progress") == "0")
         wait_until(lambda: source.info("compactions") != "0")  # of the pops; it begins a file

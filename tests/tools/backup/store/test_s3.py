@@ -66,15 +66,14 @@ class Tool(Process):
 
 @pytest.fixture
 def respkv(s3, nodes, tmp_path):
-    """Start a command: `restore` connects to the target, and any other to the source."""
+    """Start a command: `restore` connects to the target, `create` and `follow` to the source."""
     tools = []
 
     def start(*arguments, **variables):
-        port = nodes[arguments[0] == "restore"].port
+        if arguments[0] == "restore" or arguments[1] in ("create", "follow"):
+            arguments += "--port", nodes[arguments[0] == "restore"].port
         path = tmp_path / f"tool{len(tools)}.log"
-        tools.append(
-            Tool([*arguments, "--port", port], environment(s3.endpoint, **variables), path)
-        )
+        tools.append(Tool(arguments, environment(s3.endpoint, **variables), path))
         return tools[-1]
 
     for node in nodes:
