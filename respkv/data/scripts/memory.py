@@ -121,8 +121,8 @@ class ScriptMemory:
         self._runtime.set_max_memory(self.bytes_max + headroom, total=True)
 
     def _allow(self, used_bytes: int, free_bytes: int, reserved_bytes: int = 0) -> None:
-        """Until the next measurement, leave a quarter for what Lua frees and the heap keeps."""
-        more_bytes = free_bytes - max(free_bytes - reserved_bytes, 0) // 4
+        """Until the next measurement, leave a third for what Lua frees and the heap keeps."""
+        more_bytes = free_bytes - max(free_bytes - reserved_bytes, 0) // 3
         bytes_max = min(used_bytes + more_bytes, MEMORY_MAX)
         if not self._is_tight or abs(bytes_max - self.bytes_max) >= STEP_BYTES:
             self._is_tight = True

@@ -66,6 +66,8 @@ def limited(tmp_path_factory):
 
 @pytest.mark.parametrize("hungry", HUNGRY)
 def test_a_script_that_has_written_is_undone(limited, hungry):
+    limited.kill()  # or the script would wait four times as long as the earlier undos have taken
+    limited.start()
     with Client(limited.port) as client:
         error = str(client.call("EVAL", f"redis.call('SET', 'half', 1) {HUNGRY[hungry]}", *KEYS))
         assert error.startswith("OOM the script does not fit into the memory limit")
