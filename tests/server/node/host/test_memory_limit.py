@@ -106,7 +106,8 @@ def test_a_limit_below_the_size_of_the_process_shrinks_the_cache_and_refuses_not
 
 @pytest.mark.parametrize("size", [1_000, 100_000])
 def test_large_values_displace_a_full_cache_and_are_refused_within_the_limit(tmp_path, size):
-    with Limited(tmp_path / "data", 160, "--cache-memory", "1gb") as server:
+    # An empty compiled server has up to 87 MiB, if the kernel maps all of its library.
+    with Limited(tmp_path / "data", 176, "--cache-memory", "1gb") as server:
         client, batch = server.client, 200_000 // size
         for start in range(0, 80_000_000 // size, batch):
             client.mset({f"key:{at}": bytes(size) for at in range(start, start + batch)})
@@ -117,7 +118,7 @@ def test_large_values_displace_a_full_cache_and_are_refused_within_the_limit(tmp
         assert client.get("key:0") == bytes(size)
         assert client.delete(*[f"large:{each}" for each in range(number)]) == number
         wait_until(lambda: server.ask(b"SET new 1") == b"+OK\r\n")
-        assert server.peak_mebibytes() < 160
+        assert server.peak_mebibytes() < 176
 
 
 def test_a_rewritten_file_does_not_keep_the_lowered_default(tmp_path):
