@@ -51,6 +51,7 @@ RUNS = {
     "proxy": f"proxy {_ALONE}",
     "large": f"huge-commands {_PEERS}",
     "search": f"json,search,search-vectors,search-restart {_ALONE} --keys 100000",
+    "search-scaling": f"search-scaling {_ALONE}",
     "features": f"retries,feed,http,fixtures {_ALONE}",
     "production": f"tls {_VALKEY} --seconds 2.5",
     "tools": f"backup,migration {_ALONE} --seconds 3",

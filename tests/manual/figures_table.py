@@ -503,6 +503,14 @@ TABLES: Final = {
                 "building an index of texts (50 words) and vectors (384 dimensions), s": "100,000 texts with vectors: time to build the index",
                 "restart with the index of texts and vectors after a clean stop, s": "100,000 texts with vectors: restart until the index is built",
             },
+        )
+        | _single(
+            "search-scaling",
+            {
+                "KNN over 300,000 vectors, 36 clients: CPU of the busiest of 9 cluster nodes ÷ standalone": "KNN 10 over 300,000 vectors, 36 clients at all nodes: the busiest of 9 nodes ÷ a standalone server",
+                "word with 5 matches, 36 clients: CPU of all 3 cluster nodes, µs": "a word with 5 matches, 36 clients at all nodes: CPU of all 3 nodes",
+                "word with 5 matches, 36 clients: CPU of a standalone server, µs": "a word with 5 matches, 36 clients at all nodes: CPU of a standalone server",
+            },
         ),
     ),
     "other": Table(
