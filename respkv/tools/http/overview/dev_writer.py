@@ -1,6 +1,6 @@
 """The dashboard's demo workload, which checks that no acknowledged write is lost.
 
-One task per key increments a counter, and verifies before each INCR that the last acknowledged
+One task per key increments a counter, and verifies with each GET and INCR that the last acknowledged
 value is still there. The writer starts on the first poll of its statistics and stops when idle.
 """
 
@@ -77,18 +77,19 @@ class DevWriter:
         while time.monotonic() < self._asked + IDLE_SECONDS:
             if nodes := self._usable():
                 with self._ignoring_errors():
-                    infos = self._collector.infos
-                    found = int(await nodes.call("GET", key) or 0)
-                    # After a deletion, an INCR with an unknown outcome may have left 1.
-                    if found < held and not (found <= 1 and await self._has_deleted_since(before)):
-                        self.lost += held - found
-                    held, before = found, infos
-                    held = int(await nodes.call("INCR", key))
+                    for command, added in (("GET", 0), ("INCR", 1)):
+                        infos = self._collector.infos
+                        found = int(await nodes.call(command, key) or 0) - added
+                        if found < held and not await self._was_deleted(found, before):
+                            self.lost += held - found
+                        held, before = found + added, infos
                     self.acknowledged += 1
             await asyncio.sleep(PAUSE_SECONDS)
 
-    async def _has_deleted_since(self, before: dict[str, Fields]) -> bool:
-        """Return whether a node has evicted keys, or a client has deleted some, since a poll."""
+    async def _was_deleted(self, found: int, before: dict[str, Fields]) -> bool:
+        """Return whether an eviction or a client's deletion since a poll explains a counter."""
+        if found > 1:  # after a deletion, an INCR with an unknown outcome may have left 1
+            return False
         collector = self._collector
         for _ in range(EVIDENCE_POLLS):
             await asyncio.sleep(collector.due - time.monotonic())
