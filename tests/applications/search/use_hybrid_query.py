@@ -24,7 +24,7 @@ def names(index, text, topic, **options):
 
 
 if __name__ == "__main__":
-    index = load(sys.argv[1], "json")
+    index = load("json", redis_url=sys.argv[1])
     for number in range(ROUNDS):
         if number == ROUNDS // 2:
             os.kill(int(sys.argv[2]), signal.SIGKILL)
