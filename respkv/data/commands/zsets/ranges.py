@@ -38,7 +38,7 @@ def _selected(
     limited = size.part(option(argv, b"LIMIT", INT64_MAX, 2))
     if limited.total_bytes < EXACT_BYTES and not isinstance(size.value, PagedZSet):
         return limited
-    options = RangeOptions(argv, source, kind, is_reversed)
+    options = RangeOptions(sizes.keyspace, argv, source, kind, is_reversed)
     if options.kind == RANK:
         start, end = bounds(
             size.count, parse_int64(argv[source + 1]), parse_int64(argv[source + 2])
@@ -69,44 +69,44 @@ def _removes(kind: int) -> SizeRule:
 @command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access",
          size=_reads(ANY))  # fmt: skip
 def zrange(keyspace: Keyspace, argv: Argv) -> Reply:
-    return RangeOptions(argv, 1, ANY).reply(keyspace, argv[1])
+    return RangeOptions(keyspace, argv, 1, ANY).reply(keyspace, argv[1])
 
 
 @command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access",
          size=_reads(RANK, is_reversed=True))  # fmt: skip
 def zrevrange(keyspace: Keyspace, argv: Argv) -> Reply:
-    return RangeOptions(argv, 1, RANK, backwards=True).reply(keyspace, argv[1])
+    return RangeOptions(keyspace, argv, 1, RANK, backwards=True).reply(keyspace, argv[1])
 
 
 @command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access",
          size=_reads(SCORE))  # fmt: skip
 def zrangebyscore(keyspace: Keyspace, argv: Argv) -> Reply:
-    return RangeOptions(argv, 1, SCORE).reply(keyspace, argv[1])
+    return RangeOptions(keyspace, argv, 1, SCORE).reply(keyspace, argv[1])
 
 
 @command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access",
          size=_reads(SCORE, is_reversed=True))  # fmt: skip
 def zrevrangebyscore(keyspace: Keyspace, argv: Argv) -> Reply:
-    return RangeOptions(argv, 1, SCORE, backwards=True).reply(keyspace, argv[1])
+    return RangeOptions(keyspace, argv, 1, SCORE, backwards=True).reply(keyspace, argv[1])
 
 
 @command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access",
          size=_reads(LEX))  # fmt: skip
 def zrangebylex(keyspace: Keyspace, argv: Argv) -> Reply:
-    return RangeOptions(argv, 1, LEX).reply(keyspace, argv[1])
+    return RangeOptions(keyspace, argv, 1, LEX).reply(keyspace, argv[1])
 
 
 @command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access",
          size=_reads(LEX, is_reversed=True))  # fmt: skip
 def zrevrangebylex(keyspace: Keyspace, argv: Argv) -> Reply:
-    return RangeOptions(argv, 1, LEX, backwards=True).reply(keyspace, argv[1])
+    return RangeOptions(keyspace, argv, 1, LEX, backwards=True).reply(keyspace, argv[1])
 
 
 @command(arity=-5, flags=WRITE | DENYOOM, group="sorted-set",
          specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, 2, 1))),
          size=stores(partial(_selected, 2, ANY, False), SMALLER_RANGE))  # fmt: skip
 def zrangestore(keyspace: Keyspace, argv: Argv) -> int:
-    value = RangeOptions(argv, 2, ANY, store=True).copied(keyspace, argv[2])
+    value = RangeOptions(keyspace, argv, 2, ANY, store=True).copied(keyspace, argv[2])
     return store(keyspace, argv[1], value, SORTED_SET, b"zrangestore")
 
 
@@ -147,7 +147,13 @@ class RangeOptions:
     """
 
     def __init__(
-        self, argv: Argv, source: int, kind: int, backwards: bool = False, store: bool = False
+        self,
+        keyspace: Keyspace,
+        argv: Argv,
+        source: int,
+        kind: int,
+        backwards: bool = False,
+        store: bool = False,
     ) -> None:
         self.with_scores: bool = False
         self.must_exist: bool = False
@@ -155,7 +161,7 @@ class RangeOptions:
         self.offset: int = 0
         self.limit: int = -1
         self.kind: int = kind
-        self._parse(argv, source + 3, store)
+        self._parse(keyspace, argv, source + 3, store)
         if self.kind == ANY:
             self.kind = RANK
         if self.limit != -1 and self.kind == RANK:
@@ -183,8 +189,6 @@ class RangeOptions:
 
     def reply(self, keyspace: Keyspace, key: bytes) -> Reply:
         """Return the members in the range as a reply, with their scores if requested."""
-        if self.must_exist and not accepts_newer_option(keyspace, VALKEY_9_2_SEMANTICS):
-            raise BadSyntax
         zset = lookup_zset(keyspace, key)
         if zset is None:
             return NULL_ARRAY if self.must_exist else []
@@ -206,7 +210,7 @@ class RangeOptions:
                 stop = stop if self.limit < 0 else min(stop, start + self.limit)
         return start, stop
 
-    def _parse(self, argv: Argv, position: int, store: bool) -> None:
+    def _parse(self, keyspace: Keyspace, argv: Argv, position: int, store: bool) -> None:
         any_kind = self.kind == ANY
         any_direction = any_kind
         while position < len(argv):
@@ -224,6 +228,8 @@ class RangeOptions:
                 self.kind = SCORE if option == b"BYSCORE" else LEX
                 any_kind = False
             elif option == b"XX" and not store:
+                if not accepts_newer_option(keyspace, VALKEY_9_2_SEMANTICS):
+                    raise BadSyntax
                 self.must_exist = True
             else:
                 raise BadSyntax

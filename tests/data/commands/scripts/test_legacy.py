@@ -95,6 +95,7 @@ def test_semantics_2_refuses_script_features_that_were_added_later(
                 ),
             )
         ],
+        ("return redis.pcall('ZRANGE', 'z', 'no number', 1, 'XX').err", b"ERR syntax error"),
         ("return bit.tobit(2^52 + 6)", 6),
         ("#!lua flags=no-writes,\nreturn 1", 1),
     ],
