@@ -31,12 +31,30 @@ BURSTS = 7
 CLIENTS = 36  # a multiple of the nodes
 SETTLING_SECONDS = 12  # after a build, the nodes save their indexes
 ALONE = "a standalone server"
+KNN_NODES, FEW_MATCHES_NODES = 9, 3
+WORD = f"a word with {MATCHES} matches"
+SPREAD = f"{CLIENTS} clients at all nodes"
 # The nodes that get queries, and how many are in flight.
 PATTERNS = {
-    f"{CLIENTS} clients at all nodes": (slice(None), CLIENTS),
+    SPREAD: (slice(None), CLIENTS),
     f"{CLIENTS} clients at one node": (slice(1), CLIENTS),
     "one client at one node": (slice(1), 1),
 }
+
+
+def knn_subject(vectors: int) -> str:
+    """Return the name of the vector query."""
+    return f"KNN 10 over {vectors:,} vectors"
+
+
+def cpu_name(subject: str, pattern: str, nodes: int) -> str:
+    """Return the name of the figure for all nodes together."""
+    return f"{subject}, {pattern}: CPU of {ALONE if nodes == 1 else f'all {nodes} nodes'}"
+
+
+def share_name(subject: str, pattern: str, nodes: int) -> str:
+    """Return the name of the figure that compares the busiest node with one server."""
+    return f"{subject}, {pattern}: the busiest of {nodes} nodes ÷ {ALONE}"
 
 
 def search_scaling(bench: Bench) -> list[Figure]:
@@ -55,17 +73,17 @@ def search_scaling(bench: Bench) -> list[Figure]:
                 measure_on = partial(_cpu_per_query, query, load.repeats, *PATTERNS[pattern])
                 bursts = [measure_on(alone) + measure_on(nodes) for _ in range(BURSTS)]
                 base, *by_node = map(median, zip(*bursts, strict=True))
-                name, busiest = f"{subject}, {pattern}", f"the busiest of {count} nodes"
-                record(f"{name}: CPU of {ALONE}", "µs", base)
-                record(f"{name}: CPU of {busiest}", "µs", max(by_node))
-                record(f"{name}: CPU of all {count} nodes", "µs", sum(by_node))
-                record(f"{name}: {busiest} ÷ {ALONE}", "", max(by_node) / base)
+                busiest = max(by_node)
+                record(cpu_name(subject, pattern, 1), "µs", base)
+                record(f"{subject}, {pattern}: CPU of the busiest of {count} nodes", "µs", busiest)
+                record(cpu_name(subject, pattern, count), "µs", sum(by_node))
+                record(share_name(subject, pattern, count), "", busiest / base)
 
     def measure(build: Build) -> None:
         if not build.is_redis:
-            compare(build, 3, _few_matches(bench.rng))
+            compare(build, FEW_MATCHES_NODES, _few_matches(bench.rng))
             for count in bench.keys or [VECTORS]:
-                compare(build, 9, _vectors(bench.rng, count))
+                compare(build, KNN_NODES, _vectors(bench.rng, count))
 
     bench.run_rounds("search scaling", measure)
     return list(figures.values())
@@ -90,7 +108,7 @@ def _vectors(rng: Random, count: int) -> _Load:
         return generator.standard_normal(DIMENSIONS, np.float32).tobytes()
 
     load = _Load(VECTOR_FIELD, count, lambda _: [b"v", vector()], CLIENTS)
-    load.queries[f"KNN 10 over {count:,} vectors"] = lambda: knn_query(vector())
+    load.queries[knn_subject(count)] = lambda: knn_query(vector())
     return load
 
 
@@ -103,7 +121,7 @@ def _few_matches(rng: Random) -> _Load:
 
     load = _Load(b"tag TAG text TEXT", DOCUMENTS, fields, 5 * CLIENTS)
     load.queries[f"a tag with {MATCHES} matches"] = partial(query, b"@tag:{t%d}")
-    load.queries[f"a word with {MATCHES} matches"] = partial(query, b"w%d")  # takes two passes
+    load.queries[WORD] = partial(query, b"w%d")  # takes two passes
     return load
 
 

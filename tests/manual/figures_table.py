@@ -29,6 +29,16 @@ from bench.latency.reads import LOCAL, READS
 from bench.overload.rows import ROWS
 from bench.publish import BACKLOG_JOBS, DRAFT, PLAIN_BUILD, ROUNDS_MIN, RUNS, WORKLOADS
 from bench.report import BASELINE, CACHE_SIZES, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
+from bench.search_scaling import (
+    FEW_MATCHES_NODES,
+    KNN_NODES,
+    SPREAD,
+    VECTORS,
+    WORD,
+    cpu_name,
+    knn_subject,
+    share_name,
+)
 from bench.throughput import POLICY
 from bench.throughput import ROWS as THROUGHPUT_ROWS
 from bench.write_scaling import RATIOS, REQUESTS_BY_PIPELINE, ratio_name
@@ -226,6 +236,14 @@ def _leader_cpu(workload: str) -> Ratio:
     return Ratio("applications-replicated", figure, min)
 
 
+_SEARCH_SCALING: Final = {
+    f"{name}{unit}": name
+    for name, unit in (
+        (share_name(knn_subject(VECTORS), SPREAD, KNN_NODES), ", in CPU time"),
+        (cpu_name(WORD, SPREAD, FEW_MATCHES_NODES), ", µs"),
+        (cpu_name(WORD, SPREAD, 1), ", µs"),
+    )
+}
 _FAILOVER: Final = ("respkv", "Valkey with Sentinel", "with WAIT 1")
 _SEEN: Final = {name: name for name in FAILURES} | {PAUSE: f"{PAUSE}, s"}
 _COMPARED: Final = ("respkv", REDIS, VALKEY)
@@ -504,14 +522,7 @@ TABLES: Final = {
                 "restart with the index of texts and vectors after a clean stop, s": "100,000 texts with vectors: restart until the index is built",
             },
         )
-        | _single(
-            "search-scaling",
-            {
-                "KNN over 300,000 vectors, 36 clients: CPU of the busiest of 9 cluster nodes ÷ standalone": "KNN 10 over 300,000 vectors, 36 clients at all nodes: the busiest of 9 nodes ÷ a standalone server",
-                "word with 5 matches, 36 clients: CPU of all 3 cluster nodes, µs": "a word with 5 matches, 36 clients at all nodes: CPU of all 3 nodes",
-                "word with 5 matches, 36 clients: CPU of a standalone server, µs": "a word with 5 matches, 36 clients at all nodes: CPU of a standalone server",
-            },
-        ),
+        | _single("search-scaling", _SEARCH_SCALING),
     ),
     "other": Table(
         PAGE,
