@@ -99,8 +99,6 @@ class Indexings:
                 indexing.start()
         indexers = self._updated()
         self.budget.tick()
-        if self._waiting or node.throttles_indexed:  # also if the last index has gone
-            self._stepped()
         self._build_log.tick(indexers, node.runtime.monotonic_ms())
         for each in indexers:
             for local in each.by_name.values():
@@ -110,6 +108,8 @@ class Indexings:
         if self._saved is not None:
             is_disk_full = any([replica.refusals.all_writes for replica in node.replicas()])
             self._saved.tick(indexers, self._has_been_ready, is_disk_full)
+        if self._waiting or node.throttles_indexed:  # also if the last index has gone
+            self._stepped()  # last, because it may create an indexer that `indexers` lacks
 
     def startup_progress(self) -> str:
         if self._has_been_ready or isinstance(self.extra.index_class, bytes):
