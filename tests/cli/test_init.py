@@ -70,6 +70,16 @@ def test_a_run_that_misses_its_folder_says_how_to_name_it(tmp_path):
     assert "new CA" not in respkv("init", "--dir", str(tmp_path)).stdout
 
 
+@pytest.mark.parametrize(
+    ("line", "text"),
+    [("x y z", "has other hosts"), ("--cluster", "omit --cluster"), ("--renew", "new certificate")],
+)
+def test_a_later_run_says_what_it_has_done_or_refused(tmp_path, line, text):
+    init(tmp_path, *HOSTS)
+    result = respkv("init", "--dir", str(tmp_path), *line.split())
+    assert text in result.stdout + result.stderr.rpartition("error:")[2]
+
+
 def test_files_that_windows_has_saved_again_are_not_edited(tmp_path):
     first = init(tmp_path, *HOSTS)
     for name, text in first.items():

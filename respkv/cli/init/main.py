@@ -138,6 +138,8 @@ def init(arguments: list[str]) -> int:
     except (OSError, UnicodeError, ConfigError) as error:
         print(f"respkv init: {error}", file=sys.stderr)
         return 1
+    if options.renew:
+        print("Each host's folder has a new certificate.")
     _print_steps(options.dir, state, before.hosts)
     _print_limits(state, is_new=not before.hosts)
     return 0
@@ -148,10 +150,12 @@ def _changed(before: State, options: argparse.Namespace, parser: argparse.Argume
     hosts = [host for host, _ in options.hosts] or before.hosts
     if len(set(hosts)) < max(2, len(hosts)):
         parser.error("name all hosts of the deployment, each once: at least two, and better three")
-    if before.hosts and (
-        set(hosts).isdisjoint(before.hosts) or options.cluster > before.is_cluster
-    ):
-        parser.error(f"{options.dir} has other hosts or another mode; choose another --dir")
+    if before.hosts and set(hosts).isdisjoint(before.hosts):
+        parser.error(f"{options.dir} has other hosts; choose another --dir")
+    if before.hosts and options.cluster > before.is_cluster:
+        parser.error(
+            f"{options.dir} is for replicated mode; omit --cluster, or choose another --dir"
+        )
     if options.backup_host not in (None, *hosts):
         parser.error(f"--backup-host must be one of the hosts: {' '.join(hosts)}")
     given = before.zones | {host: zone for host, zone in options.hosts if zone is not None}
