@@ -11,6 +11,7 @@ import pytest
 from hiredis import ReplyError
 
 from tests.harness.client import Client
+from tests.harness.local_cluster import LocalCluster
 from tests.harness.local_replicated import LocalReplicated
 from tests.harness.wait import wait_until
 from tests.tools.backup.deployment import Deployment
@@ -312,8 +313,15 @@ def test_an_earlier_write_of_the_user_gets_a_warning_with_its_time(source, bad, 
     assert source.run("GET bad") == [b"0"]
 
 
-def test_the_warning_suggests_no_time_that_the_backup_lacks(cluster, url):
-    bad = logged_in(cluster, "bad")
+@pytest.fixture
+def unreplicated(tmp_path):
+    """A cluster in which each node saves other partitions."""
+    with LocalCluster(tmp_path, "--cluster-replication-factor", "1") as nodes:
+        yield Deployment(*nodes.nodes)
+
+
+def test_the_warning_suggests_no_time_that_the_backup_lacks(unreplicated, url):
+    cluster, bad = unreplicated, logged_in(unreplicated, "bad")
     for port in cluster.ports:  # so the partitions' logs begin at different times
         bad.run(*[f"SET key{number} 1" for number in range(20)])
         quiet_moment()
