@@ -6,6 +6,8 @@ import signal
 import sys
 from pathlib import Path
 
+import redis
+
 from respkv.replication.replica.snapshots.saved_states import IN_PROCESS_BYTES
 from tests.deploy.hosts import Deployment, Host, step
 from tests.deploy.machines import output_of
@@ -48,6 +50,13 @@ def _read_traces(directory: Path) -> str:
     return "\n".join(path.read_text() for path in directory.glob("trace.*"))
 
 
+def _sets_large_value(client: redis.Redis) -> bool:
+    try:
+        return bool(client.set("large", bytes(IN_PROCESS_BYTES + 1024)))
+    except redis.ConnectionError:  # a traced follower may need a snapshot, and lose the outcome
+        return False
+
+
 def _check_trace(trace: str, service: Service) -> None:
     used = set(re.findall(r"^(\w+)\(", trace, re.MULTILINE))
     assert {"connect", "execve"} <= used
@@ -72,8 +81,7 @@ def run(directory: Path) -> None:
         assert client.eval("return redis.call('SET', KEYS[1], cjson.encode({1}))", 1, "a")
         traces = host.machine.path("/tmp")
         # Once the log has outgrown the data, a child computes a digest at a low priority.
-        value = bytes(IN_PROCESS_BYTES + 1024)
-        wait_until(lambda: client.set("large", value) and "setpriority(" in _read_traces(traces))
+        wait_until(lambda: _sets_large_value(client) and "setpriority(" in _read_traces(traces))
         assert client.save()
     host.follow_until_it_works(verify_backup)
     deployment.connect_applications()
