@@ -191,6 +191,20 @@ def test_tracking_is_restored_after_a_full_invalidation(server, proxy) -> None:
     assert client.reply() == [b"invalidate", [b"k"]]
 
 
+def test_the_pop_of_a_tracking_client_outlasts_an_outage(cluster) -> None:
+    leader = cluster.leader()
+    client = SimulatedProxy(cluster, leader).client("HELLO 3", "CLIENT TRACKING on OPTIN")
+    followers = [node for node in cluster.nodes if node is not leader]
+    for node in followers:
+        node.pause()
+    client.send_all("BLPOP q 2")
+    cluster.advance(6)
+    cluster.resume(*followers)
+    while (reply := client.reply()) == INVALIDATE_ALL:
+        pass
+    assert reply is None
+
+
 def test_a_recovered_read_is_invalidated(proxy) -> None:
     client = proxy.client("HELLO 3", "SET k v", "CLIENT TRACKING on")
     lose_replies(proxy, client, "GET k", "INCR n")

@@ -417,6 +417,8 @@ class BlockedClients:
             self._reblocked_cost = 0
         while self._dropped and (self._reblocked_cost < REBLOCKED_COST_MAX or replica.redirects):
             call = self._dropped.popleft()
+            if call.reason == b"GONE":  # no reply: it may be this node that closes the client
+                continue
             left_ms = call.deadline_ms - replica.runtime.monotonic_ms() if call.timeout_ms else 0
             if call.reason or (call.timeout_ms and left_ms <= 0):
                 self._answer_call(replica, call, unblock_reply(call.reason or b"TIMEOUT"))
